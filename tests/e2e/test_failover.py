@@ -2,12 +2,15 @@
 """How a leader's end is found: its process is gone (at once), it hands over (no election by a hint), it is silent (a majority hears nothing)."""
 
 import signal
+import time
 import unittest
 
 from harness import Cluster, eventually, generated
 
 # So long that an election by the timeout can't be taken for one by a hint, however busy the machine is.
 PATIENT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
+# For so long a new follower doesn't know which silence is usual, and waits for the whole timeout: LEARN_MS in raft/consensus/consensus_silence.c.
+LEARN_S = 60
 
 
 def sum_of(nodes, metric):
@@ -86,9 +89,13 @@ class Failover(unittest.TestCase):
             eventually("it counts what is new", lambda: counts(node) == (2, 0, 0))
 
     def test_a_leader_that_is_silent_is_given_up_before_the_timeout(self):
-        with Cluster(settings=PATIENT) as cluster:
+        # Followers give it up after a third of the timeout for which they were awake: that leaves 8 s for a machine that keeps them waiting.
+        with Cluster(settings={"raft-election-timeout-ms": 12000, "raft-heartbeat-ms": 500}) as cluster:
             old = cluster.leader()
             others = [node for node in cluster.nodes if node is not old]
+            time.sleep(LEARN_S + 2)
+            for node in others:
+                cluster.request_active(node=node)  # it has heard the leader since
             self.assertEqual(sum_of(others, "lapse_raft_early_given_up_total"), 0)
             old.pause()
             cluster.request_active(node=others[0])
