@@ -278,6 +278,30 @@
 #define LIMIT_DOORS_PER_PROBER 128u
 #define LIMIT_DOOR_KEPT_MS (24LL * 3600 * 1000)
 #define LIMIT_DOOR_REPORT_MS 10000
+/* Standing access at databases (docs/decisions/0063-standing-access.md). Databases and findings in the cluster, and of one
+ * enforcement point's principal, so that none takes the places of all others; findings of one database. */
+#define LIMIT_STANDING_SCANS 1024u
+#define LIMIT_STANDING_SCANS_PER_PRINCIPAL 128u
+#define LIMIT_STANDING_FINDINGS 131072u
+#define LIMIT_STANDING_FINDINGS_PER_PRINCIPAL 32768u
+#define LIMIT_STANDING_FINDINGS_PER_SCAN 2048u
+/* One report: its findings, and its bytes. An account's name as it is shown; other texts have LIMIT_REASON. */
+#define LIMIT_STANDING_BATCH 64u
+#define LIMIT_STANDING_REPORT_BYTES (12u * 1024)
+#define LIMIT_STANDING_ACCOUNT 256
+/* What is written to the log about one database is paid for with time: so much for a report, and for each finding in it.
+ * The debt may reach the third number: enough to replace a full list at once. Reports without findings have an hour more, so
+ * that a point can always say why it is behind. */
+#define LIMIT_STANDING_REPORT_COST_MS 60000
+#define LIMIT_STANDING_FINDING_COST_MS 10000
+#define LIMIT_STANDING_DEBT_MS (14LL * 3600 * 1000)
+#define LIMIT_STANDING_DEBT_RESERVE_MS (3600LL * 1000)
+/* The longest time between two reports, and how long a database is kept without any. */
+#define LIMIT_STANDING_EVERY_MS (24u * 3600 * 1000)
+#define LIMIT_STANDING_KEPT_MS (30LL * 24 * 3600 * 1000)
+/* One statement of a scan; names in a database's setting `expected`. */
+#define LIMIT_STANDING_STATEMENT_MS 10000u
+#define LIMIT_STANDING_EXPECTED 64u
 /* A probe's grants last no longer: longer ones are access like anybody's to whoever counts them. */
 #define LIMIT_PROBE_GRANT_MS (10LL * 60 * 1000)
 /* Webhooks. The cluster remembers how far each one's deliveries have come. */

@@ -73,7 +73,8 @@ enum store_event_type {
     STORE_EVENT_ACCOUNT_BOUND = 50,
     STORE_EVENT_ACCOUNT_REMOVED = 51,
     STORE_EVENT_DOOR_TESTED = 52,
-    STORE_EVENT_LAST = STORE_EVENT_DOOR_TESTED
+    STORE_EVENT_STANDING_SCANNED = 53,
+    STORE_EVENT_LAST = STORE_EVENT_STANDING_SCANNED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -207,6 +208,8 @@ const struct object *store_object(const struct store *store, enum object_kind ki
 const struct object *store_object_at(const struct store *store, enum object_kind kind, uint32_t i);
 /* The place of the first one whose name is not less than `name`. */
 uint32_t store_object_from(const struct store *store, enum object_kind kind, struct slice name);
+/* How somebody is shut out: "offboarded", "locked" or "disabled". NULL: they are not. */
+const char *store_leaver_state(const struct store *store, struct slice principal, int64_t now_ms);
 /* Whether a lock denies the query. */
 bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms);
 

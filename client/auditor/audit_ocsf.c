@@ -92,6 +92,7 @@ static const struct mapping mappings[] = {
     {"EVENT_ACCOUNT_BOUND", ENTITY, CREATE, "account", "name", LOW},
     {"EVENT_ACCOUNT_REMOVED", ENTITY, DELETE, "account", "name", LOW},
     {"EVENT_DOOR_TESTED", ENTITY, UPDATE, "door", "door", INFORMATIONAL},
+    {"EVENT_STANDING_SCANNED", ENTITY, UPDATE, "standing", "resource", LOW},
 };
 
 static struct mapping mapping_of(const json_t *event)

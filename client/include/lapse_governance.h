@@ -277,6 +277,79 @@ lapse_result lapse_list_reviews_async(struct lapse_client *client, const struct 
                                       uint32_t timeout_ms, lapse_list_reviews_cb callback, void *arg,
                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* ---- Standing access: what people have at databases without Lapse */
+
+struct lapse_report_standing_args {
+    const char *request_id;
+    struct lapse_standing_scan scan; /* without what the cluster sets; at most 12 KiB when encoded */
+};
+
+/* Records what has changed at a database. PERMISSION_DENIED: the caller may not guard the resource. RESOURCE_EXHAUSTED: too many reports, findings or databases. */
+lapse_result lapse_report_standing(struct lapse_client *client, const struct lapse_report_standing_args *args,
+                                   uint32_t timeout_ms, struct lapse_change *result,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_report_standing_async(struct lapse_client *client, const struct lapse_report_standing_args *args,
+                                         uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                         struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_standing_scan_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_standing_scan *scans;
+    size_t n_scans;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_standing_scan_list_free(struct lapse_standing_scan_list *list);
+typedef void (*lapse_list_standing_scans_cb)(void *arg, const struct lapse_standing_scan_list *result,
+                                             const struct lapse_error *error);
+/* Operators and auditors get all databases, an enforcement point those that it has reported. */
+lapse_result lapse_list_standing_scans(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                       uint32_t timeout_ms, struct lapse_standing_scan_list *result,
+                                       struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_standing_scans_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                             uint32_t timeout_ms, lapse_list_standing_scans_cb callback, void *arg,
+                                             struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_standing_finding_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_standing_finding *findings;
+    size_t n_findings;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_standing_finding_list_free(struct lapse_standing_finding_list *list);
+typedef void (*lapse_list_standing_findings_cb)(void *arg, const struct lapse_standing_finding_list *result,
+                                                const struct lapse_error *error);
+/* Likewise. With the name of a scan as the prefix: the findings of that database. */
+lapse_result lapse_list_standing_findings(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                          uint32_t timeout_ms, struct lapse_standing_finding_list *result,
+                                          struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_standing_findings_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                                uint32_t timeout_ms, lapse_list_standing_findings_cb callback,
+                                                void *arg, struct lapse_call **call,
+                                                struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_find_leavers_args {
+    const char *const *names; /* at most 64 */
+    size_t n_names;
+};
+
+struct lapse_leavers {
+    const char *const *states; /* for each name: "offboarded", "locked", "disabled" or "no" */
+    size_t n_states;
+};
+void lapse_leavers_free(struct lapse_leavers *leavers);
+typedef void (*lapse_find_leavers_cb)(void *arg, const struct lapse_leavers *result, const struct lapse_error *error);
+/* Which of these people are shut out of Lapse. By enforcement points, operators and auditors. */
+lapse_result lapse_find_leavers(struct lapse_client *client, const struct lapse_find_leavers_args *args,
+                                uint32_t timeout_ms, struct lapse_leavers *result,
+                                struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_find_leavers_async(struct lapse_client *client, const struct lapse_find_leavers_args *args,
+                                      uint32_t timeout_ms, lapse_find_leavers_cb callback, void *arg,
+                                      struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
 #ifdef __cplusplus
 }
 #endif

@@ -446,6 +446,35 @@ struct lapse_name_owner {
     uint64_t revision;
 };
 
+/* Something that an account has at a database without Lapse. Texts are one line without invisible characters. */
+struct lapse_standing_finding {
+    const char *kind;      /* "left", "superuser", "login", "membership", "owner", "right", "default" */
+    const char *account;   /* as the server calls it, at most 256 bytes; "PUBLIC": everybody */
+    const char *detail;    /* what it has, at most 512 bytes; these three identify a finding */
+    bool expected;         /* the enforcement point's settings name the account as a known one */
+    bool gone;             /* in a scan's changes: it isn't there any more */
+    int64_t first_seen_ms; /* set by the cluster: when it was first reported */
+    const char *scan;      /* likewise: the name of its scan */
+};
+
+/* What an enforcement point knows about standing access at one database. */
+struct lapse_standing_scan {
+    const char *resource;
+    const char *program;  /* "proxy" or "provisioner" */
+    const char *database; /* as its settings call it; these three and the reporter identify a scan */
+    uint32_t every_ms;    /* the next report comes within this time, at most a day; after twice as long it is silent */
+    const char *problem;  /* why the list may be incomplete or out of date, at most 512 bytes; "": it is complete */
+    bool more;            /* more changes follow at once */
+    const struct lapse_standing_finding *changes; /* in a report and its event only; at most 64 */
+    size_t n_changes;
+    /* The rest is set by the cluster. */
+    const char *name; /* the prefix of its findings in a list */
+    const char *reported_by;
+    int64_t first_ms, reported_ms, complete_ms; /* the first report, the latest, the latest complete one (0: none) */
+    uint32_t findings;                          /* how many the cluster has, expected ones included */
+    int64_t paid_until_ms;                      /* reports are refused while this is too far ahead */
+};
+
 /* What a probe has found out at one door: it asks for access, and lets it end, to see from outside whether it does. */
 struct lapse_door_report {
     const char *door;     /* letters, digits, "-", "_" and ".", at most 64; so is `kind` */
@@ -530,7 +559,8 @@ enum lapse_event_type {
     LAPSE_EVENT_NAME_FREED = 49,
     LAPSE_EVENT_ACCOUNT_BOUND = 50,   /* which person an account at an issuer is */
     LAPSE_EVENT_ACCOUNT_REMOVED = 51, /* nobody; or it was expected, and didn't come */
-    LAPSE_EVENT_DOOR_TESTED = 52      /* what a probe has found out since its last report */
+    LAPSE_EVENT_DOOR_TESTED = 52,     /* what a probe has found out since its last report */
+    LAPSE_EVENT_STANDING_SCANNED = 53 /* what has changed in the standing access at a database */
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -569,6 +599,7 @@ struct lapse_event {
     uint32_t level; /* INITIALIZED, LEVEL_RAISED: the feature level; 0: the first */
     struct lapse_account account;
     struct lapse_door_report door;
+    struct lapse_standing_scan standing;
 };
 
 #ifdef __cplusplus

@@ -216,6 +216,7 @@ void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE])
 #define LOCKS "/lapse.v1.Locks/"
 #define ELIGIBILITIES "/lapse.v1.Eligibilities/"
 #define REVIEWS "/lapse.v1.Reviews/"
+#define STANDING "/lapse.v1.Standing/"
 #define LOGINS "/lapse.v1.Logins/"
 #define CHANGE(name, path, args)                                                                                       \
     CALL(name, path, schema_##args, lapse_##args, schema_change, lapse_change, lapse_change_cb,                        \
@@ -249,6 +250,10 @@ READ(list_locks, LOCKS "List", list_objects_args, lock_list, lapse_list_locks_cb
 READ(list_eligibilities, ELIGIBILITIES "List", list_objects_args, eligibility_list, lapse_list_eligibilities_cb)
 READ(list_campaigns, ELIGIBILITIES "ListCampaigns", list_objects_args, campaign_list, lapse_list_campaigns_cb)
 READ(list_reviews, REVIEWS "List", list_objects_args, review_list, lapse_list_reviews_cb)
+CHANGE(report_standing, STANDING "Report", report_standing_args)
+READ(list_standing_scans, STANDING "ListScans", list_objects_args, standing_scan_list, lapse_list_standing_scans_cb)
+READ(list_standing_findings, STANDING "ListFindings", list_objects_args, standing_finding_list, lapse_list_standing_findings_cb)
+READ(find_leavers, STANDING "FindLeavers", find_leavers_args, leavers, lapse_find_leavers_cb)
 READ(list_logins, LOGINS "List", list_objects_args, login_list, lapse_list_logins_cb)
 READ(list_issuers, LOGINS "ListIssuers", list_objects_args, issuer_list, lapse_list_issuers_cb)
 READ(try_issuer, LOGINS "TryIssuer", try_issuer_args, issuer_trial, lapse_try_issuer_cb)
@@ -259,6 +264,9 @@ FREE(lock_list)
 FREE(eligibility_list)
 FREE(campaign_list)
 FREE(review_list)
+FREE(standing_scan_list)
+FREE(standing_finding_list)
+FREE(leavers)
 FREE(login_list)
 FREE(issuer_list)
 FREE(issuer_trial)

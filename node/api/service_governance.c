@@ -203,6 +203,42 @@ static lapse_result prepare_add_account(const struct unary_request *request, str
     return result;
 }
 
+/* --- standing access ---------------------------------------------------------------------------------------------- */
+
+static lapse_result prepare_report_standing(const struct unary_request *request, struct core_call *call,
+                                            struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_REPORT_STANDING};
+    DECODE(lapse_v1_ReportStandingRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result = parse_nested(request->bytes, lapse_v1_ReportStandingRequest_scan_tag, "scan", &command.value, error);
+    if (lapse_is_ok(result))
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    free(message);
+    return result;
+}
+
+/* The names come from a database, so an invalid one is no error: it is nobody's. */
+static lapse_result prepare_find_leavers(const struct unary_request *request, struct core_call *call,
+                                         struct lapse_error *error)
+{
+    struct buf names;
+    DECODE(lapse_v1_FindLeaversRequest, message, request->bytes, error);
+    buf_init(&names, sizeof message->names);
+    for (size_t i = 0; lapse_is_ok(result) && i < message->names_count; i++) {
+        char *name = message->names[i];
+        struct lapse_error invalid;
+        if (!lapse_is_ok(principal_make(name, call->own, "name", &invalid)))
+            *name = '\0';
+        result = buf_append(&names, name, strlen(name) + 1);
+    }
+    if (lapse_is_ok(result) && names.len > 0)
+        call->find.name = core_call_keep(call, (const char *)names.data, names.len);
+    buf_free(&names);
+    free(message);
+    return result;
+}
+
 /* --- lists -------------------------------------------------------------------------------------------------------- */
 
 /* A page ends with a name of its list: one of another prefix would begin a page that is empty, or not the next one. */
@@ -248,6 +284,10 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Eligibilities/ListCampaigns", CORE_OBJECTS, prepare_list, .list = OBJECT_CAMPAIGN),
     UNARY_METHOD("/lapse.v1.Reviews/Close", CORE_CHANGE, prepare_close_review),
     UNARY_METHOD("/lapse.v1.Reviews/List", CORE_OBJECTS, prepare_list, .list = OBJECT_REVIEW),
+    UNARY_METHOD("/lapse.v1.Standing/Report", CORE_CHANGE, prepare_report_standing),
+    UNARY_METHOD("/lapse.v1.Standing/ListScans", CORE_OBJECTS, prepare_list, .list = OBJECT_STANDING_SCAN),
+    UNARY_METHOD("/lapse.v1.Standing/ListFindings", CORE_OBJECTS, prepare_list, .list = OBJECT_STANDING_FINDING),
+    UNARY_METHOD("/lapse.v1.Standing/FindLeavers", CORE_FIND_LEAVERS, prepare_find_leavers),
     UNARY_METHOD("/lapse.v1.Logins/List", CORE_OBJECTS, prepare_list, .list = OBJECT_LOGIN),
     UNARY_METHOD("/lapse.v1.Logins/LogOut", CORE_CHANGE, prepare_log_out),
     UNARY_METHOD("/lapse.v1.Logins/PutIssuer", CORE_CHANGE, prepare_put_issuer),

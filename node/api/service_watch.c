@@ -38,6 +38,9 @@ static void on_judged(struct subscription *subscription)
 
 static bool wants(struct subscription *subscription, const struct ring_event *event)
 {
+    if (event->type == STORE_EVENT_STANDING_SCANNED &&
+        (subscription->asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
+        return false; /* it names the ways around Lapse */
     if (watch_of(subscription)->wants_all)
         return true;
     if (event->state == 0)

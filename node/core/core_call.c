@@ -262,6 +262,7 @@ static const struct {
     [CORE_STATUS] = {core_cluster_status},
     [CORE_ROLES] = {core_cluster_roles, .quorum = true, .stale = true},
     [CORE_FIND] = {core_find, .quorum = true, .stale = true, .is_long = true},
+    [CORE_FIND_LEAVERS] = {core_find_leavers, .quorum = true},
     [CORE_TRANSFER] = {core_cluster_transfer},
     [CORE_ADD_NODE] = {core_cluster_add_node},
     [CORE_REMOVE_NODE] = {core_cluster_remove_node},

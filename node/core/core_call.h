@@ -12,24 +12,25 @@
 #include "raft/replica/replica.h"
 
 enum core_op {
-    CORE_WRITE,       /* `command` -> MutationResponse */
-    CORE_SET_ROLES,   /* `command` of the cluster itself -> SetRolesResponse */
-    CORE_SEED_ROLES,  /* the same without a caller: in the name of the cluster's first operator (`lapsed --dev`) */
-    CORE_GET,         /* `grant` -> GetResponse */
-    CORE_LIST,        /* `scan` -> ListResponse */
-    CORE_CHECK,       /* `check` -> CheckResponse */
-    CORE_EXPLAIN,     /* `explain` -> ExplainResponse */
-    CORE_EVALUATE,    /* the same without a caller: who asks was admitted by the configuration (http_evaluation.h) */
-    CORE_CALLER,      /* -> `roles`; without a quorum, unless there are none */
-    CORE_STATUS,      /* -> StatusResponse; answered without a quorum */
-    CORE_ROLES,       /* -> ListRolesResponse */
-    CORE_FIND,        /* `find` -> FindResponse */
-    CORE_TRANSFER,    /* `node` -> TransferLeadershipResponse */
-    CORE_ADD_NODE,    /* `node` -> AddNodeResponse; likewise on the leader only */
-    CORE_REMOVE_NODE, /* `node` -> RemoveNodeResponse */
-    CORE_UPGRADE,     /* `upgrade`, and `command` if there is anything to raise -> UpgradeResponse; likewise */
-    CORE_WATCH_OPEN,  /* -> `revision`, `epoch`, `time_ms`, and what the caller may see; linearizable */
-    CORE_GUARD_OPEN,  /* the same for an enforcement point; PERMISSION_DENIED unless the caller may guard all of `scope`
+    CORE_WRITE,        /* `command` -> MutationResponse */
+    CORE_SET_ROLES,    /* `command` of the cluster itself -> SetRolesResponse */
+    CORE_SEED_ROLES,   /* the same without a caller: in the name of the cluster's first operator (`lapsed --dev`) */
+    CORE_GET,          /* `grant` -> GetResponse */
+    CORE_LIST,         /* `scan` -> ListResponse */
+    CORE_CHECK,        /* `check` -> CheckResponse */
+    CORE_EXPLAIN,      /* `explain` -> ExplainResponse */
+    CORE_EVALUATE,     /* the same without a caller: who asks was admitted by the configuration (http_evaluation.h) */
+    CORE_CALLER,       /* -> `roles`; without a quorum, unless there are none */
+    CORE_STATUS,       /* -> StatusResponse; answered without a quorum */
+    CORE_ROLES,        /* -> ListRolesResponse */
+    CORE_FIND,         /* `find` -> FindResponse */
+    CORE_FIND_LEAVERS, /* `find.name`: names, a NUL behind each -> FindLeaversResponse */
+    CORE_TRANSFER,     /* `node` -> TransferLeadershipResponse */
+    CORE_ADD_NODE,     /* `node` -> AddNodeResponse; likewise on the leader only */
+    CORE_REMOVE_NODE,  /* `node` -> RemoveNodeResponse */
+    CORE_UPGRADE,      /* `upgrade`, and `command` if there is anything to raise -> UpgradeResponse; likewise */
+    CORE_WATCH_OPEN,   /* -> `revision`, `epoch`, `time_ms`, and what the caller may see; linearizable */
+    CORE_GUARD_OPEN, /* the same for an enforcement point; PERMISSION_DENIED unless the caller may guard all of `scope`
                        */
     CORE_REVOKE_MATCHING, /* `command` -> RevokeMatchingResponse */
     CORE_REVOKE_FOLLOW,   /* `command` of a revocation -> its first RevokeProgress, `barrier` and `version` */

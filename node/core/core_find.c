@@ -9,6 +9,7 @@
 #include "proto/api/codec.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/cluster.pb.h"
+#include "proto/lapse/v1/governance.pb.h"
 #include "proto/policy/policy.h"
 
 struct near {
@@ -103,4 +104,24 @@ void core_find(struct core_call *call)
                 search.known = search.known || resource_covers(search.name, pattern);
     }
     answer(call, &search);
+}
+
+/* Enforcement points are told of all locks anyway. */
+void core_find_leavers(struct core_call *call)
+{
+    lapse_v1_FindLeaversResponse message = {.states_count = 0};
+    if ((call->roles & (ROLE_ENFORCER | ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
+        core_call_refuse(
+            call, LAPSE_PERMISSION_DENIED,
+            "only enforcement points, operators and auditors may ask who has left: ask an operator for the role");
+        return;
+    }
+    for (size_t at = 0; at < call->find.name.len;) {
+        const struct slice name = slice_str((const char *)call->find.name.data + at);
+        const char *state = store_leaver_state(core_call_store(call), name, call->time_ms);
+        (void)snprintf(message.states[message.states_count++], sizeof message.states[0], "%s",
+                       state == NULL ? "no" : state);
+        at += name.len + 1;
+    }
+    core_call_finish(call, proto_encode(lapse_v1_FindLeaversResponse_fields, &message, &call->response));
 }

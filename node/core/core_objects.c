@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "node/core/core_internal.h"
+#include "proto/grant/standing.h"
 #include "proto/policy/policy.h"
 
 /* Who may see all of a kind. */
@@ -92,15 +93,19 @@ static lapse_result add_objects(struct core_call *call, struct slice *last)
     return result;
 }
 
-/* Names of logins begin with whose they are: everybody sees their own. */
+/* Names of logins and of standing access begin with whose they are: everybody sees their own. */
 static bool list_own(struct core_call *call)
 {
     char own[LIMIT_PRINCIPAL + 2];
-    if (call->scan.kind != OBJECT_LOGIN)
+    const bool is_standing = call->scan.kind == OBJECT_STANDING_SCAN || call->scan.kind == OBJECT_STANDING_FINDING;
+    if (is_standing && (call->roles & ROLE_ENFORCER) != 0)
+        standing_reporter_prefix(slice_str(call->principal), own);
+    else if (call->scan.kind == OBJECT_LOGIN)
+        (void)snprintf(own, sizeof own, "%s ", call->principal);
+    else
         return false;
-    int len = snprintf(own, sizeof own, "%s ", call->principal);
     if (!slice_starts_with(call->scan.prefix, slice_str(own)))
-        call->scan.prefix = core_call_keep(call, own, (size_t)len);
+        call->scan.prefix = core_call_keep(call, own, strlen(own));
     return true;
 }
 

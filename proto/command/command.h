@@ -59,7 +59,8 @@ enum command_type {
     COMMAND_REMOVE_ACCOUNT = 45,       /* `name`, `text` */
     COMMAND_ALLOW_FAR_NODES = 46,      /* internal, for good: leases may rest on older evidence (0010, P4) */
     COMMAND_REPORT_DOOR = 47,          /* `value`: a lapse.v1.DoorReport; by a prober */
-    COMMAND_LAST = COMMAND_REPORT_DOOR
+    COMMAND_REPORT_STANDING = 48,      /* `value`: a lapse.v1.StandingScan; by an enforcement point */
+    COMMAND_LAST = COMMAND_REPORT_STANDING
 };
 
 /* Roles as a bit set. A principal without a binding has none and is denied everything. */

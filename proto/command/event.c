@@ -81,7 +81,8 @@ void event_write_later_object(struct wire_writer *out, uint32_t number, const st
                                                   [OBJECT_LOGIN] = FIELD_EVENT_LOGIN,
                                                   [OBJECT_NAME_OWNER] = FIELD_EVENT_NAME_OWNER,
                                                   [OBJECT_ACCOUNT] = FIELD_EVENT_ACCOUNT,
-                                                  [OBJECT_DOOR] = FIELD_EVENT_DOOR};
+                                                  [OBJECT_DOOR] = FIELD_EVENT_DOOR,
+                                                  [OBJECT_STANDING_SCAN] = FIELD_EVENT_STANDING};
     if (event->object == NULL || fields[event->object->kind] == 0)
         return;
     CHECK(fields[event->object->kind] >= number);

@@ -26,6 +26,7 @@ static const struct inner {
     {LEVEL_ISSUER, FIELD_ISSUER_WORKLOADS, LEVEL_WORKLOAD_RULE},
     {LEVEL_PERSON_RULE, FIELD_PERSON_RULE_WHEN, LEVEL_CLAIM_TEST},
     {LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_WHEN, LEVEL_CLAIM_TEST},
+    {LEVEL_STANDING_SCAN, FIELD_STANDING_SCAN_CHANGES, LEVEL_STANDING_FINDING},
 };
 
 /* Which part `value` is, by the type of command; LEVEL_PARTS: no message that grows. */
@@ -49,6 +50,8 @@ static enum level_part value_of(uint64_t type)
         return LEVEL_ACCOUNT;
     case COMMAND_REPORT_DOOR:
         return LEVEL_DOOR_REPORT;
+    case COMMAND_REPORT_STANDING:
+        return LEVEL_STANDING_SCAN;
     default:
         return LEVEL_PARTS;
     }

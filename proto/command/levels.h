@@ -23,6 +23,8 @@
 #define LEVEL_REGIONS 4u
 /* Who tests from outside whether access ends (the role prober, and what it reports). */
 #define LEVEL_PROBES 4u
+/* Enforcement points report standing access at databases (0063). */
+#define LEVEL_STANDING_ACCESS 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"
@@ -52,6 +54,8 @@ enum level_part {
     LEVEL_LOGIN,
     LEVEL_ACCOUNT,
     LEVEL_DOOR_REPORT,
+    LEVEL_STANDING_SCAN,
+    LEVEL_STANDING_FINDING,
     LEVEL_PARTS
 };
 

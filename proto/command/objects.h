@@ -25,6 +25,8 @@ enum object_kind {
     OBJECT_ACCOUNT = 11,
     OBJECT_POINT_OWNER = 12,
     OBJECT_DOOR = 13,
+    OBJECT_STANDING_SCAN = 14,    /* lapse.v1.StandingScan, without changes */
+    OBJECT_STANDING_FINDING = 15, /* lapse.v1.StandingFinding */
     OBJECT_KINDS
 };
 

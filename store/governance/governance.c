@@ -16,6 +16,8 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_POINT_OWNER] = &point_owner_module,
     [OBJECT_ACCOUNT] = &account_module,
     [OBJECT_DOOR] = &door_module,
+    [OBJECT_STANDING_SCAN] = &standing_scan_module,
+    [OBJECT_STANDING_FINDING] = &standing_finding_module,
 };
 
 /* Which module checks a command's form, and which carries it out. The caller's permission is checked here,
@@ -56,6 +58,7 @@ static const struct {
     [COMMAND_REMOVE_ACCOUNT] = {accounts_validate, accounts_apply},
     [COMMAND_ALLOW_FAR_NODES] = {NULL, far_nodes_apply},
     [COMMAND_REPORT_DOOR] = {doors_validate, doors_apply},
+    [COMMAND_REPORT_STANDING] = {standing_validate, standing_apply},
 };
 
 lapse_result governance_validate(const struct command *command, struct lapse_error *error)

@@ -16,6 +16,7 @@
  *   accounts.c      which person an account at an issuer belongs to
  *   issuers.c       who is trusted to say who somebody is
  *   doors.c         what each prober reported last
+ *   standing.c      what people have at databases without Lapse
  *   certificates.c  when the certificates end that operators keep offline
  *   feature_level.c what the log may hold: a number in the store
  *
@@ -226,6 +227,11 @@ lapse_result cluster_time_apply(struct apply *apply) LAPSE_MUST_USE;
 /* doors.c */
 lapse_result doors_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result doors_apply(struct apply *apply) LAPSE_MUST_USE;
+
+/* standing.c */
+extern const struct object_module standing_scan_module, standing_finding_module;
+lapse_result standing_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result standing_apply(struct apply *apply) LAPSE_MUST_USE;
 
 /* ALLOW_FAR_NODES: cluster.c */
 lapse_result far_nodes_apply(struct apply *apply) LAPSE_MUST_USE;

@@ -16,6 +16,7 @@
 #define REQUESTER_OR_SUBJECT_TOKEN "only its requester or subject may have its token"
 #define OPERATOR_OR_SUBJECT "only an operator or who is in it may; ask an operator"
 #define PROBERS "only who tests whether access ends reports about doors; ask an operator for the role prober"
+#define SCANNERS "only enforcement points report standing access; ask an operator for the role enforcer"
 #define CLUSTER "only the cluster itself may"
 
 #define MAY_REVOKE (BY_OPERATOR | BY_ITS_APPROVER | BY_THE_REQUESTER)
@@ -93,6 +94,7 @@ static const struct transition transitions[] = {
     {COMMAND_REMOVE_ACCOUNT, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ACCOUNT_REMOVED, OPERATORS},
     {COMMAND_ALLOW_FAR_NODES, GRANT_NONE, BY_CLUSTER, GRANT_NONE, 0, CLUSTER},
     {COMMAND_REPORT_DOOR, GRANT_NONE, BY_PROBER, GRANT_NONE, STORE_EVENT_DOOR_TESTED, PROBERS},
+    {COMMAND_REPORT_STANDING, GRANT_NONE, BY_ENFORCER, GRANT_NONE, STORE_EVENT_STANDING_SCANNED, SCANNERS},
 };
 
 const struct transition *transitions_at(size_t n)
@@ -157,7 +159,8 @@ const char *command_name(int command)
                                         "ADD_ACCOUNT",
                                         "REMOVE_ACCOUNT",
                                         "ALLOW_FAR_NODES",
-                                        "REPORT_DOOR"};
+                                        "REPORT_DOOR",
+                                        "REPORT_STANDING"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

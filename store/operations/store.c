@@ -71,7 +71,8 @@ const char *store_event_name(enum store_event_type type)
                                         "NAME_FREED",
                                         "ACCOUNT_BOUND",
                                         "ACCOUNT_REMOVED",
-                                        "DOOR_TESTED"};
+                                        "DOOR_TESTED",
+                                        "STANDING_SCANNED"};
     return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
 }
 

@@ -25,6 +25,8 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_POINT_OWNER] = LIMIT_POINT_OWNERS,
         [OBJECT_ACCOUNT] = LIMIT_ACCOUNTS,
         [OBJECT_DOOR] = LIMIT_DOORS,
+        [OBJECT_STANDING_SCAN] = LIMIT_STANDING_SCANS,
+        [OBJECT_STANDING_FINDING] = LIMIT_STANDING_FINDINGS,
     };
     return most[kind];
 }

@@ -34,6 +34,7 @@ static const struct about {
     {FIELD_EVENT_REVIEW, REVIEW_NAME, REVIEW_SUBJECT, REVIEW_RESOURCE, 0},
     {FIELD_EVENT_RECEIPTS, 0, 0, 0, FIELD_RECEIPT_BARRIER},
     {FIELD_EVENT_DOOR, 0, 0, DOOR_REPORT_RESOURCE, 0},
+    {FIELD_EVENT_STANDING, 0, 0, FIELD_STANDING_SCAN_RESOURCE, 0},
 };
 
 static const struct about *about_of(uint32_t message)

@@ -11,6 +11,8 @@
 #include "proto/command/levels.h"
 #include "proto/api/json.h"
 #include "proto/grant/lock.h"
+#include "proto/grant/standing.h"
+#include "proto/model.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/issuer.h"
 #include "tests/fuzz/fuzz_command.h"
@@ -300,6 +302,30 @@ static void door(struct story *story)
     tell_seed(story, "report-door", fixture_report_door("user:ops", &report));
 }
 
+static void standing(struct story *story)
+{
+    static uint8_t room[256];
+    const struct standing_finding finding = {
+        .kind = slice_str("login"), .account = slice_str("dev1"), .detail = slice_str("may log in")};
+    const struct standing_scan scan = {.resource = slice_str("db/prod/orders"),
+                                       .program = slice_str("proxy"),
+                                       .database = slice_str("orders"),
+                                       .every_ms = 3600000};
+    struct command bind = by_ops(COMMAND_SET_ROLES, "", ""), command = by_ops(COMMAND_REPORT_STANDING, "", "");
+    struct buf bytes;
+    buf_init(&bytes, sizeof room);
+    struct wire_writer writer = wire_writer(&bytes);
+    standing_scan_write(&writer, &scan);
+    standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
+    CHECK(!writer.failed);
+    command.value = slice_of(memcpy(room, bytes.data, bytes.len), bytes.len);
+    buf_free(&bytes);
+    bind.member = command.principal = slice_str("spiffe://a/proxy");
+    bind.roles = ROLE_ENFORCER;
+    tell(story, bind);
+    tell_seed(story, "report-standing", command);
+}
+
 static void new_epoch(struct story *story)
 {
     const uint64_t epoch = epoch_after(store_epoch(story->store), 0, 1);
@@ -369,6 +395,7 @@ void seed_events(void)
     owned_point(&story);
     far_nodes(&story);
     door(&story);
+    standing(&story);
     new_epoch(&story);
     wrong_clocks(&story);
     seed_governed_snapshot(story.store);

@@ -4,6 +4,7 @@
 #include "proto/command/levels.h"
 #include "proto/grant/door_report.h"
 #include "proto/grant/lock.h"
+#include "proto/grant/standing.h"
 #include "proto/model.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
@@ -435,6 +436,32 @@ static void report_door(struct random_commands *world, struct command *command)
     command->value = buf_slice(&world->value);
 }
 
+/* Few findings, so that they come, change and go again. */
+static void report_standing(struct random_commands *world, struct command *command)
+{
+    struct buf changes;
+    buf_init(&changes, LIMIT_STANDING_REPORT_BYTES);
+    struct wire_writer writer = wire_writer(&changes);
+    for (uint32_t n = random_pick(world, 4); n > 0; n--) {
+        struct standing_finding finding = {.kind = slice_str("login"), .detail = slice_str("may log in")};
+        finding.account = PICK(world, titles);
+        finding.expected = random_chance(world, 20);
+        finding.gone = random_chance(world, 40);
+        standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
+    }
+    struct standing_scan scan = {.program = slice_str("proxy"),
+                                 .database = slice_str("orders"),
+                                 .every_ms = 1000,
+                                 .changes = buf_slice(&changes)};
+    scan.resource = slice_str(random_chance(world, 80) ? "db/prod/orders" : "web/shop");
+    scan.problem = slice_str(random_chance(world, 20) ? "the server is down" : "");
+    writer = wire_writer(random_value(world));
+    standing_scan_write(&writer, &scan);
+    buf_free(&changes);
+    command->principal = random_chance(world, 80) ? slice_str("user:ep") : random_person(world);
+    command->value = buf_slice(&world->value);
+}
+
 static void fill(struct random_commands *world, struct command *command)
 {
     switch (command->type) {
@@ -465,6 +492,9 @@ static void fill(struct random_commands *world, struct command *command)
         *command = fixture_advance(1 + random_pick(world, random_chance(world, 50) ? 2 : 40));
         break;
     case COMMAND_ALLOW_FAR_NODES:
+        break;
+    case COMMAND_REPORT_STANDING:
+        report_standing(world, command);
         break;
     case COMMAND_REPORT_DOOR:
         report_door(world, command);
@@ -522,6 +552,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_DOUBT_TIME, 1},
         {COMMAND_ALLOW_FAR_NODES, 1},
         {COMMAND_REPORT_DOOR, 20},
+        {COMMAND_REPORT_STANDING, 20},
         {COMMAND_SET_TIME, 20},
         {COMMAND_LOG_IN, 60},
         {COMMAND_RENEW_LOGIN, 30},
