@@ -306,6 +306,30 @@
 #define LIMIT_PROBE_GRANT_MS (10LL * 60 * 1000)
 /* Webhooks. The cluster remembers how far each one's deliveries have come. */
 #define LIMIT_HOOKS 64u
+/* Holds, and the people in all of them (0059). A hold's name and a principal together are the name of an object. */
+#define LIMIT_HOLDS 256u
+#define LIMIT_HELD 131072u
+#define LIMIT_HOLD_NAME 56
+/* Lifecycle settings: default and greatest value. */
+#define LIMIT_MOVERS_DEFAULT 5u
+#define LIMIT_MOVERS_MAX 1000u
+#define LIMIT_LEAVERS_DEFAULT 10u
+#define LIMIT_LEAVERS_MAX LIMIT_ACCOUNTS
+#define LIMIT_LEAVERS_KEPT_MS_DEFAULT (30LL * 24 * 3600 * 1000)
+#define LIMIT_LEAVERS_KEPT_MS_MAX (366LL * 24 * 3600 * 1000)
+/* Movers count against their limit for this long. All causes together may end this many times the limit. */
+#define LIMIT_MOVERS_WINDOW_MS (3600LL * 1000)
+#define LIMIT_MOVERS_CAUSES 10u
+/* People whom one hold of movers lists. More are held, too, and a confirmation ends their access. */
+#define LIMIT_MOVERS_LISTED 8192u
+/* People whose grants stay because their hold was dismissed. */
+#define LIMIT_MOVERS_SPARED 32768u
+/* People who wait to be looked at one by one; with more, all grants are looked at. */
+#define LIMIT_MOVERS_QUEUED 64u
+/* Confirmed holds that are being carried out at once. */
+#define LIMIT_MOVERS_CONFIRMED 8u
+/* Grants that one slice ends with a barrier each: opening one looks at all enforcement points. */
+#define LIMIT_MOVERS_BARRIERS 100u
 /* Issuers (docs/decisions/0041-identity-tokens.md): their address and the cluster's name at them; the name of a claim,
  * and the tests of one rule; and the rules of one issuer, since each token of a workload is compared with all. */
 #define LIMIT_ISSUER_URL 256

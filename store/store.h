@@ -16,6 +16,7 @@
 #include "proto/grant/chain.h"
 #include "proto/grant/principal.h"
 #include "proto/policy/account.h"
+#include "proto/policy/lifecycle.h"
 #include "store/points.h"
 
 struct store;
@@ -74,7 +75,10 @@ enum store_event_type {
     STORE_EVENT_ACCOUNT_REMOVED = 51,
     STORE_EVENT_DOOR_TESTED = 52,
     STORE_EVENT_STANDING_SCANNED = 53,
-    STORE_EVENT_LAST = STORE_EVENT_STANDING_SCANNED
+    STORE_EVENT_LIFECYCLE_SET = 54,
+    STORE_EVENT_HOLD_OPENED = 55,
+    STORE_EVENT_HOLD_ENDED = 56,
+    STORE_EVENT_LAST = STORE_EVENT_HOLD_ENDED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -182,6 +186,8 @@ bool store_serves(const struct store *store, struct slice principal);
 const struct cluster_time *store_cluster_time(const struct store *store);
 /* Whether leases may rest on the older evidence that far nodes need (node/leases/lease.h). It never goes back. */
 bool store_has_far_nodes(const struct store *store);
+/* With the defaults for what was never set. Its slices are valid until the next apply. */
+struct lifecycle_settings store_lifecycle(const struct store *store);
 /* Visits the names that occur in the store, by `kind` (enum lock_kind): of people and workloads, of resources, or of
  * points. In any order; patterns and repeated names are visited, too. */
 typedef void (*store_name_cb)(void *arg, struct slice name);

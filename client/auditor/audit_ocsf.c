@@ -92,6 +92,9 @@ static const struct mapping mappings[] = {
     {"EVENT_ACCOUNT_BOUND", ENTITY, CREATE, "account", "name", LOW},
     {"EVENT_ACCOUNT_REMOVED", ENTITY, DELETE, "account", "name", LOW},
     {"EVENT_DOOR_TESTED", ENTITY, UPDATE, "door", "door", INFORMATIONAL},
+    {"EVENT_LIFECYCLE_SET", ENTITY, UPDATE, "lifecycle", "", MEDIUM},
+    {"EVENT_HOLD_OPENED", ENTITY, CREATE, "hold", "name", MEDIUM},
+    {"EVENT_HOLD_ENDED", ENTITY, DELETE, "hold", "name", MEDIUM},
     {"EVENT_STANDING_SCANNED", ENTITY, UPDATE, "standing", "resource", LOW},
 };
 

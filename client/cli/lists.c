@@ -22,6 +22,8 @@ LIST(accounts, lapse_list_accounts, account, name, false);
 LIST(campaigns, lapse_list_campaigns, campaign, name, false);
 LIST(eligibilities, lapse_list_eligibilities, eligibility, name, false);
 LIST(grants, lapse_list, grant, id, false);
+LIST(held, lapse_list_held, held_person, person, false);
+LIST(holds, lapse_list_holds, hold, name, false);
 LIST(issuers, lapse_list_issuers, issuer, name, false);
 LIST(locks, lapse_list_locks, lock, name, false);
 LIST(logins, lapse_list_logins, login, name, false);

@@ -350,6 +350,97 @@ lapse_result lapse_find_leavers_async(struct lapse_client *client, const struct 
                                       uint32_t timeout_ms, lapse_find_leavers_cb callback, void *arg,
                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* ---- Lifecycle: docs/lifecycle.md. Changes by operators; reading also by auditors ------------------------------- */
+
+struct lapse_get_lifecycle_args {
+    char unused; /* nothing to say; NULL will do */
+};
+struct lapse_lifecycle {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    struct lapse_lifecycle_settings settings;
+};
+void lapse_lifecycle_free(struct lapse_lifecycle *result);
+typedef void (*lapse_get_lifecycle_cb)(void *arg, const struct lapse_lifecycle *result,
+                                       const struct lapse_error *error);
+lapse_result lapse_get_lifecycle(struct lapse_client *client, const struct lapse_get_lifecycle_args *args,
+                                 uint32_t timeout_ms, struct lapse_lifecycle *result,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_get_lifecycle_async(struct lapse_client *client, const struct lapse_get_lifecycle_args *args,
+                                       uint32_t timeout_ms, lapse_get_lifecycle_cb callback, void *arg,
+                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_set_lifecycle_args {
+    const char *request_id;
+    struct lapse_lifecycle_settings settings; /* without what is the cluster's; at least one */
+};
+/* OUT_OF_RANGE names the greatest values. */
+lapse_result lapse_set_lifecycle(struct lapse_client *client, const struct lapse_set_lifecycle_args *args,
+                                 uint32_t timeout_ms, struct lapse_change *result,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_set_lifecycle_async(struct lapse_client *client, const struct lapse_set_lifecycle_args *args,
+                                       uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_hold_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_hold *holds;
+    size_t n_holds;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_hold_list_free(struct lapse_hold_list *result);
+typedef void (*lapse_list_holds_cb)(void *arg, const struct lapse_hold_list *result, const struct lapse_error *error);
+lapse_result lapse_list_holds(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                              uint32_t timeout_ms, struct lapse_hold_list *result,
+                              struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_holds_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                    uint32_t timeout_ms, lapse_list_holds_cb callback, void *arg,
+                                    struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_held_person_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_held_person *people;
+    size_t n_people;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_held_person_list_free(struct lapse_held_person_list *result);
+typedef void (*lapse_list_held_cb)(void *arg, const struct lapse_held_person_list *result,
+                                   const struct lapse_error *error);
+/* Whom holds would hit. For those of one hold, `prefix` is its name and a blank. */
+lapse_result lapse_list_held(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                             uint32_t timeout_ms, struct lapse_held_person_list *result,
+                             struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_held_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                   uint32_t timeout_ms, lapse_list_held_cb callback, void *arg,
+                                   struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_confirm_hold_args {
+    const char *request_id;
+    const char *name;
+    const char *reason;
+    uint32_t people; /* how many you have seen in it: FAILED_PRECONDITION when there are more; 0: however many */
+    enum lapse_wait wait;
+    uint32_t wait_ms;
+};
+/* Carries a hold out, as far as its cause is still there. NOT_FOUND. `wait` and its errors as for lapse_revoke. */
+lapse_result lapse_confirm_hold(struct lapse_client *client, const struct lapse_confirm_hold_args *args,
+                                uint32_t timeout_ms, struct lapse_change *result,
+                                struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_confirm_hold_async(struct lapse_client *client, const struct lapse_confirm_hold_args *args,
+                                      uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                      struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+/* Drops a hold: those whom it lists keep what they have. NOT_FOUND. */
+lapse_result lapse_dismiss_hold(struct lapse_client *client, const struct lapse_remove_args *args, uint32_t timeout_ms,
+                                struct lapse_change *result, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_dismiss_hold_async(struct lapse_client *client, const struct lapse_remove_args *args,
+                                      uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                      struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
 #ifdef __cplusplus
 }
 #endif

@@ -61,6 +61,15 @@ struct lapse_binding {
     size_t n_networks;
 };
 
+/* What let a request through. The grant ends when that is lost and nothing else allows it. */
+struct lapse_basis {
+    const char *role;                  /* "requester"; "": the grant is older than feature level 4 */
+    const char *role_group;            /* by which the requester had the role; "": by their name */
+    const char *group, *subject_group; /* by which the rule took in the requester, and another subject; likewise */
+    const char *eligibility;           /* the name of the one that the rule asked for */
+    bool outlives;                     /* its rule says that no loss ends it */
+};
+
 struct lapse_grant {
     const char *id; /* a ULID */
     enum lapse_grant_state state;
@@ -111,6 +120,7 @@ struct lapse_grant {
     int64_t access_began_ms;         /* and when the first of all that extend one another began */
     int64_t login_within_ms;         /* how long ago its approvers may have logged in; 0: however long */
     const char *login_by;            /* and how, a space between each; "": in any way */
+    struct lapse_basis basis;
 };
 
 /* What an enforcement point ends of that which it had let in, when access ends. The cluster counts on it: a revocation
@@ -211,6 +221,7 @@ struct lapse_sweep {
     uint64_t id;
     uint64_t policy_version;
     const char *binding, *label, *person;
+    const char *hold; /* instead of a filter: the hold that an operator has confirmed */
 };
 
 struct lapse_role_binding {
@@ -277,6 +288,7 @@ struct lapse_policy_rule {
     int64_t login_within_ms; /* what requester and approvers have to show of their login */
     const char *const *login_by;
     size_t n_login_by;
+    bool outlives_basis; /* its grants go on when what let them through is lost */
 };
 
 struct lapse_policy {
@@ -489,6 +501,41 @@ struct lapse_door_report {
     const char *finding;                                    /* the latest fault in words, at most 512 bytes; "": none */
 };
 
+/* How much the cluster ends by itself, before it waits for an operator. In a call, 0 leaves a setting as it is. */
+struct lapse_lifecycle_settings {
+    uint32_t movers_max;     /* people whose access one cause may end within an hour; at most 1000 */
+    uint32_t leavers_max;    /* people whom one sender may disable within an hour */
+    int64_t leavers_kept_ms; /* how long a disabled person keeps roles and eligibility */
+    const char *set_by;      /* the cluster's, as `revision`; "": these are the defaults */
+    uint64_t revision;
+};
+
+enum lapse_hold_kind {
+    LAPSE_HOLD_KIND_UNSPECIFIED = 0,
+    LAPSE_HOLD_MOVERS = 1, /* grants that have lost their basis */
+    LAPSE_HOLD_LEAVERS = 2 /* people whom a sender wants disabled */
+};
+
+/* A change that would hit too many people, and waits for an operator. */
+struct lapse_hold {
+    const char *name; /* its cause: "group:dba", "policy:prod", ... */
+    enum lapse_hold_kind kind;
+    const char *reason;
+    uint32_t people;
+    int64_t opened_ms;
+    uint64_t revision;
+    const char *ended; /* in the event HOLD_ENDED only: "CONFIRMED", "DISMISSED", "RESOLVED" */
+};
+
+/* Somebody whom a hold would hit. */
+struct lapse_held_person {
+    const char *name; /* the hold's name, a blank, and the person */
+    const char *person, *reason;
+    uint32_t grants;                 /* how many would end, */
+    const char *grant_id, *resource; /* and the first of them */
+    int64_t since_ms;
+};
+
 /* How the present epoch of a cluster began, after a restore. `opened_ms` 0: closed, only operators are served. */
 struct lapse_epoch_start {
     const char *cluster;
@@ -557,10 +604,13 @@ enum lapse_event_type {
     LAPSE_EVENT_ISSUER_PUT = 47,
     LAPSE_EVENT_ISSUER_REMOVED = 48,
     LAPSE_EVENT_NAME_FREED = 49,
-    LAPSE_EVENT_ACCOUNT_BOUND = 50,   /* which person an account at an issuer is */
-    LAPSE_EVENT_ACCOUNT_REMOVED = 51, /* nobody; or it was expected, and didn't come */
-    LAPSE_EVENT_DOOR_TESTED = 52,     /* what a probe has found out since its last report */
-    LAPSE_EVENT_STANDING_SCANNED = 53 /* what has changed in the standing access at a database */
+    LAPSE_EVENT_ACCOUNT_BOUND = 50,    /* which person an account at an issuer is */
+    LAPSE_EVENT_ACCOUNT_REMOVED = 51,  /* nobody; or it was expected, and didn't come */
+    LAPSE_EVENT_DOOR_TESTED = 52,      /* what a probe has found out since its last report */
+    LAPSE_EVENT_STANDING_SCANNED = 53, /* what has changed in the standing access at a database */
+    LAPSE_EVENT_LIFECYCLE_SET = 54,
+    LAPSE_EVENT_HOLD_OPENED = 55, /* a change would hit too many people, and waits for an operator */
+    LAPSE_EVENT_HOLD_ENDED = 56
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -600,6 +650,8 @@ struct lapse_event {
     struct lapse_account account;
     struct lapse_door_report door;
     struct lapse_standing_scan standing;
+    struct lapse_hold hold;
+    struct lapse_lifecycle_settings lifecycle;
 };
 
 #ifdef __cplusplus

@@ -216,6 +216,7 @@ void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE])
 #define LOCKS "/lapse.v1.Locks/"
 #define ELIGIBILITIES "/lapse.v1.Eligibilities/"
 #define REVIEWS "/lapse.v1.Reviews/"
+#define LIFECYCLE "/lapse.v1.Lifecycle/"
 #define STANDING "/lapse.v1.Standing/"
 #define LOGINS "/lapse.v1.Logins/"
 #define CHANGE(name, path, args)                                                                                       \
@@ -237,6 +238,9 @@ CHANGE(certify, ELIGIBILITIES "Certify", certify_args)
 CHANGE(start_campaign, ELIGIBILITIES "StartCampaign", start_campaign_args)
 CHANGE(close_campaign, ELIGIBILITIES "CloseCampaign", remove_args)
 CHANGE(close_review, REVIEWS "Close", close_review_args)
+CHANGE(set_lifecycle, LIFECYCLE "SetSettings", set_lifecycle_args)
+CHANGE_THAT_WAITS(confirm_hold, LIFECYCLE "Confirm", confirm_hold_args)
+CHANGE(dismiss_hold, LIFECYCLE "Dismiss", remove_args)
 CHANGE(put_issuer, LOGINS "PutIssuer", put_issuer_args)
 CHANGE(remove_issuer, LOGINS "RemoveIssuer", remove_args)
 CHANGE(free_name, LOGINS "FreeName", remove_args)
@@ -254,6 +258,9 @@ CHANGE(report_standing, STANDING "Report", report_standing_args)
 READ(list_standing_scans, STANDING "ListScans", list_objects_args, standing_scan_list, lapse_list_standing_scans_cb)
 READ(list_standing_findings, STANDING "ListFindings", list_objects_args, standing_finding_list, lapse_list_standing_findings_cb)
 READ(find_leavers, STANDING "FindLeavers", find_leavers_args, leavers, lapse_find_leavers_cb)
+READ(get_lifecycle, LIFECYCLE "GetSettings", get_lifecycle_args, lifecycle, lapse_get_lifecycle_cb)
+READ(list_holds, LIFECYCLE "ListHolds", list_objects_args, hold_list, lapse_list_holds_cb)
+READ(list_held, LIFECYCLE "ListHeld", list_objects_args, held_person_list, lapse_list_held_cb)
 READ(list_logins, LOGINS "List", list_objects_args, login_list, lapse_list_logins_cb)
 READ(list_issuers, LOGINS "ListIssuers", list_objects_args, issuer_list, lapse_list_issuers_cb)
 READ(try_issuer, LOGINS "TryIssuer", try_issuer_args, issuer_trial, lapse_try_issuer_cb)
@@ -264,6 +271,9 @@ FREE(lock_list)
 FREE(eligibility_list)
 FREE(campaign_list)
 FREE(review_list)
+FREE(lifecycle)
+FREE(hold_list)
+FREE(held_person_list)
 FREE(standing_scan_list)
 FREE(standing_finding_list)
 FREE(leavers)

@@ -82,6 +82,7 @@ const struct yaml_key policy_rule_keys[] = {
     {"delegation", NULL, YAML_KEYS, .keys = delegation_keys},
     {"review", NULL, YAML_KEYS, .keys = review_keys},
     {"token", NULL, YAML_CHOICE, RULE(token), "allowed forbidden bound"},
+    {"outlives_basis", NULL, YAML_FLAG, RULE(outlives_basis)},
     END};
 
 const struct yaml_key policy_keys[] = {

@@ -1,4 +1,4 @@
-/* lapse.v1.Policies, Locks, Eligibilities, Reviews and Logins: changing and listing what governs.
+/* lapse.v1.Policies, Locks, Eligibilities, Reviews, Lifecycle and Logins: changing and listing what governs.
  *
  * What is kept (a policy, a lock, ...) goes through as the bytes that the caller sent: the store decodes them strictly,
  * and command_validate has done so before they leave this node. */
@@ -239,6 +239,37 @@ static lapse_result prepare_find_leavers(const struct unary_request *request, st
     return result;
 }
 
+static lapse_result prepare_set_lifecycle(const struct unary_request *request, struct core_call *call,
+                                          struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_SET_LIFECYCLE};
+    DECODE(lapse_v1_SetLifecycleRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result =
+            parse_nested(request->bytes, lapse_v1_SetLifecycleRequest_settings_tag, "settings", &command.value, error);
+    if (lapse_is_ok(result))
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    free(message);
+    return result;
+}
+
+static lapse_result prepare_confirm_hold(const struct unary_request *request, struct core_call *call,
+                                         struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_CONFIRM_HOLD};
+    DECODE(lapse_v1_ConfirmHoldRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result = parse_wait(call, message->wait, message->wait_ms, error);
+    if (lapse_is_ok(result)) {
+        command.name = slice_str(message->name);
+        command.text = slice_str(message->reason);
+        command.count = message->people;
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    }
+    free(message);
+    return result;
+}
+
 /* --- lists -------------------------------------------------------------------------------------------------------- */
 
 /* A page ends with a name of its list: one of another prefix would begin a page that is empty, or not the next one. */
@@ -266,6 +297,14 @@ static lapse_result prepare_list(const struct unary_request *request, struct cor
     return result;
 }
 
+static lapse_result prepare_get_lifecycle(const struct unary_request *request, struct core_call *call,
+                                          struct lapse_error *error)
+{
+    lapse_v1_GetLifecycleRequest message;
+    call->scan.kind = OBJECT_CLUSTER;
+    return proto_decode(lapse_v1_GetLifecycleRequest_fields, request->bytes, &message, error);
+}
+
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Policies/Apply", CORE_CHANGE, prepare_apply_policy),
     UNARY_METHOD("/lapse.v1.Policies/Remove", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_POLICY),
@@ -288,6 +327,12 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Standing/ListScans", CORE_OBJECTS, prepare_list, .list = OBJECT_STANDING_SCAN),
     UNARY_METHOD("/lapse.v1.Standing/ListFindings", CORE_OBJECTS, prepare_list, .list = OBJECT_STANDING_FINDING),
     UNARY_METHOD("/lapse.v1.Standing/FindLeavers", CORE_FIND_LEAVERS, prepare_find_leavers),
+    UNARY_METHOD("/lapse.v1.Lifecycle/GetSettings", CORE_OBJECTS, prepare_get_lifecycle),
+    UNARY_METHOD("/lapse.v1.Lifecycle/SetSettings", CORE_CHANGE, prepare_set_lifecycle),
+    UNARY_METHOD("/lapse.v1.Lifecycle/ListHolds", CORE_OBJECTS, prepare_list, .list = OBJECT_HOLD),
+    UNARY_METHOD("/lapse.v1.Lifecycle/ListHeld", CORE_OBJECTS, prepare_list, .list = OBJECT_HELD),
+    UNARY_METHOD("/lapse.v1.Lifecycle/Confirm", CORE_CHANGE, prepare_confirm_hold),
+    UNARY_METHOD("/lapse.v1.Lifecycle/Dismiss", CORE_CHANGE, prepare_remove, .command = COMMAND_DISMISS_HOLD),
     UNARY_METHOD("/lapse.v1.Logins/List", CORE_OBJECTS, prepare_list, .list = OBJECT_LOGIN),
     UNARY_METHOD("/lapse.v1.Logins/LogOut", CORE_CHANGE, prepare_log_out),
     UNARY_METHOD("/lapse.v1.Logins/PutIssuer", CORE_CHANGE, prepare_put_issuer),

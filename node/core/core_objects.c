@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "node/core/core_internal.h"
 #include "proto/grant/standing.h"
+#include "proto/model.h"
 #include "proto/policy/policy.h"
 
 /* Who may see all of a kind. */
@@ -109,17 +110,26 @@ static bool list_own(struct core_call *call)
     return true;
 }
 
+/* The settings stand where a list has its first object. */
+static lapse_result add_lifecycle(struct core_call *call)
+{
+    const struct lifecycle_settings settings = store_lifecycle(core_call_store(call));
+    struct wire_writer writer = wire_writer(&call->response);
+    lifecycle_settings_put(&writer, ANSWER_GET_LIFECYCLE_RESPONSE_SETTINGS, &settings);
+    return proto_written(&writer);
+}
+
 void core_objects_list(struct core_call *call)
 {
     struct position position = core_call_position(call);
-    struct slice last;
+    struct slice last = {0};
     if (!sees_all(call) && call->scan.kind != OBJECT_POLICY && !list_own(call)) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list these: ask for the role");
         return;
     }
     lapse_result result = PROTO_ENCODE(&call->response, list_policies_response, PROTO_POINT(position));
     if (lapse_is_ok(result))
-        result = add_objects(call, &last);
+        result = call->scan.kind == OBJECT_CLUSTER ? add_lifecycle(call) : add_objects(call, &last);
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&call->response, list_policies_response, .next_page_token = last);
     core_call_finish(call, result);

@@ -60,7 +60,10 @@ enum command_type {
     COMMAND_ALLOW_FAR_NODES = 46,      /* internal, for good: leases may rest on older evidence (0010, P4) */
     COMMAND_REPORT_DOOR = 47,          /* `value`: a lapse.v1.DoorReport; by a prober */
     COMMAND_REPORT_STANDING = 48,      /* `value`: a lapse.v1.StandingScan; by an enforcement point */
-    COMMAND_LAST = COMMAND_REPORT_STANDING
+    COMMAND_SET_LIFECYCLE = 49,        /* `value`: lapse.v1.LifecycleSettings */
+    COMMAND_CONFIRM_HOLD = 50,         /* `name`, `text`; `count`: the most people that it may list, 0: any */
+    COMMAND_DISMISS_HOLD = 51,         /* `name`, `text` */
+    COMMAND_LAST = COMMAND_DISMISS_HOLD
 };
 
 /* Roles as a bit set. A principal without a binding has none and is denied everything. */

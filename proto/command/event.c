@@ -75,12 +75,18 @@ void event_write_cluster_time(struct wire_writer *out, uint32_t number, const st
     write_cluster_object(out, number, event->object, CLUSTER_TIME);
 }
 
+void event_write_lifecycle(struct wire_writer *out, uint32_t number, const struct event_message *event)
+{
+    write_cluster_object(out, number, event->object, CLUSTER_LIFECYCLE);
+}
+
 void event_write_later_object(struct wire_writer *out, uint32_t number, const struct event_message *event)
 {
     static const uint32_t fields[OBJECT_KINDS] = {[OBJECT_ISSUER] = FIELD_EVENT_ISSUER,
                                                   [OBJECT_LOGIN] = FIELD_EVENT_LOGIN,
                                                   [OBJECT_NAME_OWNER] = FIELD_EVENT_NAME_OWNER,
                                                   [OBJECT_ACCOUNT] = FIELD_EVENT_ACCOUNT,
+                                                  [OBJECT_HOLD] = FIELD_EVENT_HOLD,
                                                   [OBJECT_DOOR] = FIELD_EVENT_DOOR,
                                                   [OBJECT_STANDING_SCAN] = FIELD_EVENT_STANDING};
     if (event->object == NULL || fields[event->object->kind] == 0)

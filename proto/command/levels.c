@@ -50,6 +50,8 @@ static enum level_part value_of(uint64_t type)
         return LEVEL_ACCOUNT;
     case COMMAND_REPORT_DOOR:
         return LEVEL_DOOR_REPORT;
+    case COMMAND_SET_LIFECYCLE:
+        return LEVEL_LIFECYCLE;
     case COMMAND_REPORT_STANDING:
         return LEVEL_STANDING_SCAN;
     default:

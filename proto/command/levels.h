@@ -23,6 +23,8 @@
 #define LEVEL_REGIONS 4u
 /* Who tests from outside whether access ends (the role prober, and what it reports). */
 #define LEVEL_PROBES 4u
+/* Grants end with their basis; lifecycle settings and holds (0059). */
+#define LEVEL_MOVERS 4u
 /* Enforcement points report standing access at databases (0063). */
 #define LEVEL_STANDING_ACCESS 4u
 
@@ -54,6 +56,7 @@ enum level_part {
     LEVEL_LOGIN,
     LEVEL_ACCOUNT,
     LEVEL_DOOR_REPORT,
+    LEVEL_LIFECYCLE,
     LEVEL_STANDING_SCAN,
     LEVEL_STANDING_FINDING,
     LEVEL_PARTS

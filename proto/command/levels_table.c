@@ -10,16 +10,16 @@
 /* The highest type of command, and the highest field of each message that a command can hold. */
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1   2   3   4 */                                             \
-    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 48)                                                                      \
+    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 51)                                                                      \
     ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 27)                                                           \
-    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 32)                                                   \
+    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 38)                                                   \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2, 2, 2, 2)                                                                     \
     ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 12)                                                             \
     ROW(LEVEL_RECEIPTS, DISK_RECEIPTS_HIGHEST, 1, 1, 1, 1)                                                             \
     ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 5, 5, 5, 5)                                                               \
     ROW(LEVEL_POLICY, FIELD_POLICY_HIGHEST, 11, 11, 11, 11)                                                            \
-    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 28)                                                  \
+    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 29)                                                  \
     ROW(LEVEL_APPROVAL_STEP, FIELD_APPROVAL_STEP_HIGHEST, 2, 2, 2, 2)                                                  \
     ROW(LEVEL_TEXT_RULE, FIELD_TEXT_RULE_HIGHEST, 3, 3, 3, 3)                                                          \
     ROW(LEVEL_POLICY_LIMITS, FIELD_POLICY_LIMITS_HIGHEST, 6, 6, 6, 6)                                                  \
@@ -34,7 +34,8 @@
     ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 0, 0, 15, 15)                                                            \
     ROW(LEVEL_STANDING_SCAN, FIELD_STANDING_SCAN_HIGHEST, 0, 0, 0, 14)                                                 \
     ROW(LEVEL_STANDING_FINDING, FIELD_STANDING_FINDING_HIGHEST, 0, 0, 0, 7)                                            \
-    ROW(LEVEL_DOOR_REPORT, FIELD_DOOR_REPORT_HIGHEST, 0, 0, 0, 12)
+    ROW(LEVEL_DOOR_REPORT, FIELD_DOOR_REPORT_HIGHEST, 0, 0, 0, 12)                                                     \
+    ROW(LEVEL_LIFECYCLE, FIELD_LIFECYCLE_SETTINGS_HIGHEST, 0, 0, 0, 5)
 
 #define IN_1(what, schemas, in_1, in_2, in_3, in_4) [what] = (in_1),
 #define IN_2(what, schemas, in_1, in_2, in_3, in_4) [what] = (in_2),

@@ -27,6 +27,9 @@ enum object_kind {
     OBJECT_DOOR = 13,
     OBJECT_STANDING_SCAN = 14,    /* lapse.v1.StandingScan, without changes */
     OBJECT_STANDING_FINDING = 15, /* lapse.v1.StandingFinding */
+    OBJECT_HOLD = 16,
+    OBJECT_HELD = 17,  /* lapse.v1.HeldPerson */
+    OBJECT_MOVER = 18, /* store/governance/movers.c */
     OBJECT_KINDS
 };
 
@@ -45,6 +48,7 @@ struct object {
 #define CLUSTER_RECOVERY_KEY "recovery-key" /* an Ed25519 public key, 32 bytes */
 #define CLUSTER_TIME "clock"                /* lapse.v1.ClusterTime (proto/command/cluster_time.h) */
 #define CLUSTER_FAR_NODES "far-nodes"       /* empty; its presence is the value: store_has_far_nodes */
+#define CLUSTER_LIFECYCLE "lifecycle"       /* lapse.v1.LifecycleSettings */
 
 /* Reads a webhook's revision. */
 #define OBJECT_HOOK_BYTES 8

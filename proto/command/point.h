@@ -66,7 +66,8 @@ struct session {
 
 /* One RevokeMatching at work. */
 struct bulk_revocation {
-    uint64_t id; /* the revision of SWEEP_BEGAN, and of its barrier */
+    uint64_t id;       /* the revision of SWEEP_BEGAN, and of its barrier */
+    struct slice hold; /* instead of a filter: the hold that was confirmed */
     struct store_filter filter;
     struct slice by, reason;
     uint64_t grants; /* ended so far */

@@ -89,6 +89,12 @@ struct grant_binding {
     uint32_t n_networks;
 };
 
+/* What let a request through; as lapse.v1.Basis, where the members are explained. */
+struct grant_basis {
+    struct slice role, role_group, group, subject_group, eligibility;
+    bool outlives;
+};
+
 /* Times are cluster time in milliseconds since the Unix epoch; 0 means "none" or "not yet". */
 struct grant {
     struct grant_id id;
@@ -121,6 +127,7 @@ struct grant {
     uint32_t token_rule;       /* enum token_rule */
     int64_t login_within_ms;   /* the greatest age of an approver's login; 0: any */
     struct slice login_by;     /* the accepted ways to log in, one space between each; empty: any */
+    struct grant_basis basis;
     /* The grant that this one extends (zero: none), and when the first grant of that series began. */
     struct grant_id extends;
     int64_t access_began_ms;

@@ -47,6 +47,7 @@ struct policy_rule {
     struct policy_patterns reviewers;
     int64_t login_within_ms;
     struct policy_patterns login_by;
+    bool outlives_basis;
     enum token_rule token;
     struct slice description;
 };
@@ -112,6 +113,7 @@ struct policy_request {
     bool
         waits; /* the subject's groups are not known yet, so they deny nothing; the question is asked again once they are */
     bool long_ago; /* the groups of that time are forgotten, so they neither deny anything nor are missed */
+    bool granted;  /* it is a grant already: uncertain groups count for it, and no login is asked for */
 };
 
 /* A SPIFFE ID that only the grant's subject has; empty when the request doesn't contain one. */
@@ -161,6 +163,11 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
  * rule must allow it as without the groups. PERMISSION_DENIED names the rule that prevents it. */
 lapse_result policy_confirm(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                             struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Whether a rule allows an existing grant today, and no rule denies it. `request->granted` must be set. With
+ * `approvals`, a rule other than the grant's own counts only if it asks for no other approvals than the grant's did. */
+bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
+                  const struct policy_lookups *lookups, bool approvals);
 
 /* Whether this policy would still allow an existing grant: who, what, its total duration, and the required texts and
  * bindings, but not limits and eligibility. For end_disallowed and `lapse policy diff`. `groups`: groups exist, and

@@ -295,6 +295,7 @@ static const char *beyond_deny(const struct policy_rule *rule)
         {rule->reviewers.n > 0, "reviewers"},
         {rule->login_within_ms != 0, "login_within_ms"},
         {rule->login_by.n > 0, "login_by"},
+        {rule->outlives_basis, "outlives_basis"},
         {rule->token != TOKEN_RULE_ALLOWED, "token"},
     };
     for (size_t i = 0; i < ARRAY_LEN(members); i++)

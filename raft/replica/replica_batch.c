@@ -63,6 +63,7 @@ enum lane replica_lane_of(const struct replica *replica, const struct command *c
     case COMMAND_REVOKE_MATCHING:
     case COMMAND_LOCK:
     case COMMAND_OFFBOARD:
+    case COMMAND_CONFIRM_HOLD:
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_RECEIPTS:
     case COMMAND_END_POINT:

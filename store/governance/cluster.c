@@ -20,10 +20,8 @@ static const struct {
     const char *name;
     const char *(*check)(const struct store *store, struct slice value);
 } names[] = {
-    {CLUSTER_EPOCH, epoch_check},
-    {CLUSTER_RECOVERY_KEY, key_check},
-    {CLUSTER_TIME, cluster_time_check},
-    {CLUSTER_FAR_NODES, far_nodes_check},
+    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},    {CLUSTER_TIME, cluster_time_check},
+    {CLUSTER_FAR_NODES, far_nodes_check}, {CLUSTER_LIFECYCLE, lifecycle_check},
 };
 
 static const char *check(const struct store *store, const struct object *object)

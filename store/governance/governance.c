@@ -16,6 +16,9 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_POINT_OWNER] = &point_owner_module,
     [OBJECT_ACCOUNT] = &account_module,
     [OBJECT_DOOR] = &door_module,
+    [OBJECT_HOLD] = &hold_module,
+    [OBJECT_HELD] = &held_module,
+    [OBJECT_MOVER] = &mover_module,
     [OBJECT_STANDING_SCAN] = &standing_scan_module,
     [OBJECT_STANDING_FINDING] = &standing_finding_module,
 };
@@ -58,6 +61,9 @@ static const struct {
     [COMMAND_REMOVE_ACCOUNT] = {accounts_validate, accounts_apply},
     [COMMAND_ALLOW_FAR_NODES] = {NULL, far_nodes_apply},
     [COMMAND_REPORT_DOOR] = {doors_validate, doors_apply},
+    [COMMAND_SET_LIFECYCLE] = {lifecycle_validate, lifecycle_apply},
+    [COMMAND_CONFIRM_HOLD] = {holds_validate, holds_apply},
+    [COMMAND_DISMISS_HOLD] = {holds_validate, holds_apply},
     [COMMAND_REPORT_STANDING] = {standing_validate, standing_apply},
 };
 

@@ -16,6 +16,10 @@
  *   accounts.c      which person an account at an issuer belongs to
  *   issuers.c       who is trusted to say who somebody is
  *   doors.c         what each prober reported last
+ *   lifecycle.c     how much the cluster ends by itself, before it waits for an operator
+ *   holds.c         changes that wait for an operator: holds.h
+ *   basis.c         what let a request through, and whether it still does: basis.h
+ *   movers.c        ends the grants that have lost their basis
  *   standing.c      what people have at databases without Lapse
  *   certificates.c  when the certificates end that operators keep offline
  *   feature_level.c what the log may hold: a number in the store
@@ -61,7 +65,7 @@ struct object_module {
 };
 extern const struct object_module policy_module, lock_module, eligibility_module, campaign_module, review_module,
     hook_module, cluster_module, issuer_module, login_module, name_owner_module, account_module, point_owner_module,
-    door_module;
+    door_module, hold_module, held_module, mover_module;
 
 /* policies.c */
 lapse_result policies_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
@@ -232,6 +236,30 @@ lapse_result doors_apply(struct apply *apply) LAPSE_MUST_USE;
 extern const struct object_module standing_scan_module, standing_finding_module;
 lapse_result standing_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result standing_apply(struct apply *apply) LAPSE_MUST_USE;
+
+/* lifecycle.c */
+lapse_result lifecycle_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lifecycle_apply(struct apply *apply) LAPSE_MUST_USE;
+/* NULL or what is wrong with the value of "lifecycle". */
+const char *lifecycle_check(const struct store *store, struct slice value);
+
+/* holds.c: CONFIRM_HOLD, DISMISS_HOLD */
+lapse_result holds_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result holds_apply(struct apply *apply) LAPSE_MUST_USE;
+
+/* movers.c */
+/* The groups, roles or eligibility of `member`, a principal, prefix or group, have just changed, or are about to in this
+ * command. Gains count, too: they may resolve a hold. It tells no event and ends nothing: ADVANCE does, and is due at
+ * once. It leaves store->scratch alone. Does nothing below LEVEL_MOVERS. */
+void movers_lost(struct apply *apply, struct slice member);
+/* One slice of their work, in which about `count` grants end at most. */
+void movers_advance(struct apply *apply, uint32_t count);
+/* Before a grant leaves. */
+void movers_forget(struct store *store, uint32_t slot);
+/* After a restore, once the grants' indexes are there: finds where the walk goes on. */
+void movers_link(struct store *store);
+/* How many confirmed holds are being carried out: under this barrier, or with 0 under any. */
+uint32_t movers_confirmed(const struct store *store, uint64_t barrier);
 
 /* ALLOW_FAR_NODES: cluster.c */
 lapse_result far_nodes_apply(struct apply *apply) LAPSE_MUST_USE;

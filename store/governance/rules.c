@@ -94,6 +94,9 @@ static const struct transition transitions[] = {
     {COMMAND_REMOVE_ACCOUNT, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ACCOUNT_REMOVED, OPERATORS},
     {COMMAND_ALLOW_FAR_NODES, GRANT_NONE, BY_CLUSTER, GRANT_NONE, 0, CLUSTER},
     {COMMAND_REPORT_DOOR, GRANT_NONE, BY_PROBER, GRANT_NONE, STORE_EVENT_DOOR_TESTED, PROBERS},
+    {COMMAND_SET_LIFECYCLE, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_LIFECYCLE_SET, OPERATORS},
+    {COMMAND_CONFIRM_HOLD, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_HOLD_ENDED, OPERATORS},
+    {COMMAND_DISMISS_HOLD, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_HOLD_ENDED, OPERATORS},
     {COMMAND_REPORT_STANDING, GRANT_NONE, BY_ENFORCER, GRANT_NONE, STORE_EVENT_STANDING_SCANNED, SCANNERS},
 };
 
@@ -160,7 +163,10 @@ const char *command_name(int command)
                                         "REMOVE_ACCOUNT",
                                         "ALLOW_FAR_NODES",
                                         "REPORT_DOOR",
-                                        "REPORT_STANDING"};
+                                        "REPORT_STANDING",
+                                        "SET_LIFECYCLE",
+                                        "CONFIRM_HOLD",
+                                        "DISMISS_HOLD"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

@@ -18,8 +18,8 @@ typedef uint32_t string_id; /* 0: the empty string */
 #define STRING_CHUNK_BYTES 65536u
 #define STRING_UNIT 4u
 #define STRING_CHUNK_UNITS (STRING_CHUNK_BYTES / STRING_UNIT)
-/* The longest is what a grant's shared terms can grow to: 16 labels, 16 actions, 8 networks, a binding, four steps. */
-#define STRING_BYTES_MAX 10900u
+/* The longest is what a grant's shared terms can grow to: 16 labels, 16 actions, 8 networks, a binding, four steps, a basis. */
+#define STRING_BYTES_MAX 11400u
 #define STRING_CLASSES 80u
 
 /* `len` and `bytes` are constant while the string lives; only the owner's thread touches the rest. */

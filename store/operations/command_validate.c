@@ -13,11 +13,14 @@
 /* What a policy's rule makes of a request is the store's: no caller sends it. */
 static lapse_result validate_undecided(const struct grant *terms, struct lapse_error *error)
 {
+    const struct grant_basis *basis = &terms->basis;
     bool decided = terms->policy_version != 0 || terms->rule.len > 0 || terms->n_steps > 0 || terms->automatic ||
                    terms->self_approval || terms->held || terms->delegation_depth != 0 ||
                    terms->review_within_ms != 0 || terms->reviewers.len > 0 || terms->login_within_ms != 0 ||
                    terms->login_by.len > 0 || terms->token_rule != 0 || terms->token_sha256.len > 0 ||
-                   terms->access_began_ms != 0;
+                   terms->access_began_ms != 0 || basis->role.len > 0 || basis->role_group.len > 0 ||
+                   basis->group.len > 0 || basis->subject_group.len > 0 || basis->eligibility.len > 0 ||
+                   basis->outlives;
     if (decided)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "policy_version, rule, steps, ... are what the cluster makes of a request; leave them out");

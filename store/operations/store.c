@@ -72,7 +72,10 @@ const char *store_event_name(enum store_event_type type)
                                         "ACCOUNT_BOUND",
                                         "ACCOUNT_REMOVED",
                                         "DOOR_TESTED",
-                                        "STANDING_SCANNED"};
+                                        "STANDING_SCANNED",
+                                        "LIFECYCLE_SET",
+                                        "HOLD_OPENED",
+                                        "HOLD_ENDED"};
     return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
 }
 

@@ -121,6 +121,12 @@ struct store {
     struct table ids;
     struct table lists;
     struct item_pool list_pool;
+    uint32_t *policy_lists; /* the items of those of INDEX_POLICY, in any order */
+    uint32_t n_policy_lists, policy_lists_capacity;
+    struct {
+        bool at_work;  /* an ADVANCE has something to do */
+        uint32_t next; /* the slot that the walk over all grants looks at next; 0: it has to be found */
+    } movers;
     struct requesters requesters;
     struct item_pool parent_index;
     struct table parent_index_slots;
@@ -202,6 +208,9 @@ void index_add_approval(struct store *store, uint32_t slot, uint32_t approval);
 void index_remove_all(struct store *store, uint32_t slot);
 /* NULL when no grant has that string in that role. */
 const struct index_list *index_find(const struct store *store, enum index_kind kind, struct slice text);
+/* The list of INDEX_POLICY with the first name from `policy` on, or behind it; NULL: there is none. Grants without a
+ * policy have one, too, so these lists together hold all grants. */
+const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind);
 /* Whether the grant in `slot`, which is in use, is in the list of `string`. */
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot);
 /* The next slot in the list of `list_string`; 0 at its end. */

@@ -17,7 +17,8 @@ struct requester {
     uint32_t next; /* in the hash chain */
     string_id name;
     uint64_t live_bytes, ended_bytes;
-    uint32_t pending; /* requests that nobody has decided */
+    uint32_t pending;    /* requests that nobody has decided */
+    uint32_t for_others; /* live grants with another subject */
 };
 
 struct requesters {

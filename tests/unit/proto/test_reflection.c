@@ -140,6 +140,7 @@ Test(reflection, all_services_are_listed)
                                            "lapse.v1.Locks",
                                            "lapse.v1.Eligibilities",
                                            "lapse.v1.Reviews",
+                                           "lapse.v1.Lifecycle",
                                            "lapse.v1.Standing",
                                            "lapse.v1.Logins",
                                            "lapse.v1.Authentication",

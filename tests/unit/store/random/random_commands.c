@@ -462,6 +462,21 @@ static void report_standing(struct random_commands *world, struct command *comma
     command->value = buf_slice(&world->value);
 }
 
+/* Low limits, so that holds open in this small world. */
+static void lifecycle(struct random_commands *world, struct command *command)
+{
+    const struct object *hold = store_object_at(world->store, OBJECT_HOLD, 0);
+    command->principal = caller(world);
+    if (command->type != COMMAND_SET_LIFECYCLE) {
+        command->name = hold == NULL ? slice_str("roles") : random_keep(world, hold->name);
+        return;
+    }
+    struct wire_writer writer = wire_writer(random_value(world));
+    lifecycle_settings_write(&writer, &(struct lifecycle_settings){.movers_max = 1 + random_pick(world, 2),
+                                                                   .leavers_max = random_pick(world, 3)});
+    command->value = buf_slice(&world->value);
+}
+
 static void fill(struct random_commands *world, struct command *command)
 {
     switch (command->type) {
@@ -490,6 +505,11 @@ static void fill(struct random_commands *world, struct command *command)
         break;
     case COMMAND_ADVANCE:
         *command = fixture_advance(1 + random_pick(world, random_chance(world, 50) ? 2 : 40));
+        break;
+    case COMMAND_SET_LIFECYCLE:
+    case COMMAND_CONFIRM_HOLD:
+    case COMMAND_DISMISS_HOLD:
+        lifecycle(world, command);
         break;
     case COMMAND_ALLOW_FAR_NODES:
         break;
@@ -549,6 +569,9 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_BEGIN_EPOCH, 1},
         {COMMAND_OPEN_CLUSTER, 100},
         {COMMAND_SET_LEVEL, 1},
+        {COMMAND_SET_LIFECYCLE, 8},
+        {COMMAND_CONFIRM_HOLD, 8},
+        {COMMAND_DISMISS_HOLD, 8},
         {COMMAND_DOUBT_TIME, 1},
         {COMMAND_ALLOW_FAR_NODES, 1},
         {COMMAND_REPORT_DOOR, 20},

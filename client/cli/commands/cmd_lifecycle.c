@@ -1,0 +1,169 @@
+/* lapse lifecycle show, set, holds, confirm, dismiss: changes that would hit too many people wait for an operator. */
+#include <inttypes.h>
+
+#include "base/duration.h"
+#include "client/cli/command.h"
+#include "client/cli/flags.h"
+#include "client/cli/nobody.h"
+#include "client/cli/output.h"
+#include "client/lib/schema.h"
+#include "client/text/value.h"
+
+static int show_settings(struct cli *cli)
+{
+    struct lapse_lifecycle found;
+    struct lapse_error error;
+    char kept[64];
+    if (!lapse_is_ok(lapse_get_lifecycle(cli->client, NULL, cli->timeout_ms, &found, &error)))
+        return cli_fail(&error);
+    duration_format(found.settings.leavers_kept_ms, kept, sizeof kept);
+    if (cli_output(cli) == CLI_JSON)
+        output_json_message(cli->out, &schema_lifecycle_settings, &found.settings);
+    else
+        fprintf(cli->out,
+                "movers        %" PRIu32 " people an hour may lose access for one cause; more are held\n"
+                "leavers       %" PRIu32 " people an hour may be disabled by one sender; more are held\n"
+                "keep-leavers  %s: so long a disabled person keeps roles and eligibility\n",
+                found.settings.movers_max, found.settings.leavers_max, kept);
+    lapse_lifecycle_free(&found);
+    return CLI_OK;
+}
+
+static void add_person(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_held_person *person = item;
+    char grants[16], since[96];
+    snprintf(grants, sizeof grants, "%" PRIu32, person->grants);
+    value_format_time(person->since_ms, now_ms, since, sizeof since);
+    output_table_texts(table, person->person, grants, person->grant_id, person->resource, since, person->reason, NULL);
+}
+
+static int cmd_show(struct cli *cli)
+{
+    static const char *const titles[] = {"PERSON", "GRANTS", "FIRST GRANT", "RESOURCE", "SINCE", "REASON"};
+    char prefix[LIMIT_HOLD_NAME + 3];
+    struct lapse_held_person_list first;
+    struct lapse_error error;
+    if (cli->n_operands == 0)
+        return show_settings(cli);
+    snprintf(prefix, sizeof prefix, "%s ", cli->operands[0]);
+    struct lapse_list_objects_args args = {.page_size = 1, .page_token = cli->page_token, .prefix = prefix};
+    if (!lapse_is_ok(lapse_list_held(cli->client, &args, cli->timeout_ms, &first, &error)))
+        return cli_fail(&error);
+    bool exists = first.n_people > 0;
+    lapse_held_person_list_free(&first);
+    lapse_result result =
+        exists ? lapse_ok()
+               : lapse_fail(&error, LAPSE_NOT_FOUND, "no hold %s; look at `lapse lifecycle holds`", cli->operands[0]);
+    if (!lapse_is_ok(result))
+        return cli_fail(&error);
+    args.page_size = LIMIT_PAGE;
+    return cli_list_print(cli, &cli_held, &args, &(struct cli_table){6, titles, add_person, "Nobody is held."});
+}
+
+static int cmd_set(struct cli *cli)
+{
+    static const char *const flags[] = {"movers", "leavers", "keep-leavers"};
+    const struct lapse_set_lifecycle_args args = {.request_id = cli_text(cli, "request-id"),
+                                                  .settings = {.movers_max = (uint32_t)cli_number(cli, "movers"),
+                                                               .leavers_max = (uint32_t)cli_number(cli, "leavers"),
+                                                               .leavers_kept_ms = cli_number(cli, "keep-leavers")}};
+    struct lapse_change done;
+    struct lapse_error error;
+    bool any = false;
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        if (cli_given(cli, flags[i]) && cli_number(cli, flags[i]) == 0)
+            return cli_usage_error(cli, "--%s must be more than 0", flags[i]);
+        any = any || cli_given(cli, flags[i]);
+    }
+    if (!any)
+        return cli_usage_error(cli, "give --movers, --leavers or --keep-leavers");
+    if (!lapse_is_ok(lapse_set_lifecycle(cli->client, &args, cli->timeout_ms, &done, &error)))
+        return cli_fail(&error);
+    return output_change(cli, "lifecycle", "is set", &done);
+}
+
+static void add_hold(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_hold *hold = item;
+    char people[16], since[96];
+    snprintf(people, sizeof people, "%" PRIu32, hold->people);
+    value_format_time(hold->opened_ms, now_ms, since, sizeof since);
+    output_table_texts(table, hold->name, hold->kind == LAPSE_HOLD_MOVERS ? "movers" : "leavers", people, since,
+                       hold->reason, NULL);
+}
+
+static int cmd_holds(struct cli *cli)
+{
+    static const char *const titles[] = {"HOLD", "KIND", "PEOPLE", "SINCE", "REASON"};
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    return cli_list_print(cli, &cli_holds, &args, &(struct cli_table){5, titles, add_hold, "Nothing is held."});
+}
+
+static int cmd_confirm(struct cli *cli)
+{
+    const struct lapse_confirm_hold_args args = {.request_id = cli_text(cli, "request-id"),
+                                                 .name = cli->operands[0],
+                                                 .reason = cli_text(cli, "reason"),
+                                                 .people = (uint32_t)cli_number(cli, "people"),
+                                                 .wait = cli_wait(cli)};
+    struct lapse_change done;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_confirm_hold(cli->client, &args, cli->timeout_ms, &done, &error)))
+        return cli_fail(&error);
+    return output_change(cli, cli->operands[0], "is confirmed", &done);
+}
+
+static int cmd_dismiss(struct cli *cli)
+{
+    const struct lapse_remove_args args = {
+        .request_id = cli_text(cli, "request-id"), .name = cli->operands[0], .reason = cli_text(cli, "reason")};
+    struct lapse_change done;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_dismiss_hold(cli->client, &args, cli->timeout_ms, &done, &error)))
+        return cli_fail(&error);
+    return output_change(cli, cli->operands[0], "is dismissed", &done);
+}
+
+/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+
+/* clang-format off */
+EXAMPLES(show_examples) = {
+    {"the settings", "lapse lifecycle show", OPERATOR, NULL, 0},
+    {"whom a hold would hit; here there is none", "lapse lifecycle show group:dba", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+const struct cli_command command_lifecycle_show = {
+    "lifecycle show", "[HOLD]", 0, 1, "show the lifecycle settings, or who and what a hold would hit",
+    "HOLD is as `lapse lifecycle holds` shows it. Needs the role operator or auditor.", NULL, show_examples, cmd_show, true, .reads = true};
+
+static const struct cli_flag set_flags[] = {
+    {.name = "movers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "how many people's access one cause may end within an hour; at first 5"},
+    {.name = "leavers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "how many people one sender may disable within an hour; at first 10"},
+    {.name = "keep-leavers", .value = "DURATION", .kind = CLI_DURATION, .help = "how long a disabled person keeps roles and eligibility; at first 30d"},
+    REQUEST_ID_FLAG, END};
+EXAMPLES(set_examples) = {
+    {"for a large company", "lapse lifecycle set --movers 20 --leavers 50 --keep-leavers 14d", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_lifecycle_set = {
+    "lifecycle set", "", 0, 0, "set how much the cluster ends by itself, before it waits for an operator",
+    "What you leave out stays as it is. Holds that are open stay open. Needs the role operator.", set_flags, set_examples, cmd_set, true};
+
+EXAMPLES(holds_examples) = {{"what waits for an operator", "lapse lifecycle holds", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_lifecycle_holds = {
+    "lifecycle holds", "", 0, 0, "list the changes that wait because they would hit too many people",
+    "A hold ends by itself when its cause is put right. Needs the role operator or auditor.", NULL, holds_examples, cmd_holds, true, .reads = true};
+
+static const struct cli_flag confirm_flags[] = {
+    {.name = "people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "how many you have seen in it; refused if there are more by now"},
+    REASON_FLAG, UNTIL_FLAG, REQUEST_ID_FLAG, END};
+EXAMPLES(confirm_examples) = {
+    {"the team was really dissolved; here there is no such hold", "lapse lifecycle confirm group:dba --people 12 --reason \"team dissolved\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+const struct cli_command command_lifecycle_confirm = {
+    "lifecycle confirm", "HOLD", 1, 1, "carry out a change that was held",
+    "What has been put right meanwhile is left alone. Needs the role operator. The exit codes are those of revoke.", confirm_flags, confirm_examples, cmd_confirm, true};
+
+static const struct cli_flag dismiss_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
+EXAMPLES(dismiss_examples) = {
+    {"they may finish their work; here there is no such hold", "lapse lifecycle dismiss group:dba --reason \"the group was renamed\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+const struct cli_command command_lifecycle_dismiss = {
+    "lifecycle dismiss", "HOLD", 1, 1, "drop a change that was held",
+    "Those whom it lists keep what they have: grants go on until their deadlines. Needs the role operator.", dismiss_flags, dismiss_examples, cmd_dismiss, true};
+/* clang-format on */
