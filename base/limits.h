@@ -146,6 +146,27 @@
 #define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
 /* Calls of lapse_guard_use that wait for the cluster at once in one process. */
 #define LIMIT_GUARD_USES 1024u
+/* The record of use (docs/decisions/0062-use.md). Grants in one batch: about 7 KiB. */
+#define LIMIT_USE_BATCH 128u
+/* Grants whose use one point or node holds for its next batches: about 100 bytes each. */
+#define LIMIT_USE_LEDGER 1048576u
+/* The first use of a grant is reported within the shortest pause. Each further record of it waits twice as long as the
+ * one before, up to the longest pause: a grant in constant use has 85 records a day at each point. */
+#define LIMIT_USE_PAUSE_MS_MIN 1000
+#define LIMIT_USE_PAUSE_MS_MAX (1024 * 1000)
+/* A point with nothing to report says so this often: 33 commands a second from 10,000 points, and no records. */
+#define LIMIT_USE_QUIET_MS (300 * 1000)
+/* A point earns the right to one record in this time, or in as many milliseconds as there are points: 100 records a
+ * second for one point, 1,000 for all together. It saves up for ten minutes at most, and begins with two seconds. */
+#define LIMIT_USE_RECORD_MS 10u
+#define LIMIT_USE_SAVED_MS (600 * 1000)
+#define LIMIT_USE_ADVANCE_MS 2000
+/* Grants that a guard counts in each thread's own memory (16 bytes for each grant and thread), and how many uses
+ * between two collections make a grant one of them. */
+#define LIMIT_GUARD_BUSY_GRANTS 4096u
+#define LIMIT_GUARD_BUSY_USES 256u
+/* How long a guard that closes, or a node that stops, waits for its last uses to be recorded. */
+#define LIMIT_USE_CLOSE_MS 3000
 /* How many messages a point sends in a second, well below what a node accepts from one stream, and at once as many as
  * gather in 100 ms. */
 #define LIMIT_GUARD_MESSAGES_PER_SECOND 4000u

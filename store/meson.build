@@ -14,7 +14,8 @@ store_lib = static_library('lapse-store',
     'governance/holds.c', 'governance/lifecycle.c', 'governance/movers.c'),
   files(
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/bulk_revocation_match.c',
-    'enforcement/bulk_revocation_walk.c', 'enforcement/bulk_revocations.c', 'enforcement/point_owners.c'),
+    'enforcement/bulk_revocation_walk.c', 'enforcement/bulk_revocations.c', 'enforcement/point_owners.c',
+    'enforcement/use_records.c'),
   files(
     'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c',
     'snapshot/view_points.c'),

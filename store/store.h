@@ -78,7 +78,8 @@ enum store_event_type {
     STORE_EVENT_LIFECYCLE_SET = 54,
     STORE_EVENT_HOLD_OPENED = 55,
     STORE_EVENT_HOLD_ENDED = 56,
-    STORE_EVENT_LAST = STORE_EVENT_HOLD_ENDED
+    STORE_EVENT_USE_RECORDED = 57,
+    STORE_EVENT_LAST = STORE_EVENT_USE_RECORDED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -95,6 +96,7 @@ struct store_event {
     const struct point *point;
     const struct barrier *barrier;
     const struct session *session;
+    const struct grant_use *use;
     const struct bulk_revocation *bulk_revocation;
     const struct object *object; /* a policy, lock, ... as it is right after the event, or was right before its end */
     struct slice receipts;       /* RECEIPTS: encoded lapse.v1.Receipt messages of the event */

@@ -91,6 +91,7 @@ static const struct mapping mappings[] = {
     {"EVENT_NAME_FREED", ENTITY, DELETE, "name_owner", "name", LOW},
     {"EVENT_ACCOUNT_BOUND", ENTITY, CREATE, "account", "name", LOW},
     {"EVENT_ACCOUNT_REMOVED", ENTITY, DELETE, "account", "name", LOW},
+    {"EVENT_USE_RECORDED", ENTITY, UPDATE, "use", "grant_id", INFORMATIONAL},
     {"EVENT_DOOR_TESTED", ENTITY, UPDATE, "door", "door", INFORMATIONAL},
     {"EVENT_LIFECYCLE_SET", ENTITY, UPDATE, "lifecycle", "", MEDIUM},
     {"EVENT_HOLD_OPENED", ENTITY, CREATE, "hold", "name", MEDIUM},

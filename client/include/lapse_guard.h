@@ -87,6 +87,9 @@ struct lapse_guard_options {
     /* Where programs reach what this point guards: "postgresql://HOST:PORT", at most 256 bytes of printable ASCII without
      * blanks. Told to those who have a grant there (lapse_find_points). NULL: nowhere. */
     const char *address;
+    /* People get in without this guard being asked, so it doesn't see all use: no grant in its scope is ever reported
+     * as never used. */
+    bool misses_use;
 };
 
 enum lapse_guard_state {
@@ -170,6 +173,9 @@ struct lapse_guard_query {
     /* SHA-256 of the public key (SubjectPublicKeyInfo, DER) of the certificate that was shown, 32 bytes: who was logged
      * out is denied by it. */
     struct lapse_bytes key_sha256;
+    /* Nobody is let in by this answer: it is a look ahead, or a second look. Otherwise each permission is recorded as a
+     * use of its grant. */
+    bool only_asks;
 };
 
 struct lapse_guard_decision {
@@ -197,6 +203,9 @@ bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query
  * spent, and not permitted. A denial is OK with permit false. */
 lapse_result lapse_guard_use(struct lapse_guard *guard, const struct lapse_guard_query *query, uint32_t timeout_ms,
                              struct lapse_guard_decision *decision, struct lapse_error *error) LAPSE_MUST_USE;
+/* Records one use of this grant, now, that the application has seen by other means than a check: a connection at a
+ * server, for example. Does nothing for a grant that the guard doesn't hold. Any thread; takes a lock. */
+void lapse_guard_record_use(struct lapse_guard *guard, const char *grant);
 /* Who asked for the grant of query->token_sha256 on its subject's behalf: they can have its token, and then work in that
  * person's name. "": nobody but the subject, or no grant here has this token. Any thread. */
 void lapse_guard_requester(struct lapse_guard *guard, const struct lapse_guard_query *query, char requester[257]);

@@ -121,6 +121,10 @@ struct lapse_grant {
     int64_t login_within_ms;         /* how long ago its approvers may have logged in; 0: however long */
     const char *login_by;            /* and how, a space between each; "": in any way */
     struct lapse_basis basis;
+    /* Its use at all doors, as far as it is recorded. 0 doesn't prove that it was never used: see struct lapse_point.
+     * The count stops at UINT32_MAX. */
+    uint32_t times_used;
+    int64_t first_use_ms, last_use_ms;
 };
 
 /* What an enforcement point ends of that which it had let in, when access ends. The cluster counts on it: a revocation
@@ -153,6 +157,19 @@ struct lapse_point {
     int64_t gone_ms;     /* not registered any more, but what it had let in may go on; 0: it is registered */
     const char *address; /* where programs reach what it guards; "": nowhere */
     uint32_t level;      /* the highest feature level that it knows; 0: it is older than those */
+    /* Each grant that was used here after `use_lost_ms` and up to `use_through_ms` has a record. Of other times nothing
+     * is known, unless `use_complete`: it has sent its last batch, and nothing was used here afterwards. */
+    int64_t use_through_ms, use_lost_ms;
+    bool use_complete;
+};
+
+/* How one grant was used at one place since the last record of it. */
+struct lapse_grant_use {
+    const char *grant_id;
+    uint64_t count; /* requests, logins or connections that were let in */
+    int64_t first_ms, last_ms;
+    const char *point; /* its id; "node 2": checks that this node has answered itself */
+    const char *subject, *resource;
 };
 
 /* Where programs reach what a point guards. Believe it only together with a certificate that shows `principal`. */
@@ -610,7 +627,8 @@ enum lapse_event_type {
     LAPSE_EVENT_STANDING_SCANNED = 53, /* what has changed in the standing access at a database */
     LAPSE_EVENT_LIFECYCLE_SET = 54,
     LAPSE_EVENT_HOLD_OPENED = 55, /* a change would hit too many people, and waits for an operator */
-    LAPSE_EVENT_HOLD_ENDED = 56
+    LAPSE_EVENT_HOLD_ENDED = 56,
+    LAPSE_EVENT_USE_RECORDED = 57 /* a grant was used; it may follow the grant's end */
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -652,6 +670,7 @@ struct lapse_event {
     struct lapse_standing_scan standing;
     struct lapse_hold hold;
     struct lapse_lifecycle_settings lifecycle;
+    struct lapse_grant_use use;
 };
 
 #ifdef __cplusplus

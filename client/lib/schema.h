@@ -43,6 +43,7 @@ struct guard_registered {
     bool takes_refusals;
     struct lapse_bytes epoch_start; /* a lapse.v1.EpochStart as it came; empty: none */
     struct lapse_bytes recovery_key;
+    bool takes_use;
 };
 
 struct guard_pong {

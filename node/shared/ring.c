@@ -144,7 +144,7 @@ void ring_append(struct ring *ring, struct ring_event *event)
     ring->newest = event->revision;
     ring->news_for_points += event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_RECEIPTS &&
                              event->type != STORE_EVENT_ENFORCED && event->type != STORE_EVENT_SESSION_BEGAN &&
-                             event->type != STORE_EVENT_SESSION_ENDED;
+                             event->type != STORE_EVENT_SESSION_ENDED && event->type != STORE_EVENT_USE_RECORDED;
     *slot_of(ring, event->revision) = event;
     ring->bytes += event_bytes(event);
     /* The newest event always stays, whatever its size: messages are bounded elsewhere. */

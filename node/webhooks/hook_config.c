@@ -23,7 +23,7 @@
 /* What nobody wants told one by one. */
 #define CHATTER                                                                                                        \
     (BIT(STORE_EVENT_RECEIPTS) | BIT(STORE_EVENT_USED) | BIT(STORE_EVENT_SESSION_BEGAN) |                              \
-     BIT(STORE_EVENT_SESSION_ENDED))
+     BIT(STORE_EVENT_SESSION_ENDED) | BIT(STORE_EVENT_USE_RECORDED))
 #define ALL_TYPES ((BIT(STORE_EVENT_LAST) << 1) - 2)
 /* What ends somebody's session: hook_body.c has a token for each. An offboarding begins with a lock. */
 #define CAEP_TYPES                                                                                                     \

@@ -6,6 +6,7 @@
 #include "base/wire.h"
 #include "proto/command/objects.h"
 #include "proto/command/point.h"
+#include "proto/grant/use.h"
 
 /* What one member of the cluster may do. */
 struct role_binding {
@@ -26,6 +27,7 @@ struct event_message {
     const struct point *point;
     const struct barrier *barrier;
     const struct session *session;
+    const struct grant_use *use;
     const struct bulk_revocation *bulk_revocation;
     struct slice actor;
     const struct object *object;

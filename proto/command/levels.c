@@ -11,6 +11,7 @@ static const struct inner {
     uint32_t field;
     enum level_part part;
 } inner[] = {
+    {LEVEL_USE_BATCH, FIELD_USE_BATCH_USES, LEVEL_GRANT_USE},
     {LEVEL_COMMAND, DISK_COMMAND_TERMS, LEVEL_GRANT_TERMS},
     {LEVEL_COMMAND, DISK_COMMAND_RECEIPTS, LEVEL_RECEIPTS},
     {LEVEL_COMMAND, DISK_COMMAND_FILTER, LEVEL_FILTER},
@@ -48,6 +49,8 @@ static enum level_part value_of(uint64_t type)
         return LEVEL_LOGIN;
     case COMMAND_ADD_ACCOUNT:
         return LEVEL_ACCOUNT;
+    case COMMAND_RECORD_USE:
+        return LEVEL_USE_BATCH;
     case COMMAND_REPORT_DOOR:
         return LEVEL_DOOR_REPORT;
     case COMMAND_SET_LIFECYCLE:

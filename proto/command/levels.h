@@ -27,6 +27,8 @@
 #define LEVEL_MOVERS 4u
 /* Enforcement points report standing access at databases (0063). */
 #define LEVEL_STANDING_ACCESS 4u
+/* The record of use (0062). */
+#define LEVEL_USE 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"
@@ -59,6 +61,8 @@ enum level_part {
     LEVEL_LIFECYCLE,
     LEVEL_STANDING_SCAN,
     LEVEL_STANDING_FINDING,
+    LEVEL_USE_BATCH,
+    LEVEL_GRANT_USE,
     LEVEL_PARTS
 };
 

@@ -20,6 +20,9 @@ struct point {
     uint32_t sessions;    /* open ones */
     int64_t gone_ms;      /* when its registration ended, though sessions may go on; 0: it is registered */
     enum point_end ended; /* POINT_ENDED only; 0 otherwise */
+    /* What its batches of use cover, as in lapse.v1.Point. */
+    int64_t use_through_ms, use_lost_ms;
+    bool use_complete;
 };
 
 /* Whether a point's sessions may go on after its instance is over. A point that always ends them was waited out for

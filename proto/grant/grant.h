@@ -138,6 +138,9 @@ struct grant {
     int64_t pending_until_ms;
     uint32_t max_uses; /* 0: unlimited */
     uint32_t uses;
+    /* Its recorded use at all doors (proto/grant/use.h); 0: none. */
+    uint32_t times_used;
+    int64_t first_use_ms, last_use_ms;
     /* How the grant ended. */
     struct slice ended_by; /* principal; empty for the clock */
     struct slice reason;

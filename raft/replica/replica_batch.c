@@ -40,6 +40,7 @@ static bool makes_access(const struct replica *replica, const struct command *co
 {
     switch (command->type) {
     case COMMAND_END_SESSION:
+    case COMMAND_RECORD_USE: /* it waits where it was counted */
     case COMMAND_REQUEST:
     case COMMAND_APPROVE:
     case COMMAND_SET_TOKEN:

@@ -363,8 +363,7 @@ lapse_result apply_end_point(struct apply *apply)
 
 /* SESSION_BEGIN, SESSION_END */
 
-/* The registered instance that reports, if it is the caller's. */
-static lapse_result find_reporter(struct apply *apply, uint32_t *point)
+lapse_result points_find_reporter(struct apply *apply, uint32_t *point)
 {
     const struct store *store = apply->store;
     lapse_result result = apply_permit(apply);
@@ -511,7 +510,7 @@ lapse_result apply_session_begin(struct apply *apply)
 {
     const struct store *store = apply->store;
     uint32_t point;
-    lapse_result result = find_reporter(apply, &point);
+    lapse_result result = points_find_reporter(apply, &point);
     if (!lapse_is_ok(result))
         return result;
     uint32_t item = sessions_find(&store->sessions, &store->points, &apply->command->session);
@@ -529,7 +528,7 @@ lapse_result apply_session_end(struct apply *apply)
 {
     struct store *store = apply->store;
     uint32_t point;
-    lapse_result result = find_reporter(apply, &point);
+    lapse_result result = points_find_reporter(apply, &point);
     if (!lapse_is_ok(result))
         return result;
     uint32_t item = sessions_find(&store->sessions, &store->points, &apply->command->session);

@@ -10,6 +10,11 @@ lapse_result apply_end_point(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_session_begin(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_session_end(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_end_session(struct apply *apply) LAPSE_MUST_USE;
+/* The registered instance that reports, if it is the caller's. */
+lapse_result points_find_reporter(struct apply *apply, uint32_t *point) LAPSE_MUST_USE;
+
+/* use_records.c */
+lapse_result apply_record_use(struct apply *apply) LAPSE_MUST_USE;
 /* After a restore: one instance of `principal` stands for all points that may have registered elsewhere. */
 void points_register_unknown(struct apply *apply, struct slice principal);
 /* Fences the live instances of that id, with an event each: they get no promise any more. */

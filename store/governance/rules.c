@@ -98,6 +98,7 @@ static const struct transition transitions[] = {
     {COMMAND_CONFIRM_HOLD, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_HOLD_ENDED, OPERATORS},
     {COMMAND_DISMISS_HOLD, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_HOLD_ENDED, OPERATORS},
     {COMMAND_REPORT_STANDING, GRANT_NONE, BY_ENFORCER, GRANT_NONE, STORE_EVENT_STANDING_SCANNED, SCANNERS},
+    {COMMAND_RECORD_USE, GRANT_NONE, BY_ENFORCER | BY_CLUSTER, GRANT_NONE, STORE_EVENT_USE_RECORDED, ENFORCERS},
 };
 
 const struct transition *transitions_at(size_t n)
@@ -166,7 +167,8 @@ const char *command_name(int command)
                                         "REPORT_STANDING",
                                         "SET_LIFECYCLE",
                                         "CONFIRM_HOLD",
-                                        "DISMISS_HOLD"};
+                                        "DISMISS_HOLD",
+                                        "RECORD_USE"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

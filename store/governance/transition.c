@@ -44,6 +44,7 @@ static void hand_over(struct apply *apply, struct store_event *event)
         .point = event->point,
         .barrier = event->barrier,
         .session = event->session,
+        .use = event->use,
         .bulk_revocation = event->bulk_revocation,
         .actor = event->actor,
         .object = event->object,

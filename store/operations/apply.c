@@ -331,6 +331,7 @@ static lapse_result dispatch(struct apply *apply)
         [COMMAND_SESSION_BEGIN] = apply_session_begin,
         [COMMAND_SESSION_END] = apply_session_end,
         [COMMAND_END_SESSION] = apply_end_session,
+        [COMMAND_RECORD_USE] = apply_record_use,
     };
     enum command_type type = apply->command->type;
     if (apply->store->epoch == 0 && type != COMMAND_INIT && type != COMMAND_ADVANCE)
@@ -394,7 +395,8 @@ static lapse_result apply_once(struct apply *apply, struct command_paths *paths)
         return repeat(apply, entry, content);
     lapse_result result = dispatch(apply);
     /* Without an event there is no revision to remember it by, and doing it again changes nothing again. */
-    if (apply_acts(apply, result) && !apply->outcome->repeated)
+    bool is_silent = apply->command->type == COMMAND_RECORD_USE && apply->outcome->n_events == 0;
+    if (apply_acts(apply, result) && !apply->outcome->repeated && !is_silent)
         remember(apply, content);
     return result;
 }

@@ -8,6 +8,7 @@
 #include "proto/command/receipts.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/terms.h"
+#include "proto/grant/use.h"
 #include "store/governance/governance.h"
 
 /* What a policy's rule makes of a request is the store's: no caller sends it. */
@@ -130,6 +131,16 @@ static lapse_result validate_session(const struct command *command, struct lapse
                : text_validate(command->text, LIMIT_SESSION_RECORD, "record", error);
 }
 
+static lapse_result validate_use(const struct command *command, struct lapse_error *error)
+{
+    struct use_batch batch;
+    lapse_result result = use_batch_decode(command->value, &batch, error);
+    if (!lapse_is_ok(result))
+        return result;
+    return command->principal.len > 0 ? validate_instance(command, error)
+                                      : printable_validate(command->text, LIMIT_POINT_ID, "node", error);
+}
+
 /* Commands that may take effect without an event: an outcome without a revision of its own can't be remembered. */
 static bool is_keyless(const struct command *command)
 {
@@ -144,7 +155,7 @@ static bool is_internal(enum command_type type)
     return type == COMMAND_ADVANCE || type == COMMAND_INIT || type == COMMAND_RECEIPTS || type == COMMAND_END_POINT ||
            type == COMMAND_SET_TIME || type == COMMAND_DOUBT_TIME || type == COMMAND_HOOK_DONE ||
            type == COMMAND_BEGIN_EPOCH || type == COMMAND_LOG_IN || type == COMMAND_RENEW_LOGIN ||
-           type == COMMAND_LOG_OUT || type == COMMAND_ALLOW_FAR_NODES;
+           type == COMMAND_RECORD_USE || type == COMMAND_LOG_OUT || type == COMMAND_ALLOW_FAR_NODES;
 }
 
 static bool names_grant(enum command_type type)
@@ -199,6 +210,8 @@ lapse_result command_validate(const struct command *command, struct lapse_error 
         return validate_session(command, error);
     case COMMAND_END_SESSION:
         return validate_session_id(command, error);
+    case COMMAND_RECORD_USE:
+        return validate_use(command, error);
     case COMMAND_REVOKE_MATCHING:
         return filter_validate(&command->filter, error);
     default:

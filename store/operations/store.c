@@ -75,7 +75,8 @@ const char *store_event_name(enum store_event_type type)
                                         "STANDING_SCANNED",
                                         "LIFECYCLE_SET",
                                         "HOLD_OPENED",
-                                        "HOLD_ENDED"};
+                                        "HOLD_ENDED",
+                                        "USE_RECORDED"};
     return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
 }
 

@@ -30,6 +30,9 @@ static bool point_valid(const struct disk_point *point)
         (point->gone_ms != 0) != (point->state == POINT_GONE) ||
         !lapse_is_ok(point_address_validate(point->address, NULL)))
         return false;
+    uint64_t use_times = point->use_through_ms | point->use_lost_ms | point->use_paid_ms;
+    if (use_times > U48_MAX || (point->use_sequence == 0 && (use_times != 0 || point->use_complete)))
+        return false;
     if (!listed)
         return point->state == POINT_OVER && point->principal.len == 0 && point->scope.len == 0 &&
                point->address.len == 0 && point->level == 0;
@@ -48,6 +51,8 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .ends = (uint8_t)point->ends,
         .grace_ms = point->grace_ms,
         .level = point->level,
+        .use = {point->use_sequence, point->use_through_ms, point->use_lost_ms, point->use_paid_ms,
+                point->use_complete},
         .gone_ms = u48_of(point->gone_ms),
         .id = strings_intern(&store->strings, point->id),
         .principal = strings_intern(&store->strings, point->principal),

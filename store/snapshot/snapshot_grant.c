@@ -80,6 +80,8 @@ static const char *check_steps(const struct grant *grant)
     good = good && (ended || approved == (grant->state != GRANT_PENDING));
     good = good && (ended || activated == (grant->state == GRANT_ACTIVE));
     good = good && (grant->max_uses == 0 || grant->uses <= grant->max_uses) && grant->uses <= LIMIT_USES_MAX;
+    good = good && (grant->times_used == 0 ? grant->last_use_ms == 0 : activated) && grant->first_use_ms >= 0 &&
+           grant->first_use_ms <= grant->last_use_ms && grant->last_use_ms <= LIMIT_TIME_MS_MAX;
     good = good && (grant->duration_ms > 0 || grant->deadline_ms > 0);
     good = good && grant_id_is_zero(grant->extends) == (grant->access_began_ms == 0) &&
            grant->access_began_ms <= grant->requested_ms;
@@ -109,6 +111,9 @@ void snapshot_grant_insert(struct store *store, const struct grant *grant)
     struct record *record = record_edit(&store->records, slot);
     record->state = (uint8_t)grant->state;
     record->uses = grant->uses;
+    record->times_used = grant->times_used;
+    record->first_use_ms = u48_of((uint64_t)grant->first_use_ms);
+    record->last_use_ms = u48_of((uint64_t)grant->last_use_ms);
     record->requested_ms = u48_of((uint64_t)grant->requested_ms);
     record->activated_ms = u48_of((uint64_t)grant->activated_ms);
     record->end_recorded_ms = u48_of((uint64_t)grant->end_recorded_ms);

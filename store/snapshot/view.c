@@ -237,6 +237,9 @@ static void put_grant(struct wire_writer *writer, const struct store_view *view,
     grant.requester = string_at(chunks, record->requester);
     read_approvals(record, extra, chunks, &grant);
     grant.uses = record->uses;
+    grant.times_used = record->times_used;
+    grant.first_use_ms = (int64_t)u48_get(record->first_use_ms);
+    grant.last_use_ms = (int64_t)u48_get(record->last_use_ms);
     pair_split(string_at(chunks, record->ending), &grant.ended_by, &grant.reason);
     grant.requested_ms = (int64_t)u48_get(record->requested_ms);
     grant.activated_ms = (int64_t)u48_get(record->activated_ms);

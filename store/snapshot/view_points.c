@@ -153,6 +153,11 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
                        .gone_ms = u48_get(point->gone_ms),
                        .address = string_at(chunks, point->address),
                        .level = point->level,
+                       .use_sequence = point->use.sequence,
+                       .use_through_ms = point->use.through_ms,
+                       .use_lost_ms = point->use.lost_ms,
+                       .use_paid_ms = point->use.paid_ms,
+                       .use_complete = point->use.complete != 0,
                    });
 }
 

@@ -69,10 +69,23 @@ struct store_digest digest_grant_ending(const struct record *record, uint8_t *co
     return digest_of_message(DIGEST_GRANT_ENDING, &message);
 }
 
+struct store_digest digest_grant_use(const struct record *record)
+{
+    struct digest_message message;
+    if (record->times_used == 0)
+        return (struct store_digest){{0, 0}};
+    start(&message, record);
+    digest_put(&message, &record->times_used, sizeof record->times_used);
+    digest_put(&message, &record->first_use_ms, sizeof record->first_use_ms);
+    digest_put(&message, &record->last_use_ms, sizeof record->last_use_ms);
+    return digest_of_message(DIGEST_GRANT_USE, &message);
+}
+
 struct store_digest digest_grant(const struct record *record, uint8_t *const *chunks)
 {
     struct store_digest sum = digest_grant_terms(record, chunks);
     digest_add(&sum, digest_grant_numbers(record));
+    digest_add(&sum, digest_grant_use(record));
     if (record->n_approvals > 0)
         digest_add(&sum, digest_grant_approval(record, chunks));
     if (grant_state_is_ended((enum grant_state)record->state))

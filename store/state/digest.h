@@ -27,6 +27,7 @@ enum digest_part {
     DIGEST_OBJECT = 13,
     DIGEST_EXTRA_APPROVALS = 14,
     DIGEST_LEVEL = 15,
+    DIGEST_GRANT_USE = 16,
 };
 
 struct store_digest digest_of(enum digest_part part, const void *data, size_t len);
@@ -62,6 +63,8 @@ struct store_digest digest_grant_terms(const struct record *record, uint8_t *con
 struct store_digest digest_grant_numbers(const struct record *record);
 struct store_digest digest_grant_approval(const struct record *record, uint8_t *const *chunks);
 struct store_digest digest_grant_ending(const struct record *record, uint8_t *const *chunks);
+/* Zero for a grant without recorded use. */
+struct store_digest digest_grant_use(const struct record *record);
 /* The sum of all its parts, without that of its extra. */
 struct store_digest digest_grant(const struct record *record, uint8_t *const *chunks);
 

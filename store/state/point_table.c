@@ -163,6 +163,8 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
         digest_put_string(&message, chunks, item->address);
     if (item->level != 0) /* likewise */
         digest_put(&message, &item->level, sizeof item->level);
+    if (item->use.sequence != 0) /* likewise */
+        digest_put(&message, &item->use, sizeof item->use);
     return digest_of_message(DIGEST_POINT, &message);
 }
 
@@ -183,5 +185,8 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .revision = u48_get(item->revision),
         .registered_ms = (int64_t)u48_get(item->registered_ms),
         .sessions = item->sessions,
+        .use_through_ms = (int64_t)item->use.through_ms,
+        .use_lost_ms = (int64_t)item->use.lost_ms,
+        .use_complete = item->use.complete != 0,
     };
 }

@@ -18,6 +18,14 @@
 
 enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_OVER = 3, POINT_GONE = 4 };
 
+/* A point's batches of use (store/enforcement/use_records.c). All zero before its first one. */
+struct point_use {
+    uint64_t sequence;
+    uint64_t through_ms, lost_ms;
+    uint64_t paid_ms;  /* it has spent the records that it earns up to this moment */
+    uint64_t complete; /* 0 or 1 */
+};
+
 struct point_item {
     uint32_t next; /* in the hash chain of instances */
     /* Derived, written in place. */
@@ -36,6 +44,7 @@ struct point_item {
     uint32_t level; /* feature level; 0 when OVER */
     string_id id;
     string_id principal, scope, address; /* none when OVER */
+    struct point_use use;
 };
 
 /* A listed instance, for walks over all of them. */

@@ -66,6 +66,9 @@ void record_read(const struct record *record, const struct extra_approvals *extr
     pair_split(string_at(chunks, record->story), &grant->justification, &grant->task);
     pair_split(string_at(chunks, record->ending), &grant->ended_by, &grant->reason);
     grant->uses = record->uses;
+    grant->times_used = record->times_used;
+    grant->first_use_ms = (int64_t)u48_get(record->first_use_ms);
+    grant->last_use_ms = (int64_t)u48_get(record->last_use_ms);
     grant->deadline_ms = (int64_t)u48_get(record->deadline_ms);
     grant->requested_ms = (int64_t)u48_get(record->requested_ms);
     grant->pending_until_ms = pending_until_ms(grant, grant->requested_ms);

@@ -1,4 +1,4 @@
-/* Grants in their compact form: 116 bytes each, in slabs (store/memory/slabs.h). Internal to store/.
+/* Grants in their compact form: 132 bytes each, in slabs (store/memory/slabs.h). Internal to store/.
  *
  * A record holds what can't be derived. Strings are interned ids; times and revisions take six bytes. Terms that never
  * change and that many grants share (actions, limits, binding, labels, parent) are one interned string of wire bytes,
@@ -51,8 +51,11 @@ struct record {
     string_id ending;   /* ended_by, then NUL and reason if there is one */
     string_id approver; /* of the first approval */
     string_id comment;
+    /* Its recorded use: a part of its own in the digest, when there is any. */
+    uint32_t times_used;
+    struct u48 first_use_ms, last_use_ms;
 };
-_Static_assert(sizeof(struct record) == 116, "no holes: the numbers are hashed");
+_Static_assert(sizeof(struct record) == 132, "no holes: the numbers are hashed");
 
 /* In a directory of slabs, the present one or a view's. */
 static inline const struct record *record_at(uint8_t *const *directory, uint32_t slot)

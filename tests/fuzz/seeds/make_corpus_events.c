@@ -326,6 +326,15 @@ static void standing(struct story *story)
     tell_seed(story, "report-standing", command);
 }
 
+static void used(struct story *story)
+{
+    const struct grant_use use = {.count = 3, .first_ms = T0, .last_ms = T0 + 1};
+    struct command request = fixture_request(53);
+    tell(story, request);
+    tell(story, fixture_about(COMMAND_APPROVE, 53, "user:app1"));
+    tell_seed(story, "record-use", fixture_record_use(3, (struct use_batch){.sequence = 1, .through_ms = T0}, 53, use));
+}
+
 static void new_epoch(struct story *story)
 {
     const uint64_t epoch = epoch_after(store_epoch(story->store), 0, 1);
@@ -396,6 +405,7 @@ void seed_events(void)
     far_nodes(&story);
     door(&story);
     standing(&story);
+    used(&story);
     new_epoch(&story);
     wrong_clocks(&story);
     seed_governed_snapshot(story.store);

@@ -105,6 +105,28 @@ struct command fixture_report_door(const char *prober, const struct door_report 
     return (struct command){.type = COMMAND_REPORT_DOOR, .principal = slice_str(prober), .value = buf_slice(&bytes)};
 }
 
+struct command fixture_record_use(uint64_t instance, struct use_batch batch, uint64_t grant, struct grant_use use)
+{
+    static struct buf bytes;
+    struct buf uses;
+    char id[GRANT_ID_TEXT_SIZE];
+    buf_free(&bytes);
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    buf_init(&uses, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&uses);
+    grant_id_format(fixture_id(grant), id);
+    use.grant_id = slice_str(id);
+    grant_use_put(&writer, FIELD_USE_BATCH_USES, grant == 0 ? NULL : &use);
+    batch.uses = buf_slice(&uses);
+    writer = wire_writer(&bytes);
+    use_batch_write(&writer, &batch);
+    buf_free(&uses);
+    return (struct command){.type = COMMAND_RECORD_USE,
+                            .principal = slice_str("user:ep"),
+                            .instance = fixture_random_id(instance),
+                            .value = buf_slice(&bytes)};
+}
+
 struct store_outcome fixture_apply(struct store *store, struct command command, int64_t time_ms)
 {
     struct store_outcome outcome;

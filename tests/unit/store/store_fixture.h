@@ -29,6 +29,9 @@ struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt
 /* REPORT_DOOR, likewise. */
 struct command fixture_report_door(const char *prober, const struct door_report *report);
 
+/* RECORD_USE by user:ep, likewise: `batch` with one use of that grant (0: none) in it. */
+struct command fixture_record_use(uint64_t instance, struct use_batch batch, uint64_t grant, struct grant_use use);
+
 struct store_outcome fixture_apply(struct store *store, struct command command, int64_t time_ms);
 /* The same, which must take effect. */
 struct store_outcome fixture_must(struct store *store, struct command command, int64_t time_ms);

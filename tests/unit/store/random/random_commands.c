@@ -210,6 +210,21 @@ static void about_point(struct random_commands *world, struct command *command)
     }
 }
 
+/* One in four is a node's. */
+static void record_use(struct random_commands *world, struct command *command)
+{
+    const struct use_batch batch = {.sequence = 1 + (uint64_t)(world->now_ms - T0) / 500,
+                                    .through_ms = world->now_ms + random_pick(world, 100) - 50,
+                                    .last = random_chance(world, 5)};
+    const struct grant_use use = {.count = 1 + random_pick(world, 1000),
+                                  .first_ms = world->now_ms - random_pick(world, 5000),
+                                  .last_ms = world->now_ms + random_pick(world, 100)};
+    uint32_t instance = some_instance(world);
+    *command = fixture_record_use(instance, batch, world->recent[random_pick(world, RANDOM_RECENT)], use);
+    if (random_chance(world, 25))
+        *command = (struct command){.type = COMMAND_RECORD_USE, .text = slice_str("node 1"), .value = command->value};
+}
+
 static void give_receipt(struct random_commands *world, struct command *command)
 {
     uint64_t revision = store_revision(world->store);
@@ -516,6 +531,9 @@ static void fill(struct random_commands *world, struct command *command)
     case COMMAND_REPORT_STANDING:
         report_standing(world, command);
         break;
+    case COMMAND_RECORD_USE:
+        record_use(world, command);
+        break;
     case COMMAND_REPORT_DOOR:
         report_door(world, command);
         break;
@@ -574,6 +592,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_DISMISS_HOLD, 8},
         {COMMAND_DOUBT_TIME, 1},
         {COMMAND_ALLOW_FAR_NODES, 1},
+        {COMMAND_RECORD_USE, 20},
         {COMMAND_REPORT_DOOR, 20},
         {COMMAND_REPORT_STANDING, 20},
         {COMMAND_SET_TIME, 20},

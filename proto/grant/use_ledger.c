@@ -1,0 +1,178 @@
+#include "proto/grant/use_ledger.h"
+
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/grant/hash.h"
+#include "proto/model.h"
+
+#define QUEUES 11u
+_Static_assert(LIMIT_USE_PAUSE_MS_MIN << (QUEUES - 1) == LIMIT_USE_PAUSE_MS_MAX,
+               "the last queue has the longest pause");
+#define BUCKETS_MIN 16u
+#define LOOKS_MAX (8 * LIMIT_USE_BATCH)
+
+struct item {
+    struct item *next; /* in its bucket */
+    TAILQ_ENTRY(item) in_queue;
+    struct grant_id grant;
+    uint64_t count; /* since it was last taken */
+    int64_t first_ms, last_ms;
+    int64_t due_ms; /* not looked at in queue 0 */
+    uint8_t queue;
+    bool finished;
+};
+
+struct use_ledger {
+    struct item **buckets;
+    uint32_t n_buckets, n, waiting;
+    TAILQ_HEAD(, item) queues[QUEUES];
+};
+
+struct use_ledger *use_ledger_new(void)
+{
+    struct use_ledger *ledger = mem_calloc(1, sizeof *ledger);
+    ledger->n_buckets = BUCKETS_MIN;
+    ledger->buckets = mem_calloc(BUCKETS_MIN, sizeof *ledger->buckets);
+    for (uint32_t i = 0; i < QUEUES; i++)
+        TAILQ_INIT(&ledger->queues[i]);
+    return ledger;
+}
+
+void use_ledger_free(struct use_ledger *ledger)
+{
+    if (ledger == NULL)
+        return;
+    for (uint32_t i = 0; i < QUEUES; i++)
+        for (struct item *item = TAILQ_FIRST(&ledger->queues[i]), *next; item != NULL; item = next) {
+            next = TAILQ_NEXT(item, in_queue);
+            free(item);
+        }
+    free(ledger->buckets);
+    free(ledger);
+}
+
+/* Nodes draw the ids of grants, so nobody can choose those that collide. */
+static struct item **place_of(const struct use_ledger *ledger, struct grant_id grant)
+{
+    struct item **place = &ledger->buckets[XXH3_64bits(grant.bytes, sizeof grant.bytes) & (ledger->n_buckets - 1)];
+    while (*place != NULL && grant_id_compare((*place)->grant, grant) != 0)
+        place = &(*place)->next;
+    return place;
+}
+
+static void grow(struct use_ledger *ledger)
+{
+    free(ledger->buckets);
+    ledger->n_buckets *= 2;
+    ledger->buckets = mem_calloc(ledger->n_buckets, sizeof *ledger->buckets);
+    for (uint32_t i = 0; i < QUEUES; i++)
+        for (struct item *item = TAILQ_FIRST(&ledger->queues[i]); item != NULL; item = TAILQ_NEXT(item, in_queue)) {
+            item->next = NULL;
+            *place_of(ledger, item->grant) = item;
+        }
+}
+
+static void move_to(struct use_ledger *ledger, struct item *item, uint32_t queue)
+{
+    TAILQ_REMOVE(&ledger->queues[item->queue], item, in_queue);
+    item->queue = (uint8_t)queue;
+    TAILQ_INSERT_TAIL(&ledger->queues[queue], item, in_queue);
+}
+
+static void forget(struct use_ledger *ledger, struct item *item)
+{
+    TAILQ_REMOVE(&ledger->queues[item->queue], item, in_queue);
+    *place_of(ledger, item->grant) = item->next;
+    ledger->n--;
+    free(item);
+}
+
+bool use_ledger_add(struct use_ledger *ledger, struct grant_id grant, uint64_t count, int64_t first_ms, int64_t last_ms)
+{
+    struct item *item = *place_of(ledger, grant);
+    CHECK(count > 0 && first_ms <= last_ms);
+    if (item == NULL && ledger->n == LIMIT_USE_LEDGER)
+        return false;
+    if (item == NULL) {
+        if (ledger->n++ == ledger->n_buckets)
+            grow(ledger);
+        item = *place_of(ledger, grant) = mem_calloc(1, sizeof *item);
+        item->grant = grant;
+        TAILQ_INSERT_TAIL(&ledger->queues[0], item, in_queue);
+    }
+    ledger->waiting += item->count == 0;
+    item->first_ms = item->count == 0 ? first_ms : min_i64(item->first_ms, first_ms);
+    item->last_ms = item->count == 0 ? last_ms : max_i64(item->last_ms, last_ms);
+    item->count += count;
+    return true;
+}
+
+void use_ledger_finish(struct use_ledger *ledger, struct grant_id grant)
+{
+    struct item *item = *place_of(ledger, grant);
+    if (item != NULL && item->count == 0) {
+        forget(ledger, item);
+    } else if (item != NULL) {
+        item->finished = true;
+        if (item->queue != 0)
+            move_to(ledger, item, 0);
+    }
+}
+
+static struct item *first_due(const struct use_ledger *ledger, int64_t now_ms)
+{
+    for (uint32_t i = 0; i < QUEUES; i++) {
+        struct item *item = TAILQ_FIRST(&ledger->queues[i]);
+        if (item != NULL && (i == 0 || item->due_ms <= now_ms))
+            return item;
+    }
+    return NULL;
+}
+
+uint32_t use_ledger_take(struct use_ledger *ledger, int64_t now_ms, struct buf *uses)
+{
+    struct wire_writer writer = wire_writer(uses);
+    struct item *item;
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < LOOKS_MAX && n < LIMIT_USE_BATCH && (item = first_due(ledger, now_ms)) != NULL; i++) {
+        const bool is_last_queue = item->queue == QUEUES - 1, was_used = item->count > 0;
+        if (was_used) {
+            char id[GRANT_ID_TEXT_SIZE];
+            grant_id_format(item->grant, id);
+            grant_use_put(&writer, FIELD_USE_BATCH_USES,
+                          &(struct grant_use){.grant_id = slice_str(id),
+                                              .count = item->count < UINT32_MAX ? item->count : UINT32_MAX,
+                                              .first_ms = item->first_ms,
+                                              .last_ms = item->last_ms});
+            item->count = 0;
+            ledger->waiting--;
+            n++;
+        }
+        if (item->finished || now_ms == INT64_MAX || (is_last_queue && !was_used)) {
+            forget(ledger, item);
+        } else {
+            move_to(ledger, item, item->queue + !is_last_queue);
+            item->due_ms = now_ms + ((int64_t)LIMIT_USE_PAUSE_MS_MIN << item->queue);
+        }
+    }
+    CHECK(!writer.failed);
+    return n;
+}
+
+bool use_ledger_is_due(const struct use_ledger *ledger, int64_t now_ms)
+{
+    return first_due(ledger, now_ms) != NULL;
+}
+
+bool use_ledger_has_news(const struct use_ledger *ledger)
+{
+    return !TAILQ_EMPTY(&ledger->queues[0]);
+}
+
+uint32_t use_ledger_waiting(const struct use_ledger *ledger)
+{
+    return ledger->waiting;
+}

@@ -1,0 +1,129 @@
+/* RECORD_USE: what an enforcement point, or a node, has let in since its last batch.
+ *
+ *   batch --> its instance is registered --> not seen before --> all in its scope --> it has earned the records
+ *         --> for each grant: its totals, and USE_RECORDED --> how far the point's record is known to be whole
+ *
+ * A point's batches are numbered, so a repetition changes nothing; a node's have a request key. A grant that has ended
+ * takes its last uses for as long as it is kept. Its revision stays: nobody who enforces it has to hear of this. */
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/model.h"
+#include "store/enforcement/apply_points.h"
+
+/* 0: the grant isn't kept any more, or has never allowed anything. */
+static uint32_t slot_of(const struct store *store, const struct grant_use *use)
+{
+    struct grant_id id;
+    CHECK(lapse_is_ok(grant_id_parse(use->grant_id, &id)));
+    uint32_t slot = slot_find(store, id);
+    return slot != 0 && u48_get(store_record(store, slot)->activated_revision) != 0 ? slot : 0;
+}
+
+/* Up to which moment the point has spent what it earns; what it didn't spend long ago is gone. */
+static int64_t paid_ms(const struct point_item *point, int64_t now_ms)
+{
+    int64_t first_ms = (int64_t)u48_get(point->registered_ms) - LIMIT_USE_ADVANCE_MS;
+    return max_i64(max_i64((int64_t)point->use.paid_ms, first_ms), max_i64(now_ms - LIMIT_USE_SAVED_MS, 0));
+}
+
+static lapse_result check_point(struct apply *apply, const struct point_item *point, const struct use_batch *batch)
+{
+    const struct store *store = apply->store;
+    struct grant_use use;
+    if (point->use.complete != 0)
+        return lapse_fail(apply_error(apply), LAPSE_ABORTED, "this instance has sent its last batch; register anew");
+    for (struct slice uses = batch->uses; grant_use_next(&uses, &use);) {
+        uint32_t slot = slot_of(store, &use);
+        if (slot != 0 && !scope_overlaps(store_string(store, point->scope),
+                                         store_string(store, store_record(store, slot)->resource)))
+            return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                              "grant %.*s is for nothing that this point guards; report only what it has let in",
+                              SHOWN(use.grant_id));
+    }
+    /* Each instance has only one last batch, and can't wait with it. */
+    int64_t wait_ms = paid_ms(point, apply->now_ms) - apply->now_ms;
+    if (wait_ms > 0 && !batch->last)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "this point has reported much use: send the batch again in %lld ms", (long long)wait_ms);
+    return lapse_ok();
+}
+
+/* The reporter's clock may be wrong. No use lies in the future, before the grant's beginning or after its deadline. */
+static void record_use(struct apply *apply, uint32_t slot, struct grant_use use, struct slice point)
+{
+    struct store *store = apply->store;
+    struct record *record = record_edit(&store->records, slot);
+    char id[GRANT_ID_TEXT_SIZE];
+    int64_t from_ms = (int64_t)u48_get(record->activated_ms);
+    int64_t to_ms = min_i64(apply->now_ms, (int64_t)u48_get(record->deadline_ms));
+    use.first_ms = min_i64(max_i64(use.first_ms, from_ms), to_ms);
+    use.last_ms = min_i64(max_i64(use.last_ms, from_ms), to_ms);
+    digest_sub(&store->sum, digest_grant_use(record));
+    if (record->times_used == 0 || use.first_ms < (int64_t)u48_get(record->first_use_ms))
+        record->first_use_ms = u48_of((uint64_t)use.first_ms);
+    if (use.last_ms > (int64_t)u48_get(record->last_use_ms))
+        record->last_use_ms = u48_of((uint64_t)use.last_ms);
+    record->times_used = (uint32_t)min_i64(record->times_used + (int64_t)use.count, UINT32_MAX);
+    digest_add(&store->sum, digest_grant_use(record));
+    grant_id_format(record->id, id);
+    use.grant_id = slice_str(id);
+    use.point = point;
+    use.subject = store_string(store, record->subject);
+    use.resource = store_string(store, record->resource);
+    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_USE_RECORDED, .use = &use});
+}
+
+/* A use that has no grant to go to is lost. */
+static void record_all(struct apply *apply, struct use_batch *batch, struct slice point)
+{
+    struct grant_use use;
+    for (struct slice uses = batch->uses; grant_use_next(&uses, &use);) {
+        uint32_t slot = slot_of(apply->store, &use);
+        if (slot != 0)
+            record_use(apply, slot, use, point);
+        else
+            batch->lost_ms = max_i64(batch->lost_ms, use.last_ms);
+    }
+}
+
+static void take_batch(struct apply *apply, uint32_t item, struct use_batch *batch)
+{
+    struct store *store = apply->store;
+    int64_t now_ms = apply->now_ms, each_ms = max_i64(LIMIT_USE_RECORD_MS, store->points.n - store->points.n_gone);
+    record_all(apply, batch, store_string(store, points_at(&store->points, item)->id));
+    struct point_item *point = slabs_edit(&store->points.items, item);
+    digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+    point->use = (struct point_use){
+        .sequence = batch->sequence,
+        .through_ms = (uint64_t)max_i64((int64_t)point->use.through_ms, min_i64(batch->through_ms, now_ms)),
+        .lost_ms = (uint64_t)max_i64((int64_t)point->use.lost_ms, min_i64(batch->lost_ms, now_ms)),
+        .paid_ms = (uint64_t)(paid_ms(point, now_ms) + (batch->n_uses + 1) * each_ms),
+        .complete = batch->last};
+    digest_add(&store->sum, point_digest(point, store->strings.chunks));
+}
+
+lapse_result apply_record_use(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    struct use_batch batch;
+    uint32_t item = 0;
+    CHECK(lapse_is_ok(use_batch_decode(command->value, &batch, NULL)));
+    if (command->principal.len == 0) { /* a node's own checks */
+        if (apply_acts(apply, lapse_ok()))
+            record_all(apply, &batch, command->text);
+        return lapse_ok();
+    }
+    lapse_result result = points_find_reporter(apply, &item);
+    if (!lapse_is_ok(result))
+        return result;
+    const struct point_item *point = points_at(&apply->store->points, item);
+    if (batch.sequence <= point->use.sequence) {
+        apply->outcome->repeated = true;
+        apply->outcome->revision = apply->store->revision;
+        return lapse_ok();
+    }
+    result = check_point(apply, point, &batch);
+    if (apply_acts(apply, result))
+        take_batch(apply, item, &batch);
+    return result;
+}
