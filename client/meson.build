@@ -15,7 +15,7 @@ client_lib = static_library('lapse-client',
   files(
   'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_find.c',
   'guard/guard_history.c', 'guard/guard_locks.c', 'guard/guard_reaper.c', 'guard/guard_refusals.c', 'guard/guard_reports.c', 'guard/guard_send.c',
-  'guard/guard_session_groups.c', 'guard/guard_sessions.c',
+  'guard/guard_batches.c', 'guard/guard_session_groups.c', 'guard/guard_tally.c', 'guard/guard_sessions.c',
   'guard/guard_state.c', 'guard/guard_stream.c', 'guard/guard_uses.c'),
   schema_tables,
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())],
@@ -123,6 +123,7 @@ audit_lib = static_library('lapse-audit',
   files(
     'reports/audit_evidence.c', 'reports/audit_evidence_barrier.c', 'reports/audit_evidence_document.c',
     'reports/audit_evidence_html.c',
+    'reports/unused.c', 'reports/unused_print.c', 'reports/use_gaps.c', 'reports/use_sum.c',
     'reports/audit_evidence_text.c',
     'reports/html_page.c', 'reports/html_plot.c', 'reports/record_range.c', 'reports/report_document.c', 'reports/report_doors.c', 'reports/report_gather.c', 'reports/report_grants.c',
     'reports/report_html.c', 'reports/report_text.c', 'reports/session_end.c', 'reports/undo.c', 'reports/who.c', 'reports/who_print.c'),
@@ -141,7 +142,7 @@ cli_sources = [
   'cli/profile.c', 'cli/run.c'),
   files(
   'cli/commands/cmd_account.c', 'cli/commands/cmd_archive.c', 'cli/commands/cmd_audit.c', 'cli/commands/cmd_backup.c', 'cli/commands/cmd_break_glass.c',
-  'cli/commands/cmd_change.c', 'cli/commands/cmd_cluster.c', 'cli/commands/cmd_connect.c', 'cli/commands/cmd_console.c', 'cli/commands/cmd_point.c',
+  'cli/commands/cmd_campaign_show.c', 'cli/commands/cmd_change.c', 'cli/commands/cmd_cluster.c', 'cli/commands/cmd_connect.c', 'cli/commands/cmd_console.c', 'cli/commands/cmd_point.c',
   'cli/commands/cmd_eligibility.c',
   'cli/commands/cmd_enforcement.c', 'cli/commands/cmd_evidence.c', 'cli/commands/cmd_issuer.c', 'cli/commands/cmd_lifecycle.c', 'cli/commands/cmd_local.c', 'cli/commands/cmd_login.c',
   'cli/commands/cmd_lock.c', 'cli/commands/cmd_offboard.c', 'cli/commands/cmd_open.c', 'cli/commands/cmd_policy.c',
@@ -154,7 +155,8 @@ cli_sources = [
   files('connect/relay.c', 'connect/relay_connection.c'),
   files('login/browser.c', 'login/login.c', 'login/login_call.c'),
   files('program/keeper.c', 'program/program.c'),
-  files('records/audit_export.c', 'records/audit_source.c', 'records/record_search.c', 'records/record_source.c', 'records/review_analysis.c', 'records/signed_records.c'),
+  files('records/audit_export.c', 'records/audit_source.c', 'records/record_search.c', 'records/record_source.c', 'records/review_analysis.c', 'records/signed_records.c',
+    'records/use_source.c'),
   files(
   'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_take.c',
   'policy/yaml_tree.c')]

@@ -80,6 +80,7 @@ static void publish(struct lapse_guard *guard)
     view->state = guard->state;
     view->cache = guard->cache;
     view->settings = &guard->settings;
+    view->tally = guard->tally;
     struct guard_view *old = atomic_exchange(&guard->view, view);
     if (old != NULL)
         guard_reaper_defer(guard->reaper, &old->garbage, (void (*)(struct guard_garbage *))free);
@@ -95,6 +96,7 @@ static struct lapse_guard *guard_make(struct guard_checks *checks)
     CHECK(lapse_is_ok(guard_reaper_new(&guard->reaper, &error)));
     guard->cache = guard_cache_new(guard->reaper, checks->n_grants);
     guard->refusals = guard_refusals_new();
+    guard->tally = guard_tally_new();
     guard_state_init(&guard->state);
     guard_state_connected(&guard->state);
     CHECK(guard_state_snapshot_end(&guard->state, 1, checks->n_grants));
@@ -110,6 +112,7 @@ static void guard_unmake(struct lapse_guard *guard)
 {
     guard_reaper_free(guard->reaper);
     guard_cache_free(guard->cache);
+    guard_tally_free(guard->tally);
     guard_refusals_free(guard->refusals);
     free(atomic_load(&guard->view));
     free(guard);

@@ -103,6 +103,7 @@ extern const struct cli_command command_eligibility_certify;
 extern const struct cli_command command_eligibility_remove;
 extern const struct cli_command command_campaign_start;
 extern const struct cli_command command_campaign_list;
+extern const struct cli_command command_campaign_show;
 extern const struct cli_command command_campaign_close;
 extern const struct cli_command command_break_glass_list;
 extern const struct cli_command command_break_glass_close;

@@ -35,6 +35,7 @@ const struct cli_command *const cli_commands[] = {
     &command_eligibility_remove,
     &command_campaign_start,
     &command_campaign_list,
+    &command_campaign_show,
     &command_campaign_close,
     &command_lifecycle_show,
     &command_lifecycle_set,

@@ -225,6 +225,15 @@ static void lines_of_terms(FILE *out, const struct lapse_grant *grant)
     line(out, "token", grant->token_sha256.len > 0 ? "has one" : "");
 }
 
+static void lines_of_use(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
+{
+    char text[32];
+    snprintf(text, sizeof text, "%" PRIu32, grant->times_used);
+    line(out, "times used", grant->times_used > 0 ? text : "");
+    line_time(out, "first use", grant->first_use_ms, now_ms);
+    line_time(out, "last use", grant->last_use_ms, now_ms);
+}
+
 void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
 {
     fprintf(out, "%s  ", grant->id);
@@ -247,6 +256,7 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     line_time(out, "begins", grant->activated_ms == 0 ? grant->not_before_ms : 0, now_ms);
     line_time(out, "access since", grant->access_began_ms, now_ms);
     line_time(out, "active since", grant->activated_ms, now_ms);
+    lines_of_use(out, grant, now_ms);
     line_time(out, "deadline", grant->deadline_ms, now_ms);
     line_time(out, "ended", grant->ended_ms, now_ms);
     if (grant->end_recorded_ms - grant->ended_ms >= 1000) /* the cluster was down */
@@ -259,6 +269,9 @@ void output_grant_view(FILE *out, const struct lapse_grant_view *view)
 {
     output_grant(out, &view->grant, view->time_ms);
     line(out, "extended by", view->extended_by);
+    /* Only `lapse evidence` can tell whether it was never used. */
+    if (view->grant.activated_ms != 0 && view->grant.times_used == 0 && view->grant.uses == 0)
+        line(out, "use", "no use on record");
 }
 
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id)

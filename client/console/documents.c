@@ -217,6 +217,14 @@ void documents_serve_report(struct exchange *exchange)
     submit(document);
 }
 
+void documents_serve_campaign(struct exchange *exchange)
+{
+    struct document *document = document_new(exchange, "campaign", "show");
+    add(document, "--");
+    add(document, strrchr(exchange->path, '/') + 1);
+    submit(document);
+}
+
 void documents_serve_who(struct exchange *exchange)
 {
     const char *resource = exchange_argument(exchange, "resource");

@@ -3,6 +3,7 @@
  *
  *   GET /console/evidence/GRANT-ID
  *   GET /console/report?from=TIME&to=TIME
+ *   GET /console/campaign/NAME
  *   GET /console/who?resource=RESOURCE&from=TIME&to=TIME */
 #ifndef LAPSE_CLIENT_CONSOLE_DOCUMENTS_H
 #define LAPSE_CLIENT_CONSOLE_DOCUMENTS_H
@@ -17,6 +18,7 @@ void documents_free(struct documents *documents);
 
 void documents_serve_evidence(struct exchange *exchange);
 void documents_serve_report(struct exchange *exchange);
+void documents_serve_campaign(struct exchange *exchange);
 void documents_serve_who(struct exchange *exchange);
 
 #endif

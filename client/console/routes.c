@@ -148,6 +148,7 @@ static const struct route {
     {MHD_HTTP_METHOD_GET, "/console/info", info_serve, false},
     {MHD_HTTP_METHOD_GET, "/console/evidence/", documents_serve_evidence, false},
     {MHD_HTTP_METHOD_GET, "/console/report", documents_serve_report, false},
+    {MHD_HTTP_METHOD_GET, "/console/campaign/", documents_serve_campaign, false},
     {MHD_HTTP_METHOD_GET, "/console/who", documents_serve_who, false},
     {NULL, "/lapse.v1.", calls_serve, false},
 };

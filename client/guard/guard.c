@@ -52,6 +52,7 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
     view->locks = guard->lock_set;
     view->domains = guard->domains;
     view->settings = &guard->settings;
+    view->tally = guard->tally;
     view->process = guard->process;
     view->failed = guard->failed;
     return view;
@@ -200,6 +201,7 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
 {
     struct guard_cache *old = guard->cache, *empty = guard_cache_new(guard->reaper, guard->settings.grants_max);
     guard_state_ended(&guard->state, fenced);
+    guard_batches_drop(guard);
     CHECK(RAND_bytes(guard->instance, sizeof guard->instance) == 1);
     guard_cache_share(empty);
     guard_locks_free(guard->locks);
@@ -383,6 +385,14 @@ static bool find_grant(void *arg, const struct grant_query *query, int64_t time_
     return true;
 }
 
+/* A session that goes on under a grant uses it, unless sessions here say nothing of use. */
+static void on_moved(void *arg, struct grant_id grant, int64_t time_ms)
+{
+    const struct lapse_guard *guard = arg;
+    if (!guard->settings.misses_use)
+        guard_tally_add(guard->tally, grant, time_ms);
+}
+
 /* ---- Renewed certificates */
 
 static void run_reload(struct client_task *task)
@@ -451,6 +461,7 @@ static lapse_result take_options(struct guard_settings *settings, const struct l
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lease_ms is not in %u to %u", LIMIT_LEASE_MS_MIN,
                           LIMIT_LEASE_MS_MAX);
     settings->grants_max = options->grants_max == 0 ? LIMIT_GUARD_GRANTS_DEFAULT : options->grants_max;
+    settings->misses_use = options->misses_use;
     settings->use_share = options->use_share == 0 ? USE_SHARE_DEFAULT : options->use_share;
     lapse_result result = take_ends(settings, options, ends_sessions, error);
     if (lapse_is_ok(result))
@@ -483,6 +494,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
                                                                     .warned = guard->callbacks.on_warn_session != NULL,
                                                                     .end_us = guard->settings.session_end_ms * 1000LL,
                                                                     .find = find_grant,
+                                                                    .moved = on_moved,
                                                                     .arg = guard});
     TAILQ_INIT(&guard->uses);
     guard->tokens_us = guard_now_us(guard);
@@ -494,8 +506,10 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->pending.deadline_ms = INT64_MAX;
     guard->locks = guard_locks_new();
     guard->refusals = guard_refusals_new();
+    guard->tally = guard_tally_new();
     guard->domains = domains_new("");
     CHECK(RAND_bytes(guard->instance, sizeof guard->instance) == 1);
+    guard_batches_init(guard);
 }
 
 /* Its thread has ended, or never began. */
@@ -511,6 +525,8 @@ static void guard_free(struct lapse_guard *guard)
         former = next;
     }
     guard_cache_free(guard->cache);
+    guard_tally_free(guard->tally);
+    buf_free(&guard->batches.bytes);
     guard_locks_free(guard->staging_locks);
     guard_locks_free(guard->locks);
     guard_refusals_free(guard->refusals);
@@ -605,6 +621,7 @@ void lapse_guard_close(struct lapse_guard *guard)
     if (guard == NULL || guard_is_forked(guard))
         return;
     CHECK(!client_is_own_thread(guard->client));
+    guard_batches_send_last(guard);
     guard->close_task.run = run_close;
     (void)client_post(guard->client, &guard->close_task);
     pthread_mutex_lock(&guard->lock);

@@ -190,6 +190,19 @@ void lapse_guard_settled(struct lapse_guard *guard)
     guard_wake(guard);
 }
 
+void lapse_guard_record_use(struct lapse_guard *guard, const char *grant)
+{
+    struct grant_id id;
+    if (guard_is_forked(guard) || !lapse_is_ok(grant_id_parse(slice_str(grant), &id)))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    bool is_held = guard_cache_get(guard->cache, id) != NULL;
+    int64_t time_ms = guard_session_time(guard).ms;
+    pthread_mutex_unlock(&guard->lock);
+    if (is_held)
+        guard_tally_add(guard->tally, id, time_ms);
+}
+
 /* ---- How it stands */
 
 void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status *status)
@@ -205,7 +218,7 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     status->staleness_ms = guard_state_staleness_ms(&view->state, now_us);
     status->valid_for_ms = guard_state_valid_for_ms(&view->state, now_us);
     guard_read_end();
-    for (uint32_t i = 0; i < GUARD_COUNTS; i++) {
+    for (uint32_t i = 0; i < GUARD_PLACES; i++) {
         status->checks_permitted += atomic_load_explicit(&guard->counts[i].permitted, memory_order_relaxed);
         status->checks_denied += atomic_load_explicit(&guard->counts[i].denied, memory_order_relaxed);
     }

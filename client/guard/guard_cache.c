@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "client/guard/guard_table.h"
+#include "client/guard/guard_tally.h"
 #include "client/include/lapse.h"
 
 #define BUCKETS_MIN 1024u
@@ -102,9 +103,17 @@ static void grow(struct guard_cache *cache)
 
 /* ---- Entries */
 
+/* Accepts NULL. */
+static void entry_free(struct guard_entry *entry)
+{
+    if (entry != NULL && guard_back(entry)->tally != NULL)
+        guard_tally_release(guard_back(entry)->tally, entry);
+    free(entry);
+}
+
 static void entry_release(struct guard_garbage *garbage)
 {
-    free(CONTAINER_OF(garbage, struct guard_back, garbage)->entry);
+    entry_free(CONTAINER_OF(garbage, struct guard_back, garbage)->entry);
 }
 
 static void entry_drop(struct guard_cache *cache, struct guard_entry *entry)
@@ -517,8 +526,8 @@ void guard_cache_free(struct guard_cache *cache)
     for (uint32_t i = 0; i <= cache->id_mask; i++)
         for (struct guard_record *record = cache->by_id[i]; record != NULL; record = next) {
             next = record->next_by_id;
-            free(record->by_token);
-            free(record->entry);
+            entry_free(record->by_token);
+            entry_free(record->entry);
             free(record);
         }
     free(cache->by_id);

@@ -5,8 +5,8 @@
  *
  * The key is (subject, resource pattern). A path has few patterns that cover it ("db/prod/orders", "db/prod/" and an
  * asterisk, ...), so a check looks at as many buckets, however many grants its subject has; whether what it finds
- * allows the question is decided by grant_allows (proto/grant/grant.h) and by nothing else. Entries never change: a
- * grant that changes gets a new one. A bucket tells by 64 bits which hashes may be in it, so that a wrong one is seldom
+ * allows the question is decided by grant_allows (proto/grant/grant.h) and by nothing else. Entries never change,
+ * but for the count of their use: a grant that changes gets a new one. A bucket tells by 64 bits which hashes may be in it, so that a wrong one is seldom
  * looked into.
  *
  * A grant with a bearer token has a second entry, found by the token's hash instead: the same in all else.
@@ -25,10 +25,17 @@
 
 struct guard_cache;
 struct guard_entry;
+struct guard_tally;
 struct lapse_grant;
 
+/* Uses that were counted and not collected yet (guard_tally.h). */
+struct guard_use_cell {
+    _Atomic(uint64_t) count;
+    _Atomic(int64_t) last_ms;
+};
+
 /* One grant in sight, aligned to cache lines. What a check reads comes first and lies close, since a hundred thousand
- * of these have to share a processor's cache: two lines of 64 bytes, if names aren't long. The texts lie behind one
+ * of these have to share a processor's cache: three lines of 64 bytes, if names aren't long. The texts lie behind one
  * another: subject, resource, spiffe_id, certificate, of a token's entry the token and the requester if that isn't the
  * subject, then actions and networks, each behind its length in one byte. Entries are chained twice, for the table and
  * for its successor while the one grows into the other. */
@@ -36,10 +43,13 @@ struct guard_entry {
     _Atomic(struct guard_entry *) next[2];
     int64_t deadline_ms;
     int64_t not_before_ms;
+    struct guard_use_cell use;
     uint32_t tag; /* the upper half of its hash */
     uint32_t max_uses, uses;
     uint16_t subject_len, resource_len;
     uint16_t spiffe_len, requester_len;
+    _Atomic(uint16_t) busy;  /* its place in each thread's own cells, + 1; 0: all threads count in `use` */
+    _Atomic(bool) is_listed; /* the tally knows that there is something to collect */
     uint8_t certificate_len, token_len, n_actions, n_networks;
     uint8_t lines; /* of 64 bytes, struct guard_back included */
     char id[GRANT_ID_TEXT_SIZE];
@@ -53,6 +63,10 @@ struct guard_back {
     struct guard_entry *entry;
     struct guard_entry *primary; /* of a token's entry: the grant's other one, which lives as long; else NULL */
     struct guard_garbage garbage;
+    /* Written by the check that lists the entry. */
+    struct guard_tally *tally; /* NULL: it was never used */
+    struct guard_entry *next_listed;
+    int64_t first_use_ms;
     _Atomic(uint32_t) share; /* uses that are spent already, and not given away (client/guard/guard_uses.c) */
 };
 

@@ -4,7 +4,7 @@
  *
  * The clock is read before the view, so a machine that sleeps in between wakes up with an old time and a permission of
  * before; what begins after waking reads the new time and denies. Nothing is written but a counter of this thread's
- * own. With a token the grant is found first: it says whose it is, and that subject may be locked. */
+ * own, and the count of the grant's use (guard_tally.h). With a token the grant is found first: it says whose it is, and that subject may be locked. */
 #include "base/check.h"
 #include "client/guard/guard_internal.h"
 
@@ -132,6 +132,8 @@ const struct guard_entry *guard_decide(const struct guard_view *view, const stru
         judge(view, &match, now_us, time_ms, decision);
     else
         decision->verdict = is_in_scope(view->settings, asked->resource) ? "NO_GRANT" : "OUT_OF_SCOPE";
+    if (decision->permit && !query->only_asks)
+        guard_tally_count(view->tally, match.entry, time_ms);
     return match.entry;
 }
 
@@ -168,14 +170,10 @@ const struct guard_entry *guard_decide_under(const struct guard_view *view, cons
     return entry;
 }
 
-/* Threads beyond GUARD_COUNTS share a place, and may then lose a count of each other's. */
+/* Threads beyond GUARD_PLACES share a place, and may then lose a count of each other's. */
 void guard_count_decision(struct lapse_guard *guard, bool permit)
 {
-    static _Atomic(uint32_t) places;
-    static _Thread_local uint32_t place; /* + 1; 0: none yet */
-    if (place == 0)
-        place = atomic_fetch_add_explicit(&places, 1, memory_order_relaxed) % GUARD_COUNTS + 1;
-    struct guard_count *count = &guard->counts[place - 1];
+    struct guard_count *count = &guard->counts[guard_place()];
     _Atomic(uint64_t) *at = permit ? &count->permitted : &count->denied;
     atomic_store_explicit(at, atomic_load_explicit(at, memory_order_relaxed) + 1, memory_order_relaxed);
 }

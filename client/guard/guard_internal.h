@@ -8,6 +8,7 @@
  *                                                           confirms
  *   lapse_guard_use        --lock-->     guard_send.c       what is to be said: pings, acks, failures, reports, uses
  *   lapse_guard_session_*  --lock-->     guard_sessions.c   sessions, their groups, and how they end
+ *   guard_tally_count      --list-->     guard_batches.c    the use of grants, in batches
  *
  * A *view* is what checks decide from: where the guard stands (guard_state.h), the locks and the cache. It never
  * changes; each change of where the guard stands, or of a lock, publishes a new one. What the cache drops is out of
@@ -24,6 +25,7 @@
 #include "client/guard/guard_sessions.h"
 #include "client/guard/guard_patience.h"
 #include "client/guard/guard_state.h"
+#include "client/guard/guard_tally.h"
 #include "client/include/lapse_guard.h"
 #include "client/lib/client.h"
 #include "client/lib/schema.h"
@@ -43,12 +45,12 @@ struct guard_view {
     const struct guard_lock_set *locks;  /* NULL: there is none */
     const struct guard_domains *domains; /* NULL: there is none */
     const struct guard_settings *settings;
+    struct guard_tally *tally;
     uint32_t process; /* who may decide from it: guard_process() of its guard */
     bool failed;
 };
 
 /* Decisions are counted apart from one another, so that threads don't write to the same line. */
-#define GUARD_COUNTS 64u
 struct guard_count {
     _Alignas(64) _Atomic(uint64_t) permitted;
     _Atomic(uint64_t) denied;
@@ -76,7 +78,7 @@ struct guard_settings {
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_point_ends ends;
-    bool end_sessions_when_stale;
+    bool end_sessions_when_stale, misses_use;
     uint32_t session_end_ms, pause_ms;
     char address[LIMIT_POINT_ADDRESS + 1];
 };
@@ -101,13 +103,29 @@ struct guard_stream {
     bool settled;     /* something came after `registered`: had a resync followed, it would have been that */
     bool half_closed; /* after a goodbye */
     bool full;        /* nothing but what must be said, until it is writable */
-    bool takes_refusals;
+    bool takes_refusals, takes_use;
+    bool has_batch;                           /* of use: sent here, and not answered */
     int64_t opened_us, heard_us, promised_us; /* promised: the newest ping that brought a promise, or its admission */
     int64_t pinged_us, ping_due_us;
     uint64_t received, enforced; /* said here */
     int64_t unconfirmed_us;      /* since then there are events that are not confirmed as enforced; 0: there are none */
     uint32_t reports_left;       /* session reports until the next promise */
     struct lapse_error fault;    /* why this side leaves it; code OK: it doesn't */
+};
+
+/* guard_batches.c. The guard's thread. */
+struct guard_batches {
+    struct buf bytes; /* the lapse.v1.UseBatch that is not answered yet; empty: none */
+    uint64_t sequence;
+    int64_t again_us, pause_us; /* after a refusal */
+    int64_t round_us;           /* no collection before */
+    int64_t quiet_us;           /* from then on an empty batch is sent, too */
+    int64_t lost_ms;            /* when a batch was dropped last */
+    bool was_busy;              /* the last round had something to do */
+    bool is_collected;          /* for this round */
+    bool is_closing, is_last;
+    bool is_over; /* written under the guard's lock */
+    struct client_task last_task;
 };
 
 struct lapse_guard {
@@ -122,8 +140,9 @@ struct lapse_guard {
     _Atomic(struct guard_view *) view;
     _Atomic(bool) unsettled;         /* nothing is confirmed as enforced */
     _Atomic(int64_t) clock_shift_us; /* tests: this machine was suspended for so long */
-    struct guard_count counts[GUARD_COUNTS];
+    struct guard_count counts[GUARD_PLACES];
     struct guard_refusals *refusals;
+    struct guard_tally *tally;
 
     pthread_mutex_t lock; /* all up to the next comment */
     pthread_cond_t changed;
@@ -154,6 +173,7 @@ struct lapse_guard {
     struct guard_former *former; /* what the application was told, and is not in the cache now */
     struct guard_locks *staging_locks;
     struct guard_stream stream;
+    struct guard_batches batches;
     uint8_t instance[16];
     int64_t tokens, tokens_us;
     int64_t refusals_due_us;            /* told no earlier */
@@ -195,7 +215,7 @@ bool guard_question_of(const struct guard_view *view, const struct lapse_guard_q
                        struct guard_question *question) LAPSE_MUST_USE;
 bool guard_is_locked(const struct guard_view *view, const struct grant_query *query);
 /* Decides and fills `decision`. Returns the grant that it is about (to be used before guard_read_end), or NULL. With a
- * permission `question` is filled, and so is its subject. */
+ * permission `question` is filled, and so is its subject, and a use is counted unless the query only asks. */
 const struct guard_entry *guard_decide(const struct guard_view *view, const struct lapse_guard_query *query,
                                        int64_t now_us, struct guard_question *question,
                                        struct lapse_guard_decision *decision);
@@ -277,6 +297,18 @@ bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struc
 void guard_history_lost(struct lapse_guard *guard);
 /* Tells the application how far it is. Returns when there is more to be told. */
 int64_t guard_history_tell(struct lapse_guard *guard, int64_t now_us);
+
+/* ---- guard_batches.c: the guard's thread */
+
+void guard_batches_init(struct lapse_guard *guard);
+/* Forgets the batch that is not answered. */
+void guard_batches_drop(struct lapse_guard *guard);
+/* When there is something to do; if that is not after `now_us`, then `batches.bytes` is to be sent. */
+int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us);
+/* False: it isn't the answer to the batch. */
+bool guard_batches_result(struct lapse_guard *guard, const struct guard_use_result *result);
+/* On the thread that closes the guard: returns when all use is recorded, or after LIMIT_USE_CLOSE_MS. */
+void guard_batches_send_last(struct lapse_guard *guard);
 
 /* ---- guard_uses.c */
 

@@ -1,9 +1,10 @@
-/* What a guard says on its stream, in the order of urgency: acks, pings, failures, reports of sessions, uses.
+/* What a guard says on its stream, in the order of urgency: acks, pings, failures, reports of sessions, uses, batches of use.
  *
  * A node bounds what it takes from one stream (messages a second, pings a second, reports that wait for the log), so
  * all are counted here: acks and pings may use the last tokens, the others leave some to them. A failure goes out
  * behind the ack that the cache denies and before the one that would say more: the failure must win. */
 #include "base/check.h"
+#include "base/minmax.h"
 #include "base/wire.h"
 #include "client/guard/ending_times.h"
 #include "client/guard/guard_internal.h"
@@ -25,7 +26,8 @@ enum kind {
     MESSAGE_ENDED,
     MESSAGE_USE,
     MESSAGE_DEREGISTER,
-    MESSAGE_REFUSAL
+    MESSAGE_REFUSAL,
+    MESSAGE_USE_BATCH
 };
 
 void guard_registration(const struct lapse_guard *guard, struct buf *out)
@@ -227,6 +229,22 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
         }
 }
 
+/* Returns when there is more to do about it. */
+static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
+{
+    struct message message;
+    int64_t due_us = guard_batches_next(guard, now_us);
+    if (due_us > now_us)
+        return due_us;
+    if (guard->batches.bytes.len == 0 || !may_send(guard))
+        return guard->stream.full ? INT64_MAX : now_us + 1000;
+    send_begin(&message, MESSAGE_USE_BATCH);
+    CHECK(lapse_is_ok(buf_append(&message.bytes, guard->batches.bytes.data, guard->batches.bytes.len)));
+    send_end(guard, &message);
+    guard->stream.has_batch = true;
+    return INT64_MAX;
+}
+
 /* ---- Refusals */
 
 /* Cluster time, as far as it is known; 0: it isn't. */
@@ -300,5 +318,5 @@ int64_t guard_speak(struct lapse_guard *guard, int64_t now_us)
         due_us = stream->pinged_us + PING_GAP_US;
     if ((waits || (acks_due(guard) && can_confirm(guard))) && now_us + 1000 < due_us)
         due_us = now_us + 1000; /* tokens come back */
-    return due_us;
+    return min_i64(due_us, send_batch(guard, now_us));
 }

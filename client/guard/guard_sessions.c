@@ -178,6 +178,8 @@ static bool move(struct guard_sessions *sessions, struct lapse_guard_session *se
         session->warn_ms = next_warning_ms(sessions, grant.deadline_ms, time_ms);
     session_group_enter(sessions, &grant, session);
     session->moved_ms = time_ms;
+    if (sessions->options.moved != NULL)
+        sessions->options.moved(sessions->options.arg, grant.id, time_ms);
     atomic_store(&session->until_ms, grant.deadline_ms);
     session_report_begin(sessions, session);
     call_for(sessions, session, SESSION_CALL_MOVE);

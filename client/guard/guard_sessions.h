@@ -125,7 +125,8 @@ struct session_options {
     bool warned;    /* somebody wants to hear before */
     int64_t end_us; /* how long an end may take */
     session_find find;
-    void *arg; /* of `find` */
+    void (*moved)(void *arg, struct grant_id grant, int64_t time_ms); /* a session has; may be NULL */
+    void *arg;                                                        /* of both */
 };
 
 struct guard_sessions {

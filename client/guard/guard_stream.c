@@ -41,6 +41,7 @@ static void take_registered(struct lapse_guard *guard, uint64_t epoch, const str
         return;
     stream->admitted = true;
     stream->takes_refusals = registered->takes_refusals;
+    stream->takes_use = registered->takes_use;
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
     stream->promised_us = guard_now_us(guard);
@@ -329,7 +330,7 @@ static void take(struct lapse_guard *guard, const struct guard_message *message)
         take_head(guard, message->head);
     else if (message->has_pong)
         take_pong(guard, &message->pong);
-    else if (message->has_use_result)
+    else if (message->has_use_result && !guard_batches_result(guard, &message->use_result))
         guard_uses_result(guard, &message->use_result);
 }
 

@@ -54,6 +54,7 @@ static bool decide_here(struct lapse_guard *guard, const struct lapse_guard_quer
     bool counted = entry != NULL && !decision->permit && strcmp(decision->verdict, "USES") == 0;
     if (counted && share_take(entry)) {
         permit(view, entry->deadline_ms, now_us, decision);
+        guard_tally_count(guard->tally, entry, guard_state_time_ms(&view->state, now_us));
         counted = false;
     }
     if (counted) {
@@ -91,7 +92,10 @@ static void decide_after(struct lapse_guard *guard, const struct guard_use *use,
         decision->verdict = grant_verdict_name(GRANT_PAST_DEADLINE);
     else
         permit(view, wanted->deadline_ms, now_us, decision);
+    int64_t time_ms = guard_state_time_ms(&view->state, now_us);
     guard_read_end();
+    if (decision->permit)
+        guard_tally_add(guard->tally, wanted->grant, time_ms);
 }
 
 static void wait_done(struct lapse_guard *guard, struct guard_use *use, const struct timespec *until)

@@ -8,11 +8,13 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "base/thread.h"
 #include "client/provisioner/database_internal.h"
 
 #define RECONCILE_MS 60000
 #define RETRY_MS 1000
+#define USE_MS 5000 /* between two looks at who is connected */
 
 /* ---- What the guard says, to its own thread */
 
@@ -208,7 +210,7 @@ static bool ask_guard(struct access *access, const char *resource, struct lapse_
     char description[LIMIT_SESSION_DESCRIPTION + 1];
     (void)snprintf(description, sizeof description, "role at %.*s", LIMIT_POINT_ID, access->database->config->name);
     const struct lapse_guard_session_options options = {
-        .query = {.subject = access->at.subject, .resource = resource, .action = access->at.action},
+        .query = {.subject = access->at.subject, .resource = resource, .action = access->at.action, .only_asks = true},
         .description = description,
         .data = access};
     error->message[0] = '\0';
@@ -269,7 +271,8 @@ static void take_notice(const struct notice *notice)
         access->ending_us = notice->time_us;
     } else {
         memcpy(access->at.grant, notice->grant, sizeof access->at.grant);
-        access->is_given = false; /* with this deadline */
+        access->is_given = false;                       /* with this deadline */
+        access->counted_began = access->seen_began = 0; /* connections that go on use this grant, too */
     }
 }
 
@@ -363,6 +366,43 @@ static bool reconcile(struct database *database)
     return true;
 }
 
+static bool on_connected(void *arg, const char *account, const char *listed_as, int64_t began)
+{
+    struct database *database = arg;
+    struct access *access;
+    (void)listed_as;
+    TAILQ_FOREACH(access, &database->accesses, entry)
+    if (access->phase == OPEN && account != NULL && began > access->counted_began &&
+        strcmp(access->at.account, account) == 0) {
+        access->seen_began = max_i64(access->seen_began, began);
+        lapse_guard_record_use(database->options.guard, access->at.grant);
+    }
+    return false;
+}
+
+/* Each connection that the first server shows is one use of its account's grants. One that comes and goes between two
+ * looks is missed, so the cluster never learns from here that a grant was not used. */
+static void look_at_use(struct database *database)
+{
+    struct access *access;
+    struct lapse_error error;
+    bool is_open = false;
+    TAILQ_FOREACH(access, &database->accesses, entry)
+    {
+        access->counted_began = access->seen_began;
+        is_open = is_open || (access->phase == OPEN && access->is_given);
+    }
+    if (!is_open || database->is_away)
+        database->use_us = 0;
+    else if (database->use_us != 0 && clock_boot_us() < database->use_us)
+        return;
+    else if (database->use_us == 0 || lapse_is_ok(database->servers.kind->connections(database->servers.all[0].server,
+                                                                                      on_connected, database, &error)))
+        database->use_us = clock_boot_us() + USE_MS * 1000;
+    else
+        database->use_us = clock_boot_us() + RECONCILE_MS * 1000;
+}
+
 /* ---- The thread */
 
 static void settle(struct database *database)
@@ -420,6 +460,7 @@ static bool work_through(struct database *database)
     database->grants = NULL;
     database->n_grants = 0;
     done = database_drive_ends(database, LATE) && done;
+    look_at_use(database);
     if (!database->is_settled && database->reconcile_us != 0)
         settle(database);
     return done;
@@ -442,7 +483,8 @@ static int wait_for_news(struct database *database, uint32_t ms)
 /* News are looked at twice: the grants of a snapshot count only when all of it is there. */
 static uint32_t pause_after(const struct database *database, bool had_news, bool done)
 {
-    int64_t left_ms = (database->reconcile_us - clock_boot_us()) / 1000;
+    int64_t due_us = database->use_us == 0 ? database->reconcile_us : min_i64(database->use_us, database->reconcile_us);
+    int64_t left_ms = (due_us - clock_boot_us()) / 1000;
     return had_news || !done || left_ms < RETRY_MS ? RETRY_MS : (uint32_t)left_ms;
 }
 

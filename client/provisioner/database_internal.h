@@ -21,15 +21,16 @@ struct access {
     const char *reason;                  /* of its end; static */
     uint64_t revision;                   /* likewise; 0: the cluster has none for it */
     int64_t added_us, ending_us;
-    int64_t moments[SERVERS_MAX]; /* when each server was told of its end, by that server's clock; 0: not yet */
-    uint32_t n_connections;       /* still open; they have to end */
-    uint32_t n_unknown;           /* of these: perhaps somebody else's */
-    int64_t clean_us;             /* since when no connection is left; 0: there are some */
-    struct lapse_error error;     /* why it is not over yet */
-    bool is_given;                /* the server has been told of it, and of its deadline */
-    bool is_followed;             /* another grant was looked for */
-    bool is_seen;                 /* while reconciling */
-    char newest[27];              /* REFUSED: the newest grant at that time; a newer one is tried again */
+    int64_t moments[SERVERS_MAX];      /* when each server was told of its end, by that server's clock; 0: not yet */
+    int64_t counted_began, seen_began; /* when the newest connection began that was counted as use, and that was seen */
+    uint32_t n_connections;            /* still open; they have to end */
+    uint32_t n_unknown;                /* of these: perhaps somebody else's */
+    int64_t clean_us;                  /* since when no connection is left; 0: there are some */
+    struct lapse_error error;          /* why it is not over yet */
+    bool is_given;                     /* the server has been told of it, and of its deadline */
+    bool is_followed;                  /* another grant was looked for */
+    bool is_seen;                      /* while reconciling */
+    char newest[27];                   /* REFUSED: the newest grant at that time; a newer one is tried again */
 };
 TAILQ_HEAD(accesses, access);
 
@@ -57,7 +58,7 @@ struct database {
     struct accesses accesses;
     struct active_grant *grants; /* of this round */
     size_t n_grants;
-    int64_t started_us, reconcile_us;
+    int64_t started_us, reconcile_us, use_us;
     bool is_settled;
     bool sees_lock; /* which keeps a grant from counting: nobody is told when it is lifted */
     bool is_away;   /* the server, as the log has been told */

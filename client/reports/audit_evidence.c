@@ -11,6 +11,7 @@
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
 #include "client/reports/session_end.h"
+#include "client/reports/use_sum.h"
 #include "proto/grant/grant.h"
 
 /* A grant may have a billion uses: shows the first ones, and counts the others. */
@@ -36,6 +37,7 @@ struct evidence *evidence_new(const char *grant_id, bool from_start)
     evidence->leases = json_object();
     evidence->policies = json_object();
     evidence->locks = json_array();
+    evidence->use = use_sum_new();
     return evidence;
 }
 
@@ -46,7 +48,8 @@ void evidence_free(struct evidence *evidence)
     json_t *const all[] = {evidence->grant,    evidence->timeline, evidence->sessions, evidence->barriers,
                            evidence->receipts, evidence->sweeps,   evidence->points,   evidence->policies,
                            evidence->review,   evidence->end,      evidence->locks,    evidence->policy,
-                           evidence->swept,    evidence->parents,  evidence->leases,   evidence->named};
+                           evidence->swept,    evidence->parents,  evidence->leases,   evidence->named,
+                           evidence->use};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     free(evidence->id);
@@ -61,6 +64,22 @@ bool evidence_found(const struct evidence *evidence)
 uint64_t evidence_first(const struct evidence *evidence)
 {
     return (uint64_t)audit_number(json_array_get(evidence->timeline, 0), "revision");
+}
+
+bool evidence_lacks_use(const struct evidence *evidence)
+{
+    return audit_number(evidence->grant, "activated_ms") != 0 && audit_number(evidence->use, "count") == 0 &&
+           audit_number(evidence->grant, "times_used") == 0 && audit_number(evidence->grant, "uses") == 0;
+}
+
+void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps)
+{
+    const json_t *grant = evidence->grant;
+    const struct use_span span = {audit_text(grant, "resource"), audit_number(grant, "activated_ms"),
+                                  audit_number(grant, "deadline_ms"), audit_number(grant, "ended_ms")};
+    char detail[UNUSED_DETAIL_SIZE];
+    json_object_set_new(evidence->use, "never_used", json_boolean(unused_is_never(gaps, &span, detail)));
+    json_object_set_new(evidence->use, "summary", audit_cut_text(detail));
 }
 
 /* ---- The timeline */
@@ -122,6 +141,16 @@ static void tell_used(struct evidence *evidence, const struct lapse_audit_record
     snprintf(title, sizeof title, "Used (%" PRId64 " in all)", audit_number(event, "grant.uses"));
     tell(evidence, record, event, "access", title,
          evidence->uses_told == USES_SHOWN ? "further uses are counted, not shown" : "");
+}
+
+/* The timeline has the first use at each point; the others are added up. */
+static void take_use(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    char title[LIMIT_POINT_ID + 32], clock[AUDIT_CLOCK_SIZE];
+    if (!use_sum_add(evidence->use, event))
+        return;
+    snprintf(title, sizeof title, "First used at %s", audit_text(event, "use.point"));
+    tell(evidence, record, event, "access", title, audit_clock(audit_number(event, "use.first_ms"), clock));
 }
 
 static bool scope_has(const json_t *scope, const char *resource)
@@ -343,6 +372,8 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
         tell_session_ending(evidence, record, event);
     else if (is_about(evidence, event, "session.grant_id"))
         tell_session(evidence, record, event);
+    else if (is_about(evidence, event, "use.grant_id"))
+        take_use(evidence, record, event);
     else if (is_about(evidence, event, "review.name"))
         tell_review(evidence, record, event);
     else if (is_about(evidence, event, "grant.id"))

@@ -3,7 +3,7 @@
  *   records --evidence_add--> story --evidence_document--> JSON --+--> evidence_print_text
  *                                                                 '--> evidence_print_html
  *
- * The document (lapse-audit(5)): "grant" in its last state, "policy", "approvals", "sessions", "uses", "enforcement"
+ * The document (lapse-audit(5)): "grant" in its last state, "policy", "approvals", "sessions", "uses", "use", "enforcement"
  * with receipts, "review", "timeline", "checks" (which evidence is present or missing), "complete", "proof". */
 #ifndef LAPSE_CLIENT_REPORTS_AUDIT_EVIDENCE_H
 #define LAPSE_CLIENT_REPORTS_AUDIT_EVIDENCE_H
@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "client/include/lapse_audit.h"
+#include "client/reports/unused.h"
 
 struct evidence;
 
@@ -23,6 +24,10 @@ void evidence_free(struct evidence *evidence);
 void evidence_add(void *evidence, const struct lapse_audit_record *record, const json_t *event);
 /* Adds the state of the revocation's barrier from a node: before the first receipt no record has it. */
 void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier);
+/* Whether the grant gave access, and no record tells of its use. */
+bool evidence_lacks_use(const struct evidence *evidence);
+/* For such a grant: finds out whether it is known that it was never used. Without this it isn't. */
+void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps);
 /* Whether there was a record of the grant. */
 bool evidence_found(const struct evidence *evidence);
 /* Revision of the first record in the document; 0: none. */

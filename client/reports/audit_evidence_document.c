@@ -458,5 +458,6 @@ json_t *evidence_document(const struct evidence *evidence, const struct evidence
                   "end", evidence->end == NULL ? json_null() : evidence->end, "locks", evidence->locks, "timeline",
                   timeline_json(evidence), "checks", checks.array, "proof", proof_json(proof));
     CHECK(document != NULL);
+    json_object_set(document, "use", evidence->use);
     return document;
 }

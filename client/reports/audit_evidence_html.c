@@ -7,6 +7,7 @@
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence.h"
 #include "client/reports/html_page.h"
+#include "client/reports/use_sum.h"
 #include "client/reports/html_plot.h"
 
 #define TEXT 2048
@@ -270,6 +271,17 @@ static void print_proof(FILE *out, const json_t *document)
     html_section_end(out);
 }
 
+static void print_use(FILE *out, const json_t *use)
+{
+    if (audit_number(use, "count") == 0 && audit_member(use, "summary") == NULL)
+        return;
+    html_section(out, "How it was used");
+    html_facts(out);
+    use_sum_tell(out, html_fact, "Use", use, audit_text(use, "summary"));
+    html_facts_end(out);
+    html_section_end(out);
+}
+
 void evidence_print_html(FILE *out, const json_t *document)
 {
     char text[TEXT], clock[AUDIT_CLOCK_SIZE];
@@ -285,6 +297,7 @@ void evidence_print_html(FILE *out, const json_t *document)
     print_verdict(out, document);
     print_terms(out, document);
     print_decision(out, document);
+    print_use(out, audit_member(document, "use"));
     print_timeline(out, document);
     print_sessions(out, document);
     print_enforcement(out, document);

@@ -19,6 +19,7 @@ struct evidence {
     size_t approvals_told;
     uint64_t uses_told;
     int64_t uses_first_ms, uses_last_ms;
+    json_t *use; /* at all doors: use_sum.h, with "never_used", and "summary" when there is none */
     /* The revocation's enforcement. */
     uint64_t end_revision;
     uint64_t barrier;         /* the barrier of the grant's end; 0: unknown */

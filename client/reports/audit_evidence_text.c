@@ -5,6 +5,7 @@
 
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence.h"
+#include "client/reports/use_sum.h"
 #include "client/text/output_table.h"
 
 static void line(FILE *out, const char *name, const char *text)
@@ -81,6 +82,7 @@ void evidence_print_text(FILE *out, const json_t *document)
 {
     fprintf(out, "Grant %s  %s\n", audit_text(document, "evidence"), audit_text(document, "grant.state"));
     print_terms(out, document);
+    use_sum_tell(out, line, "use", audit_member(document, "use"), audit_text(document, "use.summary"));
     print_timeline(out, document);
     print_checks(out, document);
 }

@@ -146,7 +146,6 @@ static json_t *eligibility_json(const struct report *report)
             is_wide = is_wide || audit_resource_is_wide(json_string_value(resource));
         }
         json_object_set_new(row, "wide", json_boolean(is_wide));
-        json_object_set_new(row, "never_used", json_boolean(audit_number(eligibility, "used_ms") == 0));
         json_array_append_new(array, row);
     }
     return array;
@@ -228,6 +227,15 @@ static void count_ownerless(const struct report *report, json_t *counts, json_t 
     }
 }
 
+static json_t *unused_json(struct report *report, int64_t from_ms, int64_t to_ms)
+{
+    json_t *findings = unused_findings(report->unused, from_ms, to_ms);
+    const json_int_t count = (json_int_t)json_array_size(findings);
+    for (json_int_t n = count; n > REPORT_LIST; n--)
+        json_array_remove(findings, (size_t)n - 1);
+    return json_pack("{s:I, s:o}", "count", count, "findings", findings);
+}
+
 json_t *report_document(struct report *report, const struct record_range *records, int64_t made_ms)
 {
     int64_t from_ms = report->from_ms > records->first_ms ? report->from_ms : records->first_ms;
@@ -251,6 +259,7 @@ json_t *report_document(struct report *report, const struct record_range *record
         values_of(report->reviews), "misused", report->misused, "offboarded", report->offboarded, "not_ended_at",
         values_of(report->not_ended));
     CHECK(document != NULL);
+    json_object_set_new(document, "unused", unused_json(report, from_ms, to_ms));
     grant_counts_free(counts);
     return document;
 }

@@ -27,6 +27,7 @@ struct report *report_new(int64_t from_ms, int64_t to_ms)
     report->odd_sessions = json_array();
     report->offboarded = json_array();
     report->misused = json_array();
+    report->unused = unused_new();
     report->from_ms = from_ms;
     report->to_ms = to_ms;
     return report;
@@ -56,6 +57,7 @@ void report_free(struct report *report)
         json_decref(all[i]);
     for (size_t i = 0; i < report->n_histories; i++)
         history_release(&report->histories[i]);
+    unused_free(report->unused);
     free(report->barriers.values);
     free(report->receipts.values);
     free(report->histories);
@@ -71,6 +73,11 @@ struct grant_history *report_find(const struct report *report, const char *grant
 {
     const json_t *place = json_object_get(report->by_id, grant_id);
     return place == NULL ? NULL : &report->histories[json_integer_value(place)];
+}
+
+struct unused *report_unused(struct report *report)
+{
+    return report->unused;
 }
 
 uint64_t report_malformed(const struct report *report)
@@ -237,6 +244,7 @@ static struct grant_history *keep_grant(struct report *report, const struct laps
 void report_add_grant(void *report, const struct lapse_grant *grant)
 {
     (void)keep_grant(report, grant);
+    unused_add_grant(report_unused(report), grant);
 }
 
 /* Version 0.1.0 didn't record the barrier of an end. Guess it: a running bulk revocation with the same reason, or the
@@ -277,6 +285,7 @@ static void take_grant(struct report *report, const struct lapse_audit_record *r
         report_count_in(report->counts, "uses");
     else if (event.type == LAPSE_EVENT_TOKEN_SET && report_in_period(report, event.time_ms))
         report_count_in(report->counts, "tokens");
+    unused_add_event(report->unused, &event);
     struct grant_history *history = keep_grant(report, &event.grant);
     if (history != NULL && event.type == LAPSE_EVENT_REVOKED && event.barrier_id == 0) {
         guess_barrier(report, history, &event.grant);
@@ -451,6 +460,9 @@ void report_add(void *arg, const struct lapse_audit_record *record, const json_t
         take_grant(report, record);
         return;
     }
+    unused_add_record(report->unused, record);
+    if (type == LAPSE_EVENT_USE_RECORDED)
+        return;
     json_t *made = event != NULL ? NULL : audit_event_json(bytes, NULL, NULL);
     if (event == NULL && made == NULL)
         report->malformed = record->revision;

@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 #include "client/reports/record_range.h"
+#include "client/reports/unused.h"
 
 /* An active grant that lasts longer counts as standing access. */
 #define REPORT_LONG_MS (8LL * 3600 * 1000)
@@ -38,6 +39,8 @@ void report_free(struct report *report);
 void report_add(void *report, const struct lapse_audit_record *record, const json_t *event);
 /* Adds a grant in its current state. */
 void report_add_grant(void *report, const struct lapse_grant *grant);
+/* For what the cluster tells beside records: its points and eligibility. Borrowed. */
+struct unused *report_unused(struct report *report);
 /* Revision of an invalid record; 0: none. */
 uint64_t report_malformed(const struct report *report);
 /* Returns a new object. `records`: all records that were searched, also those that were not needed. */

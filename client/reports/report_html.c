@@ -340,8 +340,7 @@ static void print_eligibility(FILE *out, const json_t *list)
     json_array_foreach(list, i, row)
     {
         char *resources = audit_join(audit_member(row, "resources"), ", "), until[AUDIT_CLOCK_SIZE], note[64];
-        snprintf(note, sizeof note, "%s%s", json_is_true(audit_member(row, "wide")) ? "wide " : "",
-                 json_is_true(audit_member(row, "never_used")) ? "never used" : "");
+        snprintf(note, sizeof note, "%s", json_is_true(audit_member(row, "wide")) ? "wide" : "");
         const char *cells[] = {audit_text(row, "name"), audit_text(row, "member"), resources,
                                audit_clock(audit_number(row, "expires_ms"), until), note};
         html_cells(out, 5, cells);
@@ -444,6 +443,8 @@ void report_print_html(FILE *out, const json_t *document)
     if (!json_is_true(audit_member(document, "report.from_start")))
         html_paragraph(out, "The records don't begin with revision 1: what stood before is not known.");
     print_figures(out, document);
+    unused_print_html(out, "What was not used", audit_member(document, "unused.findings"),
+                      (size_t)audit_number(document, "unused.count"));
     print_doors(out, document);
     print_in_force(out, document);
     print_grants(out, document);

@@ -36,6 +36,7 @@ struct grant_history {
 struct report {
     int64_t from_ms, to_ms;
     uint64_t malformed;
+    struct unused *unused;
     json_t *counts; /* number by name, without the grants */
     struct grant_history *histories;
     size_t n_histories, capacity;

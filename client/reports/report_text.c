@@ -209,6 +209,8 @@ void report_print_text(FILE *out, const json_t *document)
         "requested", "automatic", "held",       "denied",       "activated",      "uses",           "expired",
         "revoked",   "completed", "sessions",   "break_glass",  "reviews_opened", "reviews_closed", "reviews_overdue",
         "locked",    "unlocked",  "offboarded", "role_changes", "policy_changes"};
+    unused_print_text(out, "What was not used", audit_member(document, "unused.findings"),
+                      (size_t)audit_number(document, "unused.count"));
     print_doors(out, document);
     fputs("\nWhat happened\n", out);
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/auditor/audit_event.h"
+#include "client/reports/use_sum.h"
 #include "proto/grant/grant.h"
 
 struct who {
@@ -18,12 +19,14 @@ struct who {
     json_t *sessions; /* sessions of the period, by grant and session */
     json_t
         *barriers; /* barriers of the revocations by id: lapse.v1.Barrier as far as known, with "receipts" by point */
+    json_t *uses;  /* by grant: use_sum.h, with the "revision" of the last record */
 };
 
 struct who *who_new(const char *resource, int64_t from_ms, int64_t to_ms)
 {
     struct who *who = mem_calloc(1, sizeof *who);
-    *who = (struct who){mem_strdup(resource), from_ms, to_ms, false, json_object(), json_object(), json_object()};
+    *who = (struct who){mem_strdup(resource), from_ms,       to_ms,         false,
+                        json_object(),        json_object(), json_object(), json_object()};
     return who;
 }
 
@@ -34,6 +37,7 @@ void who_free(struct who *who)
     json_decref(who->grants);
     json_decref(who->sessions);
     json_decref(who->barriers);
+    json_decref(who->uses);
     free(who->resource);
     free(who);
 }
@@ -119,6 +123,20 @@ static void take_session(struct who *who, const json_t *event)
     }
 }
 
+/* All of the grant's use, also outside of the period. */
+static void take_use(struct who *who, const json_t *event)
+{
+    const char *grant = audit_text(event, "use.grant_id");
+    json_t *sum = json_object_get(who->uses, grant);
+    if (!resource_overlaps(slice_str(who->resource), slice_str(audit_text(event, "use.resource"))) ||
+        audit_number(event, "revision") <= audit_number(sum, "revision"))
+        return;
+    if (sum == NULL)
+        json_object_set_new(who->uses, grant, sum = use_sum_new());
+    json_object_set_new(sum, "revision", json_integer(audit_number(event, "revision")));
+    (void)use_sum_add(sum, event);
+}
+
 static void take_receipts(struct who *who, const json_t *event)
 {
     size_t i;
@@ -149,6 +167,8 @@ void who_add(void *arg, const struct lapse_audit_record *record, const json_t *e
         take_enforced(who, event);
     else if (strcmp(type, "EVENT_SESSION_BEGAN") == 0 || strcmp(type, "EVENT_SESSION_ENDED") == 0)
         take_session(who, event);
+    else if (strcmp(type, "EVENT_USE_RECORDED") == 0)
+        take_use(who, event);
     else if (strcmp(type, "EVENT_SWEEP_ENDED") == 0)
         take_points(who, event);
     else if (audit_member(event, "grant") != NULL)
@@ -224,10 +244,11 @@ static json_t *enforcement_of(const struct who *who, const json_t *event)
 static json_t *access_of(const struct who *who, const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
-    return json_pack("{s:I, s:I, s:b, s:O, s:o, s:o}", "began_ms", (json_int_t)audit_number(grant, "activated_ms"),
-                     "ended_ms", (json_int_t)end_of(grant), "live", audit_number(grant, "ended_ms") == 0, "grant",
-                     grant, "sessions", values_of(json_object_get(who->sessions, audit_text(grant, "id"))),
-                     "enforcement", enforcement_of(who, event));
+    return json_pack("{s:I, s:I, s:b, s:O, s:o, s:o, s:O?}", "began_ms",
+                     (json_int_t)audit_number(grant, "activated_ms"), "ended_ms", (json_int_t)end_of(grant), "live",
+                     audit_number(grant, "ended_ms") == 0, "grant", grant, "sessions",
+                     values_of(json_object_get(who->sessions, audit_text(grant, "id"))), "enforcement",
+                     enforcement_of(who, event), "use", json_object_get(who->uses, audit_text(grant, "id")));
 }
 
 static json_t *all_access(const struct who *who, json_int_t *subjects)

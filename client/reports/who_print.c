@@ -8,6 +8,7 @@
 #include "client/auditor/audit_event.h"
 #include "client/include/lapse.h"
 #include "client/reports/html_page.h"
+#include "client/reports/use_sum.h"
 #include "client/reports/who.h"
 #include "client/text/output_table.h"
 
@@ -146,6 +147,8 @@ static void tell_access(FILE *out, fact_cb fact, const json_t *access)
     fact(out, "extends", audit_text(grant, "extends"));
     fact(out, "began", audit_clock(audit_number(access, "began_ms"), clock));
     tell_end(out, fact, access);
+    use_sum_tell(out, fact, "use", audit_member(access, "use"),
+                 audit_number(grant, "uses") > 0 ? "" : "no use on record");
     tell_sessions(out, fact, access);
     tell_enforcement(out, fact, access);
 }

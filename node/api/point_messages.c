@@ -289,6 +289,36 @@ static lapse_result handle_use(struct point_stream *stream, const lapse_v1_Subsc
     return lapse_ok();
 }
 
+/* One at a time on each stream, so it needs no budget here, and takes none from reports that revocations wait for. The
+ * store says how many records a point may have. */
+static lapse_result handle_use_batch(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
+{
+    struct use_batch batch;
+    char what[LIMIT_REQUEST_ID + 1];
+    struct command command = {.type = COMMAND_RECORD_USE,
+                              .principal = slice_str(stream->subscription.asked->principal),
+                              .login = core_call_login(stream->subscription.asked),
+                              .names = stream->subscription.asked->names,
+                              .instance = stream->instance};
+    lapse_result result =
+        parse_nested(bytes, lapse_v1_SubscribeRequest_use_batch_tag, "use_batch", &command.value, error);
+    if (lapse_is_ok(result))
+        result = use_batch_decode(command.value, &batch, error);
+    if (lapse_is_ok(result) && stream->has_batch)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "use_batch: wait for the answer to the one before");
+    if (!lapse_is_ok(result))
+        return result;
+    (void)snprintf(what, sizeof what, USE_BATCH_ID, (unsigned long long)batch.sequence);
+    command.key = key_of(stream, what, &stream->instance);
+    struct point_write *write = point_write_new(stream, POINT_WRITE_USE_BATCH);
+    memcpy(write->request_id, what, sizeof what);
+    if (!lapse_is_ok(fill_write(write, &command, error)))
+        write->outcome = *error;
+    stream->has_batch = true;
+    point_write_begin(stream, write);
+    return result;
+}
+
 /* The core has a better one for a moment that can't be. */
 static int64_t moment_of(int64_t told_ms)
 {
@@ -358,12 +388,13 @@ void point_handle(struct point_stream *stream, struct slice bytes)
         result = proto_decode(lapse_v1_SubscribeRequest_fields, bytes, &message, &error);
     if (lapse_is_ok(result))
         kind = message.which_kind;
-    if (lapse_is_ok(result) && (kind >= ARRAY_LEN(handlers) || handlers[kind].handle == NULL))
+    const bool is_batch = kind == lapse_v1_SubscribeRequest_use_batch_tag; /* it goes into the log as it came */
+    if (lapse_is_ok(result) && !is_batch && (kind >= ARRAY_LEN(handlers) || handlers[kind].handle == NULL))
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "a message of no kind that this node knows");
-    else if (lapse_is_ok(result) && !stream->served && !handlers[kind].any_time)
+    else if (lapse_is_ok(result) && !stream->served && (is_batch || !handlers[kind].any_time))
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "wait for `registered` before anything else is said");
     if (lapse_is_ok(result))
-        result = handlers[kind].handle(stream, &message, &error);
+        result = is_batch ? handle_use_batch(stream, bytes, &error) : handlers[kind].handle(stream, &message, &error);
     if (lapse_is_ok(result))
         return;
     point_complain(stream, "an enforcement point's stream was ended", error.message);

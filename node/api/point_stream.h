@@ -11,7 +11,7 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 
 /* Something that the point reported and the store decides. */
-enum point_write_kind { POINT_WRITE_REGISTER, POINT_WRITE_SESSION, POINT_WRITE_USE };
+enum point_write_kind { POINT_WRITE_REGISTER, POINT_WRITE_SESSION, POINT_WRITE_USE, POINT_WRITE_USE_BATCH };
 struct point_write {
     struct point_write *next;
     struct point_stream *stream;
@@ -19,8 +19,8 @@ struct point_write {
     struct buf command;                    /* encoded */
     uint64_t held;                         /* memory that its principal is charged for */
     struct random_id session;              /* SESSION */
-    char request_id[LIMIT_REQUEST_ID + 1]; /* USE */
-    struct lapse_error outcome;            /* USE, once it is known */
+    char request_id[LIMIT_REQUEST_ID + 1]; /* USE, USE_BATCH */
+    struct lapse_error outcome;            /* likewise, once it is known */
 };
 
 struct point_write_list {
@@ -63,6 +63,7 @@ struct point_stream {
     uint64_t head_revision;   /* of the head that was sent last; 0: none */
     int64_t head_ms;          /* then */
 
+    bool has_batch; /* of use: not answered yet */
     struct h2_budget pings, messages, refusals;
     struct point_write_list asked;   /* at the core, LIMIT_POINT_WRITES at most together with `results` */
     struct point_write_list waiting; /* for their turn */

@@ -76,6 +76,7 @@ static void send_results(struct point_stream *stream)
     while (stream->results.head != NULL && stream->subscription.writable) {
         struct point_write *write = stream->results.head;
         take_out(&stream->results, write);
+        stream->has_batch = stream->has_batch && write->kind != POINT_WRITE_USE_BATCH;
         struct buf bytes;
         buf_init(&bytes, LIMIT_MESSAGE_OUT);
         bool spent = write->outcome.code == LAPSE_OK;
@@ -94,7 +95,7 @@ static void send_results(struct point_stream *stream)
 static void conclude(struct point_stream *stream, struct point_write *write, const struct lapse_error *outcome,
                      uint64_t revision)
 {
-    if (write->kind == POINT_WRITE_USE) {
+    if (write->kind == POINT_WRITE_USE || write->kind == POINT_WRITE_USE_BATCH) {
         write->outcome = *outcome;
         push(&stream->results, write);
         send_results(stream);
@@ -165,7 +166,7 @@ static void ask(struct point_stream *stream, struct point_write *write)
     buf_init(&write->command, LIMIT_COMMAND_BYTES);
     call->method = stream->subscription.asked->method;
     call->asked_us = clock_boot_us();
-    const char *id = write->kind == POINT_WRITE_USE ? write->request_id : stream->subscription.asked->request_id;
+    const char *id = write->request_id[0] != '\0' ? write->request_id : stream->subscription.asked->request_id;
     (void)snprintf(call->request_id, sizeof call->request_id, "%s", id);
     call->owner = write;
     call->reply_to = &stream->subscription.edge->mailbox;

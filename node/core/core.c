@@ -13,6 +13,7 @@
 #include "node/core/core_hooks.h"
 #include "node/core/core_lease.h"
 #include "node/core/core_refusals.h"
+#include "node/core/core_uses.h"
 #include "node/shared/metrics.h"
 #include "node/shared/notify.h"
 #include "proto/api/encode.h"
@@ -123,6 +124,7 @@ static void on_event(void *arg, const struct store_event *event)
     count_event(core, event);
     core_barriers_event(core, event);
     core_sessions_event(core, event);
+    core_uses_event(core, event);
     core->events_waiting = true;
 }
 
@@ -630,7 +632,7 @@ void core_reload(struct core *core, const struct config *fresh)
 static void on_step_down(uv_timer_t *timer)
 {
     struct core *core = timer->data;
-    if (!core_is_leader(core) || clock_boot_ms() >= core->step_down_until_ms) {
+    if (!core_uses_are_left(core) && (!core_is_leader(core) || clock_boot_ms() >= core->step_down_until_ms)) {
         CHECK(uv_timer_stop(&core->step_down) == 0);
         core->step_down_done(core->step_down_arg);
     }
@@ -701,6 +703,7 @@ void core_close(struct core *core, void (*closed)(void *arg), void *arg)
     submit_jobs(core);
     core->closing = true;
     core_hooks_close(core);
+    core_uses_close(core);
     core->closed = closed;
     core->closed_arg = arg;
     metric_set(METRIC_READY, 0);

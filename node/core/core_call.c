@@ -17,6 +17,7 @@
 #include "node/core/core_barrier.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
+#include "node/core/core_uses.h"
 #include "node/leases/lease_node.h"
 #include "node/shared/metrics.h"
 #include "proto/api/codec.h"
@@ -119,7 +120,9 @@ static void answer_check(struct core_call *call)
     bool found = false;
     enum grant_verdict verdict = store_check(core_call_store(call), &call->check, call->time_ms, &grant, &found);
     bool allowed = verdict == GRANT_ALLOWS;
-    if (!allowed)
+    if (allowed)
+        core_uses_count(call, &grant);
+    else
         core_refusals_check(call, verdict, found ? &grant : NULL);
     /* The nearest miss may be about another resource. */
     found = found && (call->op == CORE_EVALUATE || core_call_may_see(call, &grant));

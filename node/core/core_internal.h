@@ -76,6 +76,7 @@ struct core {
     struct core_clock *clock;       /* core_clock.c */
     struct core_backup *backup;     /* core_backup.c */
     bool wall_is_set;               /* likewise: the kernel says that the machine's wall clock is kept right */
+    struct core_uses *uses;         /* core_uses.c; NULL: no check was counted yet */
     struct core_refusals *refusals; /* core_refusals.c; NULL: it stops, or has not begun */
     struct core_hooks *hooks;       /* core_hooks.c; NULL: there are none */
     struct {

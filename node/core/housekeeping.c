@@ -6,6 +6,7 @@
 #include "node/core/core_hooks.h"
 #include "node/core/core_lease.h"
 #include "node/core/core_refusals.h"
+#include "node/core/core_uses.h"
 #include "node/shared/metrics.h"
 #include "node/shared/notify.h"
 #include "proto/api/health.h"
@@ -162,6 +163,7 @@ static void on_housekeeping(uv_timer_t *timer)
     core_cluster_transferred(core, 0, clock_boot_ms());
     core_hooks_housekeep(core);
     core_refusals_housekeep(core);
+    core_uses_housekeep(core);
     core_clock_housekeep(core);
     core_backup_housekeep(core);
     core_directory_housekeep(core);

@@ -190,8 +190,9 @@ static bool tie_begin(struct connections *connections, struct connection *connec
                       struct lapse_guard_decision *decision)
 {
     struct lapse_error error;
-    const struct lapse_guard_session_options options = {
+    struct lapse_guard_session_options options = {
         .query = *query, .grant = only, .data = tie, .stays = only != NULL, .unrecorded = true};
+    options.query.only_asks = true; /* the check before it was the use */
     if (!lapse_is_ok(lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error))) {
         decision->permit = false;
         decision->verdict = "BUSY";

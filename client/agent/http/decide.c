@@ -126,7 +126,8 @@ struct lapse_guard_query agent_query_of(const struct agent_question *question)
                                       .resource = question->resource,
                                       .action = question->action,
                                       .spiffe_id = question->spiffe_id,
-                                      .address = question->address};
+                                      .address = question->address,
+                                      .only_asks = question->is_repeated};
     if (question->has_certificate)
         query.certificate_sha256 =
             (struct lapse_bytes){question->certificate_sha256, sizeof question->certificate_sha256};
@@ -156,8 +157,14 @@ static bool let_in(struct agent_decider *decider, const struct agent_question *q
 static void check(struct agent_decider *decider, const struct agent_question *question, struct agent_answer *answer)
 {
     struct lapse_guard_query query = agent_query_of(question);
+    /* A cache that is behind decides again later, and only that is a use. */
+    query.only_asks = query.only_asks || question->revision > 0;
     bool permit = lapse_guard_check(decider->guard, &query, &answer->decision);
     bool behind = answer->decision.revision < question->revision;
+    if (permit && !behind && query.only_asks && !question->is_repeated) {
+        query.only_asks = false;
+        permit = lapse_guard_check(decider->guard, &query, &answer->decision);
+    }
     bool uses = !permit && strcmp(answer->decision.verdict, "USES") == 0;
     answer->waits = behind || uses;
     if (strcmp(answer->decision.verdict, "OUT_OF_SCOPE") == 0)
@@ -208,7 +215,9 @@ static lapse_result use(struct agent_decider *decider, const struct agent_questi
     struct lapse_guard_query query = agent_query_of(question);
     struct lapse_guard_decision *decision = &answer->decision;
     char tied[sizeof decision->grant] = "";
-    if (decider->connections != NULL && !lapse_guard_check(decider->guard, &query, decision) &&
+    struct lapse_guard_query ahead = query;
+    ahead.only_asks = true;
+    if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
         strcmp(decision->verdict, "USES") == 0) {
         memcpy(tied, decision->grant, sizeof tied);
         if (!let_in(decider, question, &query, true, answer))

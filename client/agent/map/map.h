@@ -73,6 +73,7 @@ struct agent_question {
     uint8_t token_sha256[32]; /* then `subject` may be empty: the token's grant says who it is */
     bool has_token;
     bool takes_token;                   /* a bearer token would do */
+    bool is_repeated;                   /* the same login was let in before, and counted as a use then */
     uint64_t revision;                  /* the answer must come from a cache that holds it; 0: from any */
     struct agent_connection connection; /* on which what is permitted will flow */
     /* Or instead, of a program that ends its connections: its id, and what it calls this one. "": none. */

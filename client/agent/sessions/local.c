@@ -214,6 +214,7 @@ static void serve(struct local_client *client, struct slice datagram)
         say(client, local_answer_ended());
     } else {
         struct agent_answer answer;
+        request.question.is_repeated = request.op == LOCAL_SESSION_BEGIN && request.grant[0] != '\0';
         agent_decide_question(client->local->options.decider, &request.question, &answer);
         /* The account check has counted the use of this grant already. Whether the grant still holds is told by the
          * session's beginning. */

@@ -63,8 +63,10 @@ static int check_scope(struct cli *cli)
     bool empty =
         list.n_campaigns == 1 && strcmp(list.campaigns[0].name, cli->operands[0]) == 0 && list.campaigns[0].items == 0;
     lapse_campaign_list_free(&list);
-    if (!empty)
+    if (!empty) {
+        fprintf(stderr, "lapse: begin with what was never used: lapse campaign show %s\n", cli->operands[0]);
         return CLI_OK;
+    }
     fputs("lapse: no eligibility is in its scope: close it, and start one with other --member or --resource\n", stderr);
     char **members;
     size_t n = cli_list(cli, "member", &members);

@@ -11,6 +11,7 @@
 #include "client/cli/flags.h"
 #include "client/records/record_source.h"
 #include "client/records/signed_records.h"
+#include "client/records/use_source.h"
 #include "client/reports/audit_evidence.h"
 
 /* Reads all records since the grant's first one when there are at most CHAIN_MIN, plus CHAIN_PER_RECORD for each record
@@ -25,7 +26,8 @@ struct story {
     struct audit_proof proof;
     uint64_t *revisions; /* revisions of the grant's records */
     size_t n, capacity;
-    uint64_t ended; /* revision of the grant's end; 0: it has not ended */
+    uint64_t ended;        /* revision of the grant's end; 0: it has not ended */
+    struct unused *points; /* for what enforcement points have reported */
 };
 
 /* The first record tells whether the records begin with revision 1. */
@@ -35,6 +37,8 @@ static void add(void *arg, const struct lapse_audit_record *record, const json_t
     if (story->evidence == NULL)
         story->evidence = evidence_new(story->grant_id, record->revision == 1);
     evidence_add(story->evidence, record, event);
+    if (story->source.client == NULL && audit_member(event, "grant") == NULL && audit_member(event, "use") == NULL)
+        unused_add_record(story->points, record);
 }
 
 /* ---- From the cluster: what is about the grant, then the same again with its proof */
@@ -136,6 +140,18 @@ static void add_barrier(struct story *story)
     lapse_barrier_view_free(&view);
 }
 
+/* Who may not see the enforcement points learns only that there is no use on record. */
+static void judge_use(struct story *story, bool is_listed)
+{
+    struct lapse_error error;
+    if (is_listed && !lapse_is_ok(use_source_gaps(story->source.client, story->source.timeout_ms,
+                                                  evidence_first(story->evidence), story->points, &error))) {
+        unused_free(story->points);
+        story->points = unused_new();
+    }
+    evidence_judge_use(story->evidence, unused_gaps(story->points));
+}
+
 static int print(struct cli *cli, const struct story *story)
 {
     const struct audit_verdict *v = &story->proof.verdict;
@@ -156,9 +172,12 @@ static int print(struct cli *cli, const struct story *story)
 
 static int cmd_evidence(struct cli *cli)
 {
-    struct story story = {.grant_id = cli->operands[0]};
+    struct story story = {.grant_id = cli->operands[0], .points = unused_new()};
     struct lapse_error error;
     lapse_result result = record_flags_take(cli, &story.source, &error);
+    const bool is_listed =
+        lapse_is_ok(result) && story.source.client != NULL && !cli_given(cli, "export") &&
+        lapse_is_ok(use_source_points(story.source.client, story.source.timeout_ms, unused_gaps(story.points), &error));
     if (lapse_is_ok(result))
         result = cli_given(cli, "export") || cli_given(cli, "archive")
                      ? audit_source_read(&story.source, add, &story, &story.proof, &error)
@@ -167,9 +186,12 @@ static int cmd_evidence(struct cli *cli)
         result = lapse_fail(&error, LAPSE_NOT_FOUND, "no record is about grant %s", story.grant_id);
     if (lapse_is_ok(result))
         add_barrier(&story);
+    if (lapse_is_ok(result) && evidence_lacks_use(story.evidence))
+        judge_use(&story, is_listed);
     int code = lapse_is_ok(result) ? print(cli, &story) : cli_fail_records(&error);
     record_flags_free(&story.source);
     evidence_free(story.evidence);
+    unused_free(story.points);
     free(story.revisions);
     return code;
 }

@@ -17,6 +17,7 @@
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/records/record_source.h"
+#include "client/records/use_source.h"
 #include "client/reports/report_gather.h"
 
 struct reporting {
@@ -89,12 +90,13 @@ static lapse_result read_types(struct reporting *reporting, uint64_t last, struc
         LAPSE_EVENT_ELIGIBILITY_CERTIFIED, LAPSE_EVENT_ELIGIBILITY_ENDED, LAPSE_EVENT_REVIEW_OPENED,
         LAPSE_EVENT_REVIEW_OVERDUE, LAPSE_EVENT_REVIEW_CLOSED,
         /* what happened */
-        LAPSE_EVENT_USED, LAPSE_EVENT_EXPIRED, LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED, LAPSE_EVENT_EXHAUSTED,
-        LAPSE_EVENT_DENIED, LAPSE_EVENT_CANCELLED, LAPSE_EVENT_LAPSED, LAPSE_EVENT_ENFORCED, LAPSE_EVENT_SESSION_BEGAN,
+        LAPSE_EVENT_USE_RECORDED, LAPSE_EVENT_LEVEL_RAISED, LAPSE_EVENT_EPOCH_BEGAN, LAPSE_EVENT_USED,
+        LAPSE_EVENT_EXPIRED, LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED, LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,
+        LAPSE_EVENT_CANCELLED, LAPSE_EVENT_LAPSED, LAPSE_EVENT_ENFORCED, LAPSE_EVENT_SESSION_BEGAN,
         LAPSE_EVENT_SESSION_ENDED, LAPSE_EVENT_SWEEP_BEGAN, LAPSE_EVENT_SWEEP_ENDED, LAPSE_EVENT_POLICY_APPLIED,
         LAPSE_EVENT_POLICY_REMOVED, LAPSE_EVENT_TOKEN_SET, LAPSE_EVENT_RECEIPTS, LAPSE_EVENT_DOOR_TESTED};
     enum { STANDING = 13 };
-    _Static_assert(ARRAY_LEN(types) == STANDING + 18, "those of what stands come first");
+    _Static_assert(ARRAY_LEN(types) == STANDING + 21, "those of what stands come first");
     const struct record_range *range = &reporting->told.range;
     const int64_t cut_ms = reporting->period.from_ms - LIMIT_DURATION_MS_MAX;
     const bool has_older = cut_ms > range->first_ms;
@@ -117,8 +119,13 @@ static lapse_result read_needed(struct reporting *reporting, struct lapse_error 
     const struct lapse_filter filter = {.states = live, .n_states = ARRAY_LEN(live)};
     struct cli *cli = reporting->cli;
     uint64_t live_at = 0;
-    lapse_result result = record_source_grants(cli->client, cli->timeout_ms, &filter, report_add_grant,
-                                               reporting->report, &live_at, error);
+    struct unused *unused = report_unused(reporting->report);
+    lapse_result result = use_source_points(cli->client, cli->timeout_ms, unused_gaps(unused), error);
+    if (lapse_is_ok(result))
+        result = use_source_eligibility(cli->client, cli->timeout_ms, unused, error);
+    if (lapse_is_ok(result))
+        result = record_source_grants(cli->client, cli->timeout_ms, &filter, report_add_grant, reporting->report,
+                                      &live_at, error);
     if (lapse_is_ok(result))
         result = record_source_open(cli->client, cli->timeout_ms, &reporting->told, error);
     if (lapse_is_ok(result))

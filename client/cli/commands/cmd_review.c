@@ -6,10 +6,12 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "client/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/records/record_source.h"
 #include "client/records/review_analysis.h"
+#include "client/records/use_source.h"
 #include "client/include/lapse_audit.h"
 #include "client/include/lapse_governance.h"
 
@@ -178,6 +180,27 @@ static void analyze(const struct gathered *all, struct review *review)
     free(spans);
 }
 
+/* A review begins with what was never used. */
+static lapse_result print_unused(struct cli *cli, int64_t from_ms, struct output_table *table,
+                                 struct lapse_error *error)
+{
+    struct unused *unused = unused_new();
+    lapse_result result = use_source_all(cli->client, cli->timeout_ms, cli_number(cli, "since"), unused, error);
+    json_t *findings = lapse_is_ok(result) ? unused_findings(unused, from_ms, INT64_MAX) : NULL, *row;
+    size_t i;
+    json_array_foreach(findings, i, row)
+    {
+        if (cli_output(cli) == CLI_JSON)
+            output_json_line(cli->out, json_incref(row));
+        else
+            output_table_texts(table, audit_text(row, "finding"), audit_text(row, "who"), audit_text(row, "what"),
+                               audit_text(row, "detail"), audit_text(row, "eligibility"), NULL);
+    }
+    json_decref(findings);
+    unused_free(unused);
+    return result;
+}
+
 static void print(struct cli *cli, const struct review *review, struct output_table *table)
 {
     for (size_t i = 0; i < review->n; i++) {
@@ -216,13 +239,15 @@ static int cmd_review(struct cli *cli)
     if (cli_number(cli, "in-a-row") < 2)
         return cli_usage_error(cli, "--in-a-row: at least 2");
     lapse_result result = gather(&all, &error);
+    struct output_table *table = output_table_new(5, titles);
+    if (lapse_is_ok(result))
+        result = print_unused(cli, all.from_ms, table, &error);
     if (lapse_is_ok(result)) {
-        struct output_table *table = output_table_new(5, titles);
         analyze(&all, &review);
         print(cli, &review, table);
         review_free(&review);
-        output_table_free(table);
     }
+    output_table_free(table);
     for (size_t i = 0; i < all.n_eligibilities; i++)
         codec_release(&schema_eligibility, &all.eligibilities[i]);
     for (size_t i = 0; i < all.n_spans; i++)
@@ -250,6 +275,6 @@ EXAMPLES(review_examples) = {
     {"for a program: one finding per line", "lapse review --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_review = {
     "review", "", 0, 0, "show what a recertification should look at",
-    "Eligibility that is dormant or ends soon; broad and long grants, grants without a ticket, grants renewed back to back, standing access in disguise; roles bound by wide prefixes. The findings come from the cluster's present state and the audit log. Needs the role operator or auditor.",
+    "First what was never used: grants that let nobody in at any door, and eligibility that was never asked for or whose grants were never used. Then eligibility that is dormant or ends soon; broad and long grants, grants without a ticket, grants renewed back to back, standing access in disguise; roles bound by wide prefixes. The findings come from the cluster's present state and the audit log. Needs the role operator or auditor.",
     review_flags, review_examples, cmd_review, true};
 /* clang-format on */

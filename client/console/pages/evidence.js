@@ -14,11 +14,13 @@ const PERIODS = [['-1d', 'Last day'], ['-7d', 'Last 7 days'], ['-30d', 'Last 30 
 
 export function Evidence({ path, query }) {
   if (path[1] === 'report') return html`<${Report} query=${query} />`;
+  if (path[1] === 'campaign') return html`<${Campaign} name=${query.get('name') ?? ''} />`;
   if (path[1]) return html`<${Story} grant=${path[1]} />`;
   return html`
     <${PageHead} title="Evidence" lead="Who had access, from records that nobody can change unnoticed.">
       <a class="button" href=${link('evidence', 'report', { from: '-30d' })}>Report of the last 30 days</a>
     <//>
+    <${Campaigns} />
     <${Search} key=${query} query=${query} />
     ${query.get('resource') && html`<${Who} key=${`answer ${query}`} query=${query} />`}`;
 }
@@ -95,13 +97,13 @@ function Nobody({ resource }) {
     ${found && !found.known && html`<div class="preview"><${NotFound} found=${found} /></div>`}`;
 }
 
-const HadOne = ({ grant, began_ms, ended_ms, live, sessions }) => html`
+const HadOne = ({ grant, began_ms, ended_ms, live, use }) => html`
   <tr>
     <td><b>${person(grant.subject)}</b></td>
     <td>${shown(grant.resource)} <span class="soft">${plain(grant.actions.join(', '))}</span></td>
     <td>${moment(began_ms)}</td>
     <td>${live ? html`<${Badge} tone="good">until ${moment(ended_ms)}<//>` : moment(ended_ms)}</td>
-    <td>${sessions.length > 0 ? count(sessions.length, 'connection') : html`<span class="soft">no</span>`}</td>
+    <td>${use ? html`${count(use.count, 'time')}, last ${moment(use.last_ms)}` : html`<span class="soft">no use on record</span>`}</td>
     <td><a href=${link('evidence', grant.id)}>Evidence</a></td>
   </tr>`;
 
@@ -119,6 +121,20 @@ function Report({ query }) {
   return html`
     <${PageHead} title="Report" lead="Everything that an access review asks for."><${Save} ...${view} name="lapse-report.html" /><//>
     <${Page} ...${view} title="Report" />`;
+}
+
+/** Those that are under way, for whoever may list them. */
+function Campaigns() {
+  const { answer } = useAnswer('Eligibilities/ListCampaigns', {}, { list: 'campaigns', after: ['EVENT_CAMPAIGN_STARTED', 'EVENT_CAMPAIGN_ENDED'] });
+  return (answer?.campaigns ?? []).map(({ name, due_ms }) => html`
+    <p key=${name}>Campaign <a href=${link('evidence', 'campaign', { name })}>${shown(name)}</a> is due ${moment(due_ms)}.</p>`);
+}
+
+function Campaign({ name }) {
+  const view = useDocument(`campaign/${encodeURIComponent(name)}`, { format: 'html' });
+  return html`
+    <${PageHead} title="Campaign" lead="What is left to certify. What was never used comes first."><${Save} ...${view} name="campaign-${name}.html" /><//>
+    <${Page} ...${view} title="Campaign" />`;
 }
 
 /** A whole page with a style of its own and without script, in a frame that may run none. It is as high as what is in it. */

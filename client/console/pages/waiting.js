@@ -142,6 +142,7 @@ function Asked({ grant, isOver = false }) {
     ['The policy says', says && shown(says)],
     ['Rule', grant.policy ? html`${shown(grant.rule)}<span class="soft"> of ${shown(grant.policy)}</span>` : 'none: no policy is in force'],
     ['Asked', html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, lapses ${moment(grant.pending_until_ms)}</span>`}`],
+    ['Used', grant.activated_ms > 0 && (grant.times_used ? html`${count(grant.times_used, 'time')}, last ${ago(grant.last_use_ms)}` : 'no use on record')],
     ['Emergency', grant.break_glass && 'yes: looked at afterwards'],
     ['Held', grant.held && 'they have asked for much lately, or it would be automatic'],
   ];

@@ -330,6 +330,8 @@ static void used(struct story *story)
 {
     const struct grant_use use = {.count = 3, .first_ms = T0, .last_ms = T0 + 1};
     struct command request = fixture_request(53);
+    request.principal = request.terms.subject = slice_str("user:req2");
+    fixture_open(story->store, "use");
     tell(story, request);
     tell(story, fixture_about(COMMAND_APPROVE, 53, "user:app1"));
     tell_seed(story, "record-use", fixture_record_use(3, (struct use_batch){.sequence = 1, .through_ms = T0}, 53, use));

@@ -1,0 +1,75 @@
+/* lapse campaign show: the eligibility that a campaign still waits for, beginning with what was never used. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "client/auditor/audit_event.h"
+#include "client/cli/command.h"
+#include "client/cli/nobody.h"
+#include "client/cli/output.h"
+#include "client/include/lapse_governance.h"
+#include "client/records/use_source.h"
+#include "client/reports/html_page.h"
+
+#define ITEMS "Eligibility that ends unless it is certified"
+
+static void title_of(const json_t *document, char *title, size_t size)
+{
+    char clock[AUDIT_CLOCK_SIZE];
+    snprintf(title, size, "Campaign %s, due %s", audit_text(document, "campaign.name"),
+             audit_clock(audit_number(document, "campaign.due_ms"), clock));
+}
+
+static void print_text(FILE *out, const json_t *document)
+{
+    char title[160];
+    title_of(document, title, sizeof title);
+    output_text(out, title);
+    fputc('\n', out);
+    unused_print_text(out, ITEMS, audit_member(document, "items"), 0);
+}
+
+static void print_html(FILE *out, const json_t *document)
+{
+    char title[160];
+    title_of(document, title, sizeof title);
+    html_begin(out, title);
+    unused_print_html(out, ITEMS, audit_member(document, "items"), 0);
+    html_end(out, "`lapse eligibility certify NAME` keeps one. Times are the cluster's, in UTC.");
+}
+
+static int cmd_campaign_show(struct cli *cli)
+{
+    const struct lapse_list_objects_args args = {.page_size = 1, .prefix = cli->operands[0]};
+    struct lapse_campaign_list list;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_list_campaigns(cli->client, &args, cli->timeout_ms, &list, &error)))
+        return cli_fail(&error);
+    struct unused *unused = unused_new();
+    /* Names are sorted: the exact name comes before those that it begins. */
+    lapse_result result = list.n_campaigns == 1 && strcmp(list.campaigns[0].name, cli->operands[0]) == 0
+                              ? use_source_all(cli->client, cli->timeout_ms, cli_number(cli, "since"), unused, &error)
+                              : lapse_fail(&error, LAPSE_NOT_FOUND,
+                                           "no campaign of this name is under way; look at the list of campaigns");
+    if (lapse_is_ok(result))
+        output_document(cli,
+                        json_pack("{s:o, s:o}", "campaign", message_json(&schema_campaign, list.campaigns), "items",
+                                  unused_campaign_items(unused, list.campaigns)),
+                        print_text, print_html);
+    unused_free(unused);
+    lapse_campaign_list_free(&list);
+    return lapse_is_ok(result) ? CLI_OK : nobody_fail(cli, &cli_campaigns, &error);
+}
+
+/* --- what the command takes, and what help says ------------------------------------------------------------------- */
+
+/* clang-format off */
+static const struct cli_flag campaign_show_flags[] = {
+    {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "366d", .help = "look at the grants of this period, up to now"},
+    DOCUMENT_FLAG, END};
+EXAMPLES(campaign_show_examples) = {
+    {"what is left to decide; what nobody has used comes first", "lapse campaign show 2026-q1", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_campaign_show = {
+    "campaign show", "NAME", 1, 1, "show what a campaign still waits for, the unused first",
+    "Lists the eligibility in its scope that nobody has certified since it began: first what was asked for and never used (NEVER_USED), then what was never asked for (NEVER_ASKED), what has no use on record (NO_USE_ON_RECORD), and what was used (USED). Needs the role operator or auditor.",
+    campaign_show_flags, campaign_show_examples, cmd_campaign_show, true, .reads = true};
+/* clang-format on */

@@ -1,0 +1,126 @@
+#include "node/core/core_uses.h"
+
+#include <inttypes.h>
+#include <openssl/rand.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "node/core/core_internal.h"
+#include "proto/command/levels.h"
+#include "proto/grant/use_ledger.h"
+#include "proto/model.h"
+
+#define WRITE_MS 10000
+#define AGAIN_MS 200
+
+struct core_uses {
+    struct use_ledger *ledger;
+    /* The batch that is not recorded yet; empty: none. It is sent again under the same key, and so counted once. */
+    struct buf batch;
+    struct request_key key;
+    int64_t again_ms;
+    struct replica_write write;
+    bool is_writing, was_full;
+    int64_t stop_by_ms; /* 0: the node doesn't stop */
+};
+
+/* Whoever asks about themselves, or about what they don't guard, wants to know, and lets nobody in. */
+static bool is_at_a_door(const struct core_call *call)
+{
+    const struct slice caller = slice_str(call->principal);
+    return call->op == CORE_EVALUATE ||
+           ((call->roles & ROLE_ENFORCER) != 0 && !slice_equal(caller, call->check.subject) &&
+            store_guards(core_call_store(call), caller, call->check.resource));
+}
+
+void core_uses_count(struct core_call *call, const struct grant *grant)
+{
+    struct core *core = call->core;
+    if (core->closing || store_level(core_call_store(call)) < LEVEL_USE || !is_at_a_door(call))
+        return;
+    if (core->uses == NULL) {
+        core->uses = mem_calloc(1, sizeof *core->uses);
+        core->uses->ledger = use_ledger_new();
+        buf_init(&core->uses->batch, LIMIT_OBJECT_BYTES);
+    }
+    if (!use_ledger_add(core->uses->ledger, grant->id, 1, call->time_ms, call->time_ms) && !core->uses->was_full) {
+        core->uses->was_full = true;
+        log_warn("too many grants are in use at this node: some use is not recorded",
+                 LOG_U64("limit", LIMIT_USE_LEDGER));
+    }
+}
+
+void core_uses_event(struct core *core, const struct store_event *event)
+{
+    if (core->uses != NULL && event->grant != NULL && grant_state_is_ended(event->grant->state))
+        use_ledger_finish(core->uses->ledger, event->grant->id);
+}
+
+static void on_written(struct replica_write *write, const struct store_outcome *outcome)
+{
+    struct core *core = write->owner;
+    core->uses->is_writing = false;
+    if (outcome->error.code == LAPSE_OK)
+        buf_clear(&core->uses->batch);
+    else
+        core->uses->again_ms = clock_boot_ms() + AGAIN_MS;
+}
+
+static void make_batch(struct core_uses *uses, int64_t now_ms)
+{
+    struct buf taken;
+    buf_init(&taken, LIMIT_OBJECT_BYTES);
+    if (use_ledger_take(uses->ledger, uses->stop_by_ms != 0 ? INT64_MAX : now_ms, &taken) > 0) {
+        struct wire_writer writer = wire_writer(&uses->batch);
+        use_batch_write(&writer, &(struct use_batch){.sequence = 1, .uses = buf_slice(&taken)});
+        CHECK(!writer.failed && RAND_bytes(uses->key.bytes, sizeof uses->key.bytes) == 1);
+    }
+    buf_free(&taken);
+}
+
+/* One batch in each round of housekeeping at most: that bounds what a node writes. */
+void core_uses_housekeep(struct core *core)
+{
+    struct core_uses *uses = core->uses;
+    char name[32];
+    int64_t now_ms = clock_boot_ms();
+    if (uses == NULL || uses->is_writing || now_ms < uses->again_ms)
+        return;
+    if (uses->batch.len == 0)
+        make_batch(uses, now_ms);
+    if (uses->batch.len == 0 || !core_has_quorum(core))
+        return;
+    (void)snprintf(name, sizeof name, "node %" PRIu64, core->config.node_id);
+    const struct command command = {
+        .type = COMMAND_RECORD_USE, .key = uses->key, .text = slice_str(name), .value = buf_slice(&uses->batch)};
+    uses->write = (struct replica_write){.done = on_written, .owner = core};
+    uses->is_writing = true;
+    replica_write(core->replica, &uses->write, &command, WRITE_MS);
+}
+
+bool core_uses_are_left(struct core *core)
+{
+    struct core_uses *uses = core->uses;
+    if (uses == NULL)
+        return false;
+    if (uses->stop_by_ms == 0)
+        uses->stop_by_ms = clock_boot_ms() + LIMIT_USE_CLOSE_MS;
+    core_uses_housekeep(core);
+    return (uses->batch.len > 0 || use_ledger_waiting(uses->ledger) > 0) && core_has_quorum(core) &&
+           clock_boot_ms() < uses->stop_by_ms;
+}
+
+void core_uses_close(struct core *core)
+{
+    struct core_uses *uses = core->uses;
+    if (uses == NULL)
+        return;
+    if (uses->is_writing)
+        replica_cancel_write(core->replica, &uses->write);
+    use_ledger_free(uses->ledger);
+    buf_free(&uses->batch);
+    free(uses);
+    core->uses = NULL;
+}

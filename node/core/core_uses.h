@@ -1,0 +1,17 @@
+/* The use of grants at this node: checks that it answers for a door, because an enforcer asks or by its HTTP evaluation.
+ * They are counted in memory, and go into the log in batches (docs/decisions/0062-use.md). On the core loop. */
+#ifndef LAPSE_NODE_CORE_CORE_USES_H
+#define LAPSE_NODE_CORE_CORE_USES_H
+
+#include "node/core/core_call.h"
+
+/* The check has been allowed by this grant. Counts it, unless its caller only asks. */
+void core_uses_count(struct core_call *call, const struct grant *grant);
+void core_uses_event(struct core *core, const struct store_event *event);
+void core_uses_housekeep(struct core *core);
+/* The node stops: all is due from now on. Returns whether it is worth waiting for more to be recorded. */
+bool core_uses_are_left(struct core *core);
+/* Before the replica is closed. What is not recorded yet is lost. */
+void core_uses_close(struct core *core);
+
+#endif
