@@ -76,6 +76,23 @@
 #define LIMIT_REQUEST_IDS 1000000u
 #define LIMIT_REQUEST_ID_WINDOW_MS (600LL * 1000)
 #define LIMIT_ROLE_BINDINGS 4096u
+/* Live grants and open requests for the roles approver, operator and auditor: of all, and of one subject, who must
+ * not use up the room of the others. */
+#define LIMIT_ROLE_GRANTS 4096u
+#define LIMIT_ROLE_GRANTS_PER_SUBJECT 8u
+/* How long such a grant lasts at most, with its extensions: where its rule names no max_duration, and whatever that
+ * names. */
+#define LIMIT_ROLE_GRANT_MS_DEFAULT (2LL * 3600 * 1000)
+#define LIMIT_ROLE_GRANT_MS_MAX (24LL * 3600 * 1000)
+/* The term of a standing binding of these roles: where none is named, and at most, as of an eligibility. */
+#define LIMIT_ROLE_TERM_MS_DEFAULT (365LL * 24 * 3600 * 1000)
+#define LIMIT_ROLE_TERM_MS_MAX (366LL * 24 * 3600 * 1000)
+/* A shorter term is for a stand-in, on whom the cluster doesn't count as its way in. */
+#define LIMIT_ROLE_TERM_BRIEF_MS (30LL * 24 * 3600 * 1000)
+/* The warning before a term's end: longer than most holidays. */
+#define LIMIT_ROLE_TERM_WARN_MS (21LL * 24 * 3600 * 1000)
+/* The last way in is kept past its end for so long at a time, each time with an event. */
+#define LIMIT_ROLE_TERM_KEPT_MS (24LL * 3600 * 1000)
 /* How many due timers one ADVANCE command handles, or grants of a bulk revocation it ends, so that a million of them
  * never hold the loop. It takes 2 ms in the store, and 10 ms with everything that the events cause (ring, audit) where
  * three nodes share two cores. Twice as many delay others' writes twice as long and finish no sooner.

@@ -233,8 +233,8 @@ void store_counts(const struct store *store, struct store_counts *counts);
  * LIMIT_MEMORY_SHARE_MIN. */
 bool store_holds_much(const struct store *store, struct slice requester);
 
-/* Roles of a principal and of the groups of its newest login: the union of the bindings that match; none while it is
- * locked. */
+/* Roles of a principal and of the groups of its newest login: the union of the bindings that match and of what its
+ * role grants give; none while it is locked. */
 uint32_t store_roles_of(const struct store *store, struct slice principal);
 /* The caller's roles, with the groups of the login that the call was made by; `key` is that login's key. None when the
  * login has ended. An empty key stands for a certificate that isn't a login's: it has no groups. */
@@ -243,6 +243,19 @@ uint32_t store_roles_of(const struct store *store, struct slice principal);
     "this token has been used for another key: keep the key beside the token (docs/login.md), or have a new token "    \
     "issued"
 uint32_t store_roles_of_login(const struct store *store, struct slice principal, struct slice key);
+/* The same at `now_ms`, which may be later than the last command. `*until_ms` is the earliest deadline of the role
+ * grants that count; 0: none does. */
+uint32_t store_roles_at(const struct store *store, struct slice principal, struct slice key, int64_t now_ms,
+                        int64_t *until_ms);
+/* The same without what role grants give. */
+uint32_t store_standing_roles(const struct store *store, struct slice principal, struct slice key, int64_t now_ms);
+struct store_power_counts {
+    uint32_t temporary; /* active role grants */
+    uint32_t ending;    /* terms that end within LIMIT_ROLE_TERM_WARN_MS, by themselves or by a campaign */
+    uint32_t kept;      /* terms that are over, and kept as the last way in */
+};
+/* Looks at each term and role grant. */
+void store_power_counts(const struct store *store, int64_t now_ms, struct store_power_counts *counts);
 /* The principal's live login with this key, or with an empty key a person's newest one. False: there is none. Its
  * slices are valid until the next apply. */
 bool store_login(const struct store *store, struct slice principal, struct slice key, struct login *login);

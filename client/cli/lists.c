@@ -30,6 +30,7 @@ LIST(logins, lapse_list_logins, login, name, false);
 LIST(points, lapse_list_points, point, id, false);
 LIST(policies, lapse_list_policies, policy, name, false);
 LIST(reviews, lapse_list_reviews, review, name, false);
+LIST(role_terms, lapse_list_role_terms, role_term, member, false);
 LIST(sessions, lapse_list_sessions, session, id, true);
 
 /* A page has one array (its items), one text (the next page's token) and, mostly, the cluster's time. */

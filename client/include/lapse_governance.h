@@ -259,6 +259,41 @@ lapse_result lapse_list_campaigns_async(struct lapse_client *client, const struc
                                         uint32_t timeout_ms, lapse_list_campaigns_cb callback, void *arg,
                                         struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
 
+struct lapse_set_role_term_args {
+    const char *request_id;
+    struct lapse_role_binding binding; /* no roles: those that the member has */
+    const char *owner;                 /* a principal or a group; NULL: as before, or the caller */
+    int64_t ends_ms; /* at most 366 days away; negative: so many ms from now; 0: as before, or in 365 days */
+    const char *reason;
+};
+/* As lapse_set_roles(), with an owner or an end for the roles approver, operator and auditor. Naming an end certifies
+ * them. By a standing operator. PERMISSION_DENIED: it would prolong the caller's own roles. FAILED_PRECONDITION: the
+ * member has none of these roles, or is the last operator and would have the role for less than 30 days. */
+lapse_result lapse_set_role_term(struct lapse_client *client, const struct lapse_set_role_term_args *args,
+                                 uint32_t timeout_ms, struct lapse_change *result,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_set_role_term_async(struct lapse_client *client, const struct lapse_set_role_term_args *args,
+                                       uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_role_term_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_role_term *role_terms;
+    size_t n_role_terms;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_role_term_list_free(struct lapse_role_term_list *list);
+typedef void (*lapse_list_role_terms_cb)(void *arg, const struct lapse_role_term_list *result,
+                                         const struct lapse_error *error);
+lapse_result lapse_list_role_terms(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                   uint32_t timeout_ms, struct lapse_role_term_list *result,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_role_terms_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                         uint32_t timeout_ms, lapse_list_role_terms_cb callback, void *arg,
+                                         struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
 struct lapse_review_list {
     uint64_t epoch;
     uint64_t revision;

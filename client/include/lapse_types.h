@@ -504,6 +504,21 @@ struct lapse_standing_scan {
     int64_t paid_until_ms;                      /* reports are refused while this is too far ahead */
 };
 
+/* Owner and end of a standing binding of approver, operator or auditor. Times are cluster time. */
+struct lapse_role_term {
+    const char *member;
+    const char *const *roles; /* which of the three */
+    size_t n_roles;
+    const char *owner;
+    int64_t ends_ms;
+    bool brief; /* for less than 30 days: never kept as the last way in */
+    const char *reason, *set_by;
+    int64_t set_ms, since_ms;
+    uint64_t revision;
+    int64_t kept_until_ms; /* over, but kept as the last way in; 0: it isn't */
+    const char *ended;     /* in events only: "REMOVED", "EXPIRED", "NOT_CERTIFIED", "OFFBOARDED" */
+};
+
 /* What a probe has found out at one door: it asks for access, and lets it end, to see from outside whether it does. */
 struct lapse_door_report {
     const char *door;     /* letters, digits, "-", "_" and ".", at most 64; so is `kind` */
@@ -671,6 +686,7 @@ struct lapse_event {
     struct lapse_hold hold;
     struct lapse_lifecycle_settings lifecycle;
     struct lapse_grant_use use;
+    struct lapse_role_term role_term; /* beside `roles` */
 };
 
 #ifdef __cplusplus

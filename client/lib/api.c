@@ -215,6 +215,7 @@ void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE])
 #define POLICIES "/lapse.v1.Policies/"
 #define LOCKS "/lapse.v1.Locks/"
 #define ELIGIBILITIES "/lapse.v1.Eligibilities/"
+#define ROLE_TERMS "/lapse.v1.RoleTerms/"
 #define REVIEWS "/lapse.v1.Reviews/"
 #define LIFECYCLE "/lapse.v1.Lifecycle/"
 #define STANDING "/lapse.v1.Standing/"
@@ -237,6 +238,7 @@ CHANGE(remove_eligibility, ELIGIBILITIES "Remove", remove_args)
 CHANGE(certify, ELIGIBILITIES "Certify", certify_args)
 CHANGE(start_campaign, ELIGIBILITIES "StartCampaign", start_campaign_args)
 CHANGE(close_campaign, ELIGIBILITIES "CloseCampaign", remove_args)
+CHANGE(set_role_term, ROLE_TERMS "Set", set_role_term_args)
 CHANGE(close_review, REVIEWS "Close", close_review_args)
 CHANGE(set_lifecycle, LIFECYCLE "SetSettings", set_lifecycle_args)
 CHANGE_THAT_WAITS(confirm_hold, LIFECYCLE "Confirm", confirm_hold_args)
@@ -253,6 +255,7 @@ READ(list_policies, POLICIES "List", list_objects_args, policy_list, lapse_list_
 READ(list_locks, LOCKS "List", list_objects_args, lock_list, lapse_list_locks_cb)
 READ(list_eligibilities, ELIGIBILITIES "List", list_objects_args, eligibility_list, lapse_list_eligibilities_cb)
 READ(list_campaigns, ELIGIBILITIES "ListCampaigns", list_objects_args, campaign_list, lapse_list_campaigns_cb)
+READ(list_role_terms, ROLE_TERMS "List", list_objects_args, role_term_list, lapse_list_role_terms_cb)
 READ(list_reviews, REVIEWS "List", list_objects_args, review_list, lapse_list_reviews_cb)
 CHANGE(report_standing, STANDING "Report", report_standing_args)
 READ(list_standing_scans, STANDING "ListScans", list_objects_args, standing_scan_list, lapse_list_standing_scans_cb)
@@ -270,6 +273,7 @@ FREE(policy_list)
 FREE(lock_list)
 FREE(eligibility_list)
 FREE(campaign_list)
+FREE(role_term_list)
 FREE(review_list)
 FREE(lifecycle)
 FREE(hold_list)

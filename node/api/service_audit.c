@@ -25,7 +25,7 @@
 #include "proto/command/command.h"
 #include "proto/lapse/v1/audit.pb.h"
 
-/* Somebody whose role was taken reads on for so long at most. */
+/* Somebody whose role was taken reads on for so long at most. A role by a grant is asked for before each piece. */
 #define RECHECK_US (5ll * 1000 * 1000)
 #define STREAM_RECORDS 1000u
 
@@ -164,7 +164,8 @@ static void on_job_mail(struct mail *mail)
     struct audit_call *call = CONTAINER_OF(CONTAINER_OF(mail, struct audit_job, mail), struct audit_call, job);
     call->at_audit = false;
     call->has_piece = true;
-    if (call->grpc != NULL && !call->ended && is_stream(call) && clock_boot_us() - call->checked_us > RECHECK_US)
+    bool is_doubted = call->asked->roles_until_us != 0 || clock_boot_us() - call->checked_us > RECHECK_US;
+    if (call->grpc != NULL && !call->ended && is_stream(call) && is_doubted)
         ask_core(call);
     else
         deliver(call);

@@ -8,6 +8,7 @@
 #include "node/api/service_parse.h"
 #include "node/api/services.h"
 #include "proto/api/codec.h"
+#include "proto/api/convert.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/governance.pb.h"
 #include "proto/lapse/v1/login.pb.h"
@@ -98,6 +99,26 @@ static lapse_result prepare_certify(const struct unary_request *request, struct 
         command.name = slice_str(message->name);
         command.until_ms = message->expires_ms;
         command.text = slice_str(message->comment);
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    }
+    free(message);
+    return result;
+}
+
+static lapse_result prepare_set_role_term(const struct unary_request *request, struct core_call *call,
+                                          struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_SET_ROLE_TERM};
+    DECODE(lapse_v1_SetRoleTermRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result = proto_roles_borrow(&message->binding, &command.roles, error);
+    if (lapse_is_ok(result))
+        result = parse_scope(call, message->binding.scope, message->binding.scope_count, &command.scope, error);
+    if (lapse_is_ok(result)) {
+        command.member = slice_str(message->binding.member);
+        command.name = slice_str(message->owner);
+        command.until_ms = message->ends_ms;
+        command.text = slice_str(message->reason);
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     free(message);
@@ -321,6 +342,8 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Eligibilities/CloseCampaign", CORE_CHANGE, prepare_remove,
                  .command = COMMAND_CLOSE_CAMPAIGN),
     UNARY_METHOD("/lapse.v1.Eligibilities/ListCampaigns", CORE_OBJECTS, prepare_list, .list = OBJECT_CAMPAIGN),
+    UNARY_METHOD("/lapse.v1.RoleTerms/Set", CORE_CHANGE, prepare_set_role_term),
+    UNARY_METHOD("/lapse.v1.RoleTerms/List", CORE_OBJECTS, prepare_list, .list = OBJECT_ROLE_TERM),
     UNARY_METHOD("/lapse.v1.Reviews/Close", CORE_CHANGE, prepare_close_review),
     UNARY_METHOD("/lapse.v1.Reviews/List", CORE_OBJECTS, prepare_list, .list = OBJECT_REVIEW),
     UNARY_METHOD("/lapse.v1.Standing/Report", CORE_CHANGE, prepare_report_standing),

@@ -163,7 +163,8 @@ struct core_call {
     struct buf response; /* GUARD_OPEN: lapse.v1.Registered, with what the cluster's history is judged by */
     uint64_t epoch, revision;
     int64_t time_ms;
-    uint32_t roles; /* of the caller; an enforcer's with the resources that it may guard: */
+    int64_t roles_until_us; /* clock_boot_us() at which the first of the caller's role grants ends; 0: there is none */
+    uint32_t roles;         /* of the caller; an enforcer's with the resources that it may guard: */
     bool guards_all;
     struct buf guards; /* patterns, one space between each; empty unless its role is limited to them */
     bool superseded;   /* GUARD_OPEN: `instance` is over, and another process has its id */

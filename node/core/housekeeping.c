@@ -108,6 +108,11 @@ static void set_gauges(struct core *core)
     metric_set(METRIC_LIVE_GRANTS, (int64_t)counts.live);
     metric_set(METRIC_ENDED_GRANTS, (int64_t)counts.ended);
     metric_set(METRIC_STORE_BYTES, (int64_t)counts.bytes);
+    struct store_power_counts power;
+    store_power_counts(replica_store(core->replica), status.time_ms, &power);
+    metric_set(METRIC_ROLE_GRANTS, power.temporary);
+    metric_set(METRIC_ROLE_TERMS_ENDING, power.ending);
+    metric_set(METRIC_ROLE_TERMS_KEPT, power.kept);
     core_lease_set_gauges(core);
     core_audit_set_gauges(core);
 }

@@ -3,6 +3,8 @@
  * Looked up in the store when a question runs, kept in the question, and asked there again by its edge: a watch decides
  * about each event by what its last answer said, and asks anew when roles have changed. */
 #include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
 #include "node/core/core_internal.h"
 
 static bool is_about(struct slice member, struct slice principal)
@@ -28,14 +30,37 @@ static void collect_guards(struct core_call *call)
     }
 }
 
+/* The store's time is that of its last command, and the core's that of its last turn: where a deadline matters, the clock
+ * is read (G3). */
+static uint32_t roles_now(const struct core_call *call, int64_t *until_us)
+{
+    const struct store *store = core_call_store(call);
+    const struct slice me = slice_str(call->principal), login = core_call_login(call);
+    int64_t now_ms = max_i64(core_time_ms(call->core), store_time_ms(store)), until_ms;
+    uint32_t roles = store_roles_at(store, me, login, now_ms, &until_ms);
+    *until_us = 0;
+    if (until_ms == 0)
+        return roles;
+    struct replica_status status;
+    const int64_t now_us = clock_boot_us();
+    replica_get_status(call->core->replica, &status);
+    if (status.time_ms == 0) /* this node doesn't know what time it is */
+        return store_standing_roles(store, me, login, now_ms);
+    now_ms = max_i64(now_ms, status.time_ms);
+    roles = store_roles_at(store, me, login, now_ms, &until_ms);
+    *until_us = until_ms == 0 ? 0 : now_us + (until_ms - now_ms) * 1000;
+    return roles;
+}
+
 uint32_t core_call_roles(const struct core_call *call)
 {
-    return store_roles_of_login(core_call_store(call), slice_str(call->principal), core_call_login(call));
+    int64_t until_us;
+    return roles_now(call, &until_us);
 }
 
 void core_call_look_up_caller(struct core_call *call)
 {
-    call->roles = core_call_roles(call);
+    call->roles = roles_now(call, &call->roles_until_us);
     call->guards_all = false;
     buf_clear(&call->guards);
     if ((call->roles & ROLE_ENFORCER) != 0 && !core_call_sees_all(call))

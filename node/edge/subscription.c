@@ -149,9 +149,15 @@ static void on_slice(struct subscription *subscription)
 /* --- streaming ---------------------------------------------------------------------------------------------------- */
 
 /* A lock takes all roles that its subject has; behind another list of own domains everybody has to come again; a login's
- * groups may be others. */
-static bool changes_roles(const struct subscription *subscription, uint32_t type)
+ * groups may be others. A role grant counts as ended from the beginning of a bulk revocation, and while the time is in
+ * doubt. */
+static bool changes_roles(const struct subscription *subscription, const struct ring_event *event)
 {
+    const enum store_event_type type = event->type;
+    if (event->gives_role)
+        return slice_equal(event->subject, slice_str(subscription->asked->principal));
+    if (type == STORE_EVENT_SWEEP_BEGAN || type == STORE_EVENT_TIME_DOUBTED)
+        return subscription->asked->roles_until_us != 0;
     if (type == STORE_EVENT_LOGIN_RENEWED || type == STORE_EVENT_LOGIN_ENDED)
         return subscription->asked->by_login;
     return type == STORE_EVENT_ROLES_CHANGED || type == STORE_EVENT_DOMAINS_CHANGED || type == STORE_EVENT_LOCKED ||
@@ -167,7 +173,7 @@ static void send_batch(struct subscription *subscription, struct ring_event **ev
     subscription->revision = before;
     for (uint32_t i = 0; i < n && subscription->writable && !subscription->recheck; i++) {
         subscription->revision = events[i]->revision;
-        subscription->recheck = subscription->recheck || changes_roles(subscription, events[i]->type);
+        subscription->recheck = subscription->recheck || changes_roles(subscription, events[i]);
         if (!subscription->handler->wants(subscription, events[i]))
             continue;
         send_blob(subscription, events[i]->payload);
@@ -189,6 +195,8 @@ static void stream(struct subscription *subscription)
     struct ring *ring = core_ring(subscription->edge->core);
     struct ring_event *events[PUMP_BATCH];
     uint32_t n = PUMP_BATCH;
+    if (subscription->asked->roles_until_us != 0 && clock_boot_us() >= subscription->asked->roles_until_us)
+        subscription->recheck = true;
     while (subscription->writable && !subscription->recheck && n == PUMP_BATCH) {
         uint64_t before = subscription->revision;
         if (ring_read(ring, subscription->epoch, &subscription->revision, events, PUMP_BATCH, &n) == RING_RESYNC) {

@@ -62,6 +62,11 @@
       "Receipts LAPSED that this node has proposed as leader")                                                         \
     X(METRIC_RECEIPTS_LEFT, counter, "lapse_receipts_left_total",                                                      \
       "Receipts LEFT that this node has proposed as leader")                                                           \
+    X(METRIC_ROLE_GRANTS, gauge, "lapse_role_grants", "Active grants of the roles approver, operator and auditor")     \
+    X(METRIC_ROLE_TERMS_ENDING, gauge, "lapse_role_terms_ending",                                                      \
+      "Standing bindings of these roles that lapse within 21 days unless they are certified")                          \
+    X(METRIC_ROLE_TERMS_KEPT, gauge, "lapse_role_terms_kept",                                                          \
+      "Bindings of operators that are past their end, and kept as the last way in")                                    \
     X(METRIC_BARRIER_WAITS, gauge, "lapse_barrier_waits", "Calls that wait for a revocation to be confirmed")          \
     X(METRIC_POINT_STREAMS, gauge, "lapse_point_streams", "Enforcement points that this node serves")                  \
     X(METRIC_POINT_REGISTRATIONS, counter, "lapse_point_registrations_total",                                          \

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "proto/grant/lock.h"
+#include "proto/policy/power.h"
 
 struct ring {
     pthread_mutex_t lock; /* guards all below; held for pointer work only */
@@ -47,6 +48,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
                       : event->session != NULL ? event->session->instance
                                                : (struct random_id){{0}};
     entry->counts_uses = grant->max_uses > 0;
+    entry->gives_role = power_role_of(grant->resource) != 0;
     struct lock lock;
     entry->locks = event->object != NULL && event->object->kind == OBJECT_LOCK &&
                    (!lapse_is_ok(lock_decode(event->object->value, &lock, NULL)) || lock.kind != LOCK_POINT);

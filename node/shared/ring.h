@@ -25,6 +25,7 @@ struct ring_event {
     struct random_id instance;                 /* of events about a point or a session; zero otherwise */
     bool counts_uses;                          /* the grant has max_uses */
     bool locks;                                /* about a lock on a subject or resource */
+    bool gives_role;                           /* the grant's resource is that of a role (proto/policy/power.h) */
     struct chain_head head;                    /* of the audit chain behind it */
     struct slice subject, resource, requester; /* lie in `text` */
     struct blob *payload;                      /* an encoded lapse.v1.WatchResponse */

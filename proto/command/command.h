@@ -63,8 +63,9 @@ enum command_type {
     COMMAND_SET_LIFECYCLE = 49,        /* `value`: lapse.v1.LifecycleSettings */
     COMMAND_CONFIRM_HOLD = 50,         /* `name`, `text`; `count`: the most people that it may list, 0: any */
     COMMAND_DISMISS_HOLD = 51,         /* `name`, `text` */
-    COMMAND_RECORD_USE = 52, /* `value`: a lapse.v1.UseBatch; by `instance`, or by the cluster for the node `text` */
-    COMMAND_LAST = COMMAND_RECORD_USE
+    COMMAND_RECORD_USE = 52,    /* `value`: a lapse.v1.UseBatch; by `instance`, or by the cluster for the node `text` */
+    COMMAND_SET_ROLE_TERM = 53, /* as SET_ROLES (`roles` 0: as they are); `name`: owner; `until_ms`; `text` */
+    COMMAND_LAST = COMMAND_SET_ROLE_TERM
 };
 
 /* Roles as a bit set. A principal without a binding has none and is denied everything. */

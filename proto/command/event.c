@@ -95,6 +95,12 @@ void event_write_later_object(struct wire_writer *out, uint32_t number, const st
     wire_put_bytes(out, fields[event->object->kind], event->object->value);
 }
 
+void event_write_role_term(struct wire_writer *out, uint32_t number, const struct event_message *event)
+{
+    if (event->object != NULL && event->object->kind == OBJECT_ROLE_TERM)
+        wire_put_bytes(out, number, event->object->value);
+}
+
 void event_write_receipts(struct wire_writer *out, uint32_t number, const struct event_message *event)
 {
     (void)number;

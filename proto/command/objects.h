@@ -30,6 +30,7 @@ enum object_kind {
     OBJECT_HOLD = 16,
     OBJECT_HELD = 17,  /* lapse.v1.HeldPerson */
     OBJECT_MOVER = 18, /* store/governance/movers.c */
+    OBJECT_ROLE_TERM = 19,
     OBJECT_KINDS
 };
 
@@ -49,6 +50,7 @@ struct object {
 #define CLUSTER_TIME "clock"                /* lapse.v1.ClusterTime (proto/command/cluster_time.h) */
 #define CLUSTER_FAR_NODES "far-nodes"       /* empty; its presence is the value: store_has_far_nodes */
 #define CLUSTER_LIFECYCLE "lifecycle"       /* lapse.v1.LifecycleSettings */
+#define CLUSTER_ROLES_SINCE "roles-since"   /* the last revision below LEVEL_POWER, in the form of a hook's */
 
 /* Reads a webhook's revision. */
 #define OBJECT_HOOK_BYTES 8

@@ -285,6 +285,8 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
         tell(&names, &command->terms.binding.spiffe_id, "binding.spiffe_id");
     }
     tell(&names, &command->member, command->type == COMMAND_OFFBOARD ? "subject" : "member");
+    if (command->type == COMMAND_SET_ROLE_TERM)
+        tell(&names, &command->name, "owner");
     lapse_result result = names.result;
     if (lapse_is_ok(result) && command->type == COMMAND_REVOKE_MATCHING)
         result = filter_canonical(&command->filter, own, arena, error);

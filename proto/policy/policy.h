@@ -112,8 +112,9 @@ struct policy_request {
     struct groups groups, subject_groups; /* of the requester; of the subject */
     bool
         waits; /* the subject's groups are not known yet, so they deny nothing; the question is asked again once they are */
-    bool long_ago; /* the groups of that time are forgotten, so they neither deny anything nor are missed */
-    bool granted;  /* it is a grant already: uncertain groups count for it, and no login is asked for */
+    bool long_ago;    /* the groups of that time are forgotten, so they neither deny anything nor are missed */
+    bool granted;     /* it is a grant already: uncertain groups count for it, and no login is asked for */
+    bool plain_roles; /* below LEVEL_POWER: the resources of roles (power.h) are like any others */
 };
 
 /* A SPIFFE ID that only the grant's subject has; empty when the request doesn't contain one. */
@@ -152,6 +153,8 @@ struct policy_decision {
  *   2. The first rule that matches who and what (and is break-glass if the request is, and is of the policy that the
  *      request names, if it names one) and whose requirements are all met, allows it, within its limits.
  *   3. Otherwise it is refused, for the first unmet requirement of the first rule that matched.
+ * A request for a role (power.h) matches only rules that name exactly its resource, and must be a plain one: for the
+ * requester, for a few hours, without parent, uses or binding.
  * PERMISSION_DENIED: no rule, or a deny rule. FAILED_PRECONDITION: a requirement is not met; the message says which,
  * and of which rule. RESOURCE_EXHAUSTED: past a limit. With `lookups` NULL, offline, everybody is eligible and has had
  * nothing before. */
@@ -170,8 +173,8 @@ bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct
                   const struct policy_lookups *lookups, bool approvals);
 
 /* Whether this policy would still allow an existing grant: who, what, its total duration, and the required texts and
- * bindings, but not limits and eligibility. For end_disallowed and `lapse policy diff`. `groups`: groups exist, and
- * nobody knows any more who was in which; false, below LEVEL_LOGINS: there are none. */
-bool policy_still_allows(const struct policy *policy, const struct grant *grant, bool groups);
+ * bindings, but not limits and eligibility. For end_disallowed and `lapse policy diff`. `level`: the feature level;
+ * from LEVEL_LOGINS on groups exist, and nobody knows any more who was in which. */
+bool policy_still_allows(const struct policy *policy, const struct grant *grant, uint32_t level);
 
 #endif

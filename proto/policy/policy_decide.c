@@ -16,6 +16,8 @@
 
 #include "base/minmax.h"
 #include "base/text.h"
+#include "proto/command/levels.h"
+#include "proto/policy/power.h"
 
 #define NAME_FORMAT "policy %.*s, rule %.*s"
 #define NAME_ARGS(policy, rule)                                                                                        \
@@ -27,6 +29,7 @@ struct question {
     const struct grant *terms;
     struct principal requester, subject;
     bool for_itself; /* the subject is the requester */
+    bool for_role;   /* its grant would give power over Lapse itself */
 };
 
 static struct question question_of(const struct policy_request *request)
@@ -37,6 +40,7 @@ static struct question question_of(const struct policy_request *request)
         .requester = {request->requester, request->groups},
         .subject = {request->terms->subject, request->subject_groups},
         .for_itself = slice_equal(request->terms->subject, request->requester),
+        .for_role = !request->plain_roles && power_role_of(request->terms->resource) != 0,
     };
     if (request->long_ago)
         question.requester.groups.unknown = question.subject.groups.unknown = true;
@@ -98,6 +102,7 @@ static bool matches(const struct policy_rule *rule, const struct question *quest
 {
     const struct grant *terms = question->terms;
     return rule->break_glass == terms->break_glass && resource_in(&rule->resources, terms->resource, resource_covers) &&
+           (!question->for_role || resource_in(&rule->resources, terms->resource, slice_equal)) &&
            (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
            policy_principal_in(&rule->requesters, &question->requester, question->request->long_ago) &&
            is_for(rule, question);
@@ -148,6 +153,8 @@ static int64_t asked_ms(const struct policy_request *request)
 static lapse_result require_duration(const struct requirement *at, const struct policy_request *request)
 {
     int64_t max_ms = at->rule->max_duration_ms;
+    if (!request->plain_roles && power_role_of(request->terms->resource) != 0)
+        max_ms = max_ms == 0 ? LIMIT_ROLE_GRANT_MS_DEFAULT : min_i64(max_ms, LIMIT_ROLE_GRANT_MS_MAX);
     if (max_ms == 0 || asked_ms(request) <= max_ms)
         return lapse_ok();
     if (request->terms->access_began_ms > 0)
@@ -365,12 +372,33 @@ static lapse_result refuse_unmatched(const struct policy *const *policies, uint3
                       (const char *)terms->policy.data, terms->break_glass ? " by break-glass" : "");
 }
 
+/* Nodes ask no more of a role grant than whose it is and whether it is active: so it has no terms that they would not
+ * check. NULL, or what is wrong. */
+static const char *find_fault_for_role(const struct question *question)
+{
+    const struct grant *terms = question->terms;
+    const struct grant_binding *binding = &terms->binding;
+    if (!question->for_itself)
+        return "is not requested for somebody else: let them ask";
+    if (!grant_id_is_zero(terms->parent))
+        return "is not derived from another grant: leave the parent out";
+    if (terms->n_actions != 1 || !slice_equal(terms->actions[0], slice_str(POWER_ACTION)))
+        return "has one action: ask for \"" POWER_ACTION "\"";
+    if (terms->max_uses > 0 || binding->certificate_sha256.len > 0 || binding->n_networks > 0 ||
+        (binding->spiffe_id.len > 0 && !slice_equal(binding->spiffe_id, terms->subject)))
+        return "has no number of uses, and is bound to nothing but its subject: leave these out";
+    return NULL;
+}
+
 lapse_result policy_decide(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                            const struct policy_lookups *lookups, struct policy_decision *decision,
                            struct lapse_error *error)
 {
     const struct question question = question_of(request);
+    const char *fault = question.for_role ? find_fault_for_role(&question) : NULL;
     struct search search = {0};
+    if (fault != NULL)
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "a role %s", fault);
     for (uint32_t i = 0; i < n && !search_policy(&search, policies[i], &question, lookups); i++)
         continue;
     if (search.denied.rule != NULL)
@@ -382,6 +410,12 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
             *decision = search.allowed;
         return result;
     }
+    if (search.unmet.rule == NULL && question.for_role)
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                          "no %srule names exactly %.*s for this requester (a pattern never gives a role); ask an "
+                          "operator for one",
+                          request->terms->break_glass ? "break-glass " : "", (int)request->terms->resource.len,
+                          (const char *)request->terms->resource.data);
     if (search.unmet.rule == NULL)
         return refuse_unmatched(policies, n, request->terms, error);
     const struct requirement at = {search.unmet.policy, search.unmet.rule, error};
@@ -426,14 +460,15 @@ struct policy policy_for(const struct policy *policy, const struct principal *re
     return theirs;
 }
 
-bool policy_still_allows(const struct policy *policy, const struct grant *grant, bool groups)
+bool policy_still_allows(const struct policy *policy, const struct grant *grant, uint32_t level)
 {
     /* The total duration is counted as when it was requested. */
     const struct policy_request request = {.requester = grant->requester,
                                            .terms = grant,
                                            .now_ms = grant->requested_ms,
                                            .passes_on = !grant_id_is_zero(grant->parent),
-                                           .long_ago = groups};
+                                           .long_ago = level >= LEVEL_LOGINS,
+                                           .plain_roles = level < LEVEL_POWER};
     const struct question question = question_of(&request);
     struct search search = {0};
     (void)search_policy(&search, policy, &question, NULL);

@@ -48,6 +48,7 @@ static bool makes_access(const struct replica *replica, const struct command *co
     case COMMAND_CERTIFY:
         return true;
     case COMMAND_SET_ROLES:
+    case COMMAND_SET_ROLE_TERM: /* a full disk takes nobody's role: they can still be certified */
         return (command->roles & ~roles_bound_to(replica->store, command->member)) != 0;
     default:
         return false;

@@ -1,4 +1,5 @@
-/* Campaigns: until a certain day, those who answer for access are asked which eligibilities are still needed.
+/* Campaigns: until a certain day, those who answer for access are asked which eligibilities, and which
+ * standing roles with power (role_terms.c), are still needed.
  *
  *   START: counts what lies in its scope       CERTIFY (eligibility.c): keeps one       CLOSE: keeps the rest
  *
@@ -11,6 +12,7 @@
 
 #include "base/check.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/power.h"
 
 static struct campaign decoded(const struct object *object)
 {
@@ -59,6 +61,10 @@ static uint32_t count_items(const struct store *store, const struct campaign *ca
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ELIGIBILITY, i)) != NULL; i++) {
         const struct eligibility eligibility = eligibility_of(object);
         items += campaign_takes(campaign, &eligibility);
+    }
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_TERM, i)) != NULL; i++) {
+        const struct eligibility term = role_term_as_eligibility(object);
+        items += campaign_takes(campaign, &term);
     }
     return items;
 }
@@ -146,18 +152,32 @@ static const struct object *next_to_lapse(struct store *store, const struct camp
     return NULL;
 }
 
-/* One step. The campaign's due_ms stays, so it is due first until no eligibility is left. */
+/* The next term that lapses, or is kept as the last way in; NULL: none is left. */
+static const struct object *next_term(const struct store *store, const struct campaign *campaign)
+{
+    for (uint32_t i = store->objects.kinds[OBJECT_ROLE_TERM].n; i > 0; i--) {
+        const struct object *object = object_at(&store->objects, OBJECT_ROLE_TERM, i - 1);
+        const struct eligibility term = role_term_as_eligibility(object);
+        if (lapses_with(campaign, &term))
+            return object;
+    }
+    return NULL;
+}
+
+/* One step. The campaign's due_ms stays, so it is due first until no eligibility and no term is left. */
 static void due(struct apply *apply, const struct object *object)
 {
     struct store *store = apply->store;
     struct campaign campaign = decoded(object);
     const struct object *eligibility = next_to_lapse(store, &campaign);
-    if (eligibility == NULL) {
+    const struct object *term = eligibility == NULL ? next_term(store, &campaign) : NULL;
+    if (eligibility == NULL && term == NULL) {
         end_campaign(apply, object, (struct slice){0});
         return;
     }
-    eligibility_end(apply, eligibility, "NOT_CERTIFIED", (struct slice){0});
-    campaign.lapsed++;
+    if (eligibility != NULL)
+        eligibility_end(apply, eligibility, "NOT_CERTIFIED", (struct slice){0});
+    campaign.lapsed += eligibility != NULL || role_term_end(apply, term, "NOT_CERTIFIED");
     const struct object counted = object_of(store, &campaign);
     governance_touch(store, &counted);
 }

@@ -3,6 +3,7 @@
 #include "proto/command/command_internal.h"
 #include "proto/command/epoch.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 
 static const char *key_check(const struct store *store, struct slice value)
 {
@@ -20,8 +21,9 @@ static const struct {
     const char *name;
     const char *(*check)(const struct store *store, struct slice value);
 } names[] = {
-    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},    {CLUSTER_TIME, cluster_time_check},
-    {CLUSTER_FAR_NODES, far_nodes_check}, {CLUSTER_LIFECYCLE, lifecycle_check},
+    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},
+    {CLUSTER_TIME, cluster_time_check},   {CLUSTER_FAR_NODES, far_nodes_check},
+    {CLUSTER_LIFECYCLE, lifecycle_check}, {CLUSTER_ROLES_SINCE, role_grants_check_since},
 };
 
 static const char *check(const struct store *store, const struct object *object)

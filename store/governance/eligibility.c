@@ -13,6 +13,8 @@
 #include "proto/policy/policy.h"
 #include "store/governance/campaigns.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/power.h"
+#include "proto/command/levels.h"
 #include "store/governance/transition.h"
 
 /* The object for an eligibility; its bytes lie in store->scratch. */
@@ -98,8 +100,7 @@ static lapse_result check_room(struct apply *apply, const struct eligibility *el
     return lapse_ok();
 }
 
-/* Whether it is for the caller, by any of their names or by a group they may be in. */
-static bool is_own(const struct apply *apply, struct slice member)
+bool eligibility_is_own(const struct apply *apply, struct slice member)
 {
     const struct store *store = apply->store;
     struct slice name = apply->command->principal, person = accounts_person(store, name);
@@ -122,7 +123,8 @@ static lapse_result check_own(struct apply *apply, const struct eligibility *eli
     if (!is_prefix(eligibility->member) && accounts_same(apply->store, eligibility->member, apply->command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "nobody makes themselves eligible; ask another operator");
-    bool own = was != NULL && (is_own(apply, was->member) || is_own(apply, eligibility->member));
+    bool own =
+        was != NULL && (eligibility_is_own(apply, was->member) || eligibility_is_own(apply, eligibility->member));
     if (own && eligibility->expires_ms > was->expires_ms)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "nobody prolongs their own eligibility; ask another operator");
@@ -188,7 +190,7 @@ static lapse_result certify(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     struct eligibility eligibility = eligibility_of(object);
-    if (is_own(apply, eligibility.member))
+    if (eligibility_is_own(apply, eligibility.member))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "nobody certifies their own eligibility; ask an operator whom it doesn't take in");
     if (!apply_acts(apply, result))
@@ -257,6 +259,15 @@ static bool is_by(const struct store *store, const struct eligibility *eligibili
                          principal);
 }
 
+/* As in a policy's rule, a pattern never stands for a role. */
+static bool names_resource(const struct store *store, const struct eligibility *eligibility, struct slice resource)
+{
+    bool named = store->level < LEVEL_POWER || power_role_of(resource) == 0;
+    for (uint32_t i = 0; i < eligibility->n_resources && !named; i++)
+        named = slice_equal(eligibility->resources[i], resource);
+    return named;
+}
+
 /* Of several, the first by name: all nodes must count the use of the same one. */
 static void consider(void *arg, const struct object *object, const struct eligibility *eligibility)
 {
@@ -265,6 +276,7 @@ static void consider(void *arg, const struct object *object, const struct eligib
     if (wanted->best != NULL && slice_compare(wanted->best->name, object->name) <= 0)
         return;
     if (eligibility_covers(eligibility, terms->resource, terms->actions, terms->n_actions) &&
+        names_resource(wanted->store, eligibility, terms->resource) &&
         !is_by(wanted->store, eligibility, wanted->requester) && !is_over(wanted->store, eligibility, wanted->now_ms))
         wanted->best = object;
 }

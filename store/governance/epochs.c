@@ -15,6 +15,7 @@
 #include "store/enforcement/apply_points.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 
 static const struct object *object_of(const struct store *store)
 {
@@ -128,6 +129,8 @@ static lapse_result begin(struct apply *apply)
                   roles_scope(&store->roles, command->member), &store->sum);
     put_start(apply, STORE_EVENT_EPOCH_BEGAN, &start);
     apply->outcome->revision = store->revision;
+    if (command->member.len > 0)
+        role_terms_renew(apply, command->member);
     points_register_unknown(apply, slice_str(RESTORE_PRINCIPAL));
     if (command->count == 0) {
         const struct bulk_revocation all = {

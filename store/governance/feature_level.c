@@ -11,6 +11,7 @@
 #include "proto/grant/identifiers.h"
 #include "store/enforcement/apply_points.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 
 /* How many ids a refusal names. */
 #define NAMED_MAX 5u
@@ -123,10 +124,15 @@ lapse_result level_apply(struct apply *apply)
     const bool learns_of_people = apply->store->level < LEVEL_PEOPLE && command->count >= LEVEL_PEOPLE;
     if (learns_of_people)
         accounts_take_over(apply->store);
+    const bool learns_of_power = apply->store->level < LEVEL_POWER && command->count >= LEVEL_POWER;
+    if (learns_of_power)
+        role_grants_begin(apply->store);
     level_set(apply->store, command->count);
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
     if (learns_of_people)
         logins_end_former_names(apply);
+    for (uint32_t i = 0; learns_of_power && i < apply->store->roles.n; i++)
+        role_terms_renew(apply, role_member(&apply->store->roles.entries[i]));
     leave_behind(apply);
     return lapse_ok();
 }

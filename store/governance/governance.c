@@ -1,6 +1,7 @@
 #include "store/governance/governance.h"
 
 #include "base/check.h"
+#include "store/governance/power.h"
 
 static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_POLICY] = &policy_module,
@@ -21,6 +22,7 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_MOVER] = &mover_module,
     [OBJECT_STANDING_SCAN] = &standing_scan_module,
     [OBJECT_STANDING_FINDING] = &standing_finding_module,
+    [OBJECT_ROLE_TERM] = &role_term_module,
 };
 
 /* Which module checks a command's form, and which carries it out. The caller's permission is checked here,

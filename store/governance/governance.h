@@ -21,6 +21,7 @@
  *   basis.c         what let a request through, and whether it still does: basis.h
  *   movers.c        ends the grants that have lost their basis
  *   standing.c      what people have at databases without Lapse
+ *   role_grants.c, role_terms.c   power over Lapse itself, for hours or with a term: see power.h
  *   certificates.c  when the certificates end that operators keep offline
  *   feature_level.c what the log may hold: a number in the store
  *
@@ -81,6 +82,8 @@ lapse_result policies_confirm(struct apply *apply, const struct grant *grant) LA
 /* Whether the grant in `slot` is under an earlier version of its policy and the present one would not allow it: such
  * grants a bulk revocation with BULK_REVOCATION_DISALLOWED takes. */
 bool policies_disallow(const struct store *store, uint32_t slot);
+/* Whether a rule lets somebody request this role (one of POWER_ROLES). */
+bool policies_offer_role(const struct store *store, uint32_t role);
 /* The resources that rules name. */
 void policies_each_resource(const struct store *store, store_name_cb visit, void *arg);
 /* The patterns of people and workloads that rules name. */
@@ -106,7 +109,7 @@ lapse_result locks_permit(struct apply *apply, struct slice principal, struct sl
 lapse_result locks_permit_grant(struct apply *apply, uint32_t slot) LAPSE_MUST_USE;
 /* Fails with that code, and says what is locked and why. */
 lapse_result locks_refuse(const struct object *lock, enum lapse_code code, struct lapse_error *error);
-/* Whether somebody is an operator by another binding than `member`'s, and isn't locked. */
+/* Whether the cluster has an operator who can get in, beside `member`. From LEVEL_POWER on: role_terms.c. */
 bool locks_leave_operator(const struct store *store, struct slice member, int64_t now_ms);
 
 /* logins.c */
@@ -121,6 +124,8 @@ bool logins_group(const struct store *store, struct slice name);
 /* Whether somebody is still logged in by this issuer. */
 bool logins_by(const struct store *store, struct slice issuer);
 bool login_is_by(const struct login *login, const struct account *account);
+/* Whose logins a LOG_OUT is about. */
+struct slice logins_subject_of(const struct command *command);
 /* For an offboarding. */
 void logins_end_all(struct apply *apply, struct slice subject);
 /* Ends the logins by this account, with a barrier. */
@@ -181,6 +186,8 @@ lapse_result eligibility_apply(struct apply *apply) LAPSE_MUST_USE;
 /* The name of an eligibility by which `requester` may request this; empty: there is none. */
 struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
                               int64_t now_ms);
+/* Whether a member of an eligibility or a binding is the caller, by any of their names or by a group they may be in. */
+bool eligibility_is_own(const struct apply *apply, struct slice member);
 /* A request that needed it has succeeded. */
 void eligibility_used(struct apply *apply, struct slice name);
 /* For an offboarding: removes all eligibilities of this principal. Returns how many. */

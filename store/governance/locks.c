@@ -18,6 +18,8 @@
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
+#include "proto/command/levels.h"
 #include "store/governance/login_shares.h"
 
 /* Who is said to have ended a login when its issuer no longer knows the person; the reason names the issuer. */
@@ -166,6 +168,8 @@ lapse_result locks_permit_grant(struct apply *apply, uint32_t slot)
 bool locks_leave_operator(const struct store *store, struct slice member, int64_t now_ms)
 {
     struct role_binding binding;
+    if (store->level >= LEVEL_POWER)
+        return role_terms_leave_way_in(store, member, now_ms);
     for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
         if ((binding.roles & ROLE_OPERATOR) != 0 && !slice_equal(binding.member, member) &&
             !logins_group(store, binding.member) /* which may be empty */ &&
@@ -226,7 +230,7 @@ static lapse_result check_room(struct apply *apply, uint32_t most)
                       most);
 }
 
-/* Nobody locks themselves, by any of their names. So the operator who locks remains, and there is always one. */
+/* Nobody locks themselves, by any of their names; nor the last way in, since the caller may be operator by a group. */
 static lapse_result check_target(struct apply *apply, const struct lock *lock)
 {
     const struct store *store = apply->store;
@@ -240,8 +244,10 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "it was offboarded, which has no end; lift that first if it should be locked for a time only");
-    return was != NULL ? lapse_ok()
-                       : check_room(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
+    lapse_result result = lock->kind == LOCK_SUBJECT ? role_terms_permit_lock(apply, lock->target) : lapse_ok();
+    return was != NULL || !lapse_is_ok(result)
+               ? result
+               : check_room(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
 }
 
 static lapse_result check_until(struct apply *apply, const struct lock *lock)
@@ -344,23 +350,6 @@ static void due(struct apply *apply, const struct object *object)
 
 /* --- OFFBOARD ----------------------------------------------------------------------------------------------------- */
 
-/* Removes the first binding that names exactly this principal; false when there is none left. */
-static bool remove_binding(struct apply *apply, struct slice principal)
-{
-    struct store *store = apply->store;
-    struct role_binding binding;
-    char member[LIMIT_PRINCIPAL];
-    for (uint32_t i = 0; store_role_at(store, i, &binding); i++) {
-        if (!slice_equal(binding.member, principal))
-            continue;
-        struct slice gone = slice_of(memcpy(member, binding.member.data, binding.member.len), binding.member.len);
-        roles_set(&store->roles, gone, 0, (struct slice){0}, &store->sum);
-        transition_tell(apply, &(struct store_event){.type = STORE_EVENT_ROLES_CHANGED, .member = gone});
-        return true;
-    }
-    return false;
-}
-
 static struct lock offboarding_of(const struct apply *apply, struct slice name)
 {
     return (struct lock){.kind = LOCK_SUBJECT, .target = name, .reason = apply->command->text, .offboarded = true};
@@ -371,8 +360,8 @@ static void offboard(struct apply *apply, struct slice name)
     const struct lock lock = offboarding_of(apply, name);
     put_lock(apply, &lock);
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_OFFBOARDED, .member = name});
-    while (remove_binding(apply, name))
-        ;
+    if (roles_bound(&apply->store->roles, name) != 0)
+        role_terms_bind(apply, STORE_EVENT_ROLES_CHANGED, name, 0, (struct slice){0});
     (void)eligibility_remove_all(apply, name);
     logins_end_all(apply, name);
 }

@@ -494,12 +494,16 @@ bool logins_last_by(const struct store *store, const struct name_owner *owner, s
     return found;
 }
 
+struct slice logins_subject_of(const struct command *command)
+{
+    const size_t key = 1 + 2 * LOGIN_KEY_BYTES;
+    return command->name.len > key ? slice_of(command->name.data, command->name.len - key) : command->member;
+}
+
 static lapse_result log_out(struct apply *apply)
 {
     const struct command *command = apply->command;
-    struct slice subject = command->member;
-    if (command->name.len > 1 + 2 * LOGIN_KEY_BYTES)
-        subject = slice_of(command->name.data, command->name.len - 1 - 2 * LOGIN_KEY_BYTES);
+    struct slice subject = logins_subject_of(command);
     lapse_result result = slice_equal(subject, command->principal) ? lapse_ok() : apply_permit(apply);
     if (!lapse_is_ok(result))
         return result;

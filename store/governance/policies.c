@@ -14,6 +14,7 @@
 #include "proto/grant/identifiers.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 #include "store/governance/policy_usage.h"
 
 struct policy_index {
@@ -96,6 +97,19 @@ void policies_each_resource(const struct store *store, store_name_cb visit, void
             for (uint32_t i = 0; i < resources->n; i++)
                 visit(arg, resources->items[i]);
         }
+}
+
+bool policies_offer_role(const struct store *store, uint32_t role)
+{
+    const struct policy_index *index = store->policies;
+    for (uint32_t p = 0; index != NULL && p < index->n; p++)
+        for (uint32_t r = 0; r < index->policies[p]->n_rules; r++) {
+            const struct policy_rule *rule = &index->policies[p]->rules[r];
+            for (uint32_t i = 0; i < rule->resources.n && !rule->deny; i++)
+                if (power_role_of(rule->resources.items[i]) == role)
+                    return true;
+        }
+    return false;
 }
 
 static void visit_all(const struct policy_patterns *patterns, store_name_cb visit, void *arg)
@@ -349,7 +363,7 @@ bool policies_disallow(const struct store *store, uint32_t slot)
         return false;
     slot_read(store, slot, &grant);
     return grant.policy_version > 0 && grant.policy_version < policy->version &&
-           !policy_still_allows(policy, &grant, store->level >= LEVEL_LOGINS);
+           !policy_still_allows(policy, &grant, store->level);
 }
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
@@ -427,6 +441,8 @@ static void fill(struct apply *apply, const struct policy_decision *decision, co
     terms->self_approval = rule->self_approval;
     terms->delegation_depth = rule->delegation_depth;
     terms->token_rule = rule->token;
+    if (!request->plain_roles && power_role_of(terms->resource) != 0)
+        terms->token_rule = TOKEN_RULE_FORBIDDEN;
     terms->login_within_ms = rule->login_within_ms;
     terms->review_within_ms = 0;
     if (rule->break_glass)
@@ -443,6 +459,9 @@ static lapse_result decide_without(struct apply *apply, const struct grant *term
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "no policy %.*s has been applied, nor any other; name none to ask under the built-in rule",
                           (int)terms->policy.len, (const char *)terms->policy.data);
+    if (apply->store->level >= LEVEL_POWER && power_role_of(terms->resource) != 0)
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "a role needs a policy with a rule that names %.*s; none is applied", SHOWN(terms->resource));
     if (!terms->break_glass)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -476,7 +495,8 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
                                            .groups = caller.groups,
                                            .subject_groups =
                                                own ? caller.groups : groups_of(apply->store, terms->subject, &subject),
-                                           .waits = apply->waits};
+                                           .waits = apply->waits,
+                                           .plain_roles = apply->store->level < LEVEL_POWER};
     lapse_result result = policy_decide((const struct policy *const *)index->policies, index->n, &request, &asked,
                                         &decision, apply_error(apply));
     if (!lapse_is_ok(result))
@@ -500,7 +520,8 @@ lapse_result policies_confirm(struct apply *apply, const struct grant *grant)
         .passes_on = !grant_id_is_zero(grant->parent),
         .login = store_login(apply->store, grant->requester, (struct slice){0}, &login) ? &login : NULL,
         .groups = groups_of(apply->store, grant->requester, &requester),
-        .subject_groups = groups_of(apply->store, grant->subject, &subject)};
+        .subject_groups = groups_of(apply->store, grant->subject, &subject),
+        .plain_roles = apply->store->level < LEVEL_POWER};
     return index == NULL
                ? lapse_ok()
                : policy_confirm((const struct policy *const *)index->policies, index->n, &request, apply_error(apply));

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 
 #define ASK_REQUESTER "ask an operator for the role requester"
 #define OTHER_APPROVER "it takes the role approver, and nobody decides on a grant for themselves; ask another approver"
@@ -99,6 +100,7 @@ static const struct transition transitions[] = {
     {COMMAND_DISMISS_HOLD, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_HOLD_ENDED, OPERATORS},
     {COMMAND_REPORT_STANDING, GRANT_NONE, BY_ENFORCER, GRANT_NONE, STORE_EVENT_STANDING_SCANNED, SCANNERS},
     {COMMAND_RECORD_USE, GRANT_NONE, BY_ENFORCER | BY_CLUSTER, GRANT_NONE, STORE_EVENT_USE_RECORDED, ENFORCERS},
+    {COMMAND_SET_ROLE_TERM, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ROLES_CHANGED, OPERATORS},
 };
 
 const struct transition *transitions_at(size_t n)
@@ -168,7 +170,8 @@ const char *command_name(int command)
                                         "SET_LIFECYCLE",
                                         "CONFIRM_HOLD",
                                         "DISMISS_HOLD",
-                                        "RECORD_USE"};
+                                        "RECORD_USE",
+                                        "SET_ROLE_TERM"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 
@@ -211,8 +214,9 @@ static bool guards(const struct store *store, struct slice principal, uint32_t s
            roles_guard_some(&store->roles, principal, store_string(store, store_record(store, slot)->resource));
 }
 
-/* Only the bits of `asked` are worked out. */
-static uint32_t authority_of(const struct store *store, uint32_t asked, const struct command *command, uint32_t slot)
+/* Only the bits of `asked` are worked out. `temporary`: roles beside the caller's standing ones. */
+static uint32_t authority_of(const struct store *store, uint32_t asked, const struct command *command, uint32_t slot,
+                             uint32_t temporary)
 {
     struct slice principal = command->principal;
     static const uint32_t by_relation = BY_OTHER_APPROVER | BY_THE_REQUESTER | BY_THE_SUBJECT | BY_ITS_APPROVER;
@@ -223,7 +227,9 @@ static uint32_t authority_of(const struct store *store, uint32_t asked, const st
     uint32_t held = 0;
     if (slot != 0 && (asked & by_relation) != 0)
         held |= relation(store, slot, principal);
-    uint32_t roles = (asked & by_role) != 0 ? store_roles_of_login(store, principal, command->login) : 0;
+    uint32_t roles = temporary;
+    if ((asked & by_role) != 0)
+        roles |= store_standing_roles(store, principal, command->login, store->time_ms);
     held |= (roles & ROLE_REQUESTER) != 0 ? BY_ROLE_REQUESTER : 0;
     held |= (roles & ROLE_OPERATOR) != 0 ? BY_OPERATOR : 0;
     held |= (roles & ROLE_PROBER) != 0 ? BY_PROBER : 0;
@@ -239,8 +245,11 @@ static lapse_result permit(const struct store *store, const struct transition *t
                            const struct command *command, uint32_t slot, struct lapse_error *error)
 {
     struct slice principal = command->principal;
-    if ((authority_of(store, who, command, slot) & who) != 0)
+    if ((authority_of(store, who, command, slot, 0) & who) != 0)
         return lapse_ok();
+    uint32_t temporary = role_grants_roles(store, principal, store->time_ms, NULL);
+    if (temporary != 0 && (authority_of(store, who, command, slot, temporary) & who) != 0)
+        return role_grants_permit(store, command, slot, error);
     const struct object *lock = locks_of_principal(store, principal, store->time_ms);
     if (lock != NULL)
         return locks_refuse(lock, LAPSE_PERMISSION_DENIED, error);

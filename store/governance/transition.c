@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 #include "store/memory/pair.h"
 
 static const char parent_ended[] = "parent ended";
@@ -118,8 +119,10 @@ static void move(struct apply *apply, uint32_t slot, const struct transition *tr
     if (before != GRANT_NONE)
         store->states[before]--;
     store->states[next]++;
-    if (before == GRANT_NONE || grant_state_is_ended(next))
+    if (before == GRANT_NONE || grant_state_is_ended(next)) {
         slot_mark_live(store, slot, !grant_state_is_ended(next));
+        role_grants_mark(store, slot, !grant_state_is_ended(next));
+    }
     if (before == GRANT_PENDING && next != GRANT_PENDING)
         requesters_decide(store, slot);
     if (before == GRANT_NONE)

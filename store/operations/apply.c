@@ -20,6 +20,7 @@
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 #include "store/governance/transition.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/command_validate.h"
@@ -225,7 +226,7 @@ static lapse_result apply_advance(struct apply *apply)
     return lapse_ok();
 }
 
-/* SET_ROLES, INIT */
+/* SET_ROLES, SET_ROLE_TERM, INIT */
 
 /* What probers report is believed, so nobody gets the role by a name that they choose, or by a group. */
 static lapse_result check_prober(struct apply *apply)
@@ -259,7 +260,7 @@ static lapse_result check_binding(struct apply *apply)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u bindings exist, which is the limit; bind prefixes ended by an asterisk instead",
                           LIMIT_ROLE_BINDINGS);
-    if ((command->roles & ROLE_OPERATOR) == 0 && (bound & ROLE_OPERATOR) != 0 &&
+    if (apply->store->level < LEVEL_POWER && (command->roles & ROLE_OPERATOR) == 0 && (bound & ROLE_OPERATOR) != 0 &&
         !locks_leave_operator(apply->store, command->member, apply->now_ms))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "this is the last operator (one who is locked doesn't count); bind another one first");
@@ -273,10 +274,16 @@ static lapse_result apply_set_roles(struct apply *apply)
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result))
         result = check_binding(apply);
+    const bool keeps = command->type == COMMAND_SET_ROLE_TERM && command->roles == 0;
+    const uint32_t roles = keeps ? roles_bound(&store->roles, command->member) : command->roles;
+    if (lapse_is_ok(result) && store->level >= LEVEL_POWER)
+        result = role_terms_check(apply, roles);
+    else if (lapse_is_ok(result) && command->type == COMMAND_SET_ROLE_TERM) /* nodes refuse it before */
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "terms take feature level %u", LEVEL_POWER);
     if (!apply_acts(apply, result))
         return result;
-    roles_set(&store->roles, command->member, command->roles, command->scope, &store->sum);
-    transition_about_none(apply, STORE_EVENT_ROLES_CHANGED);
+    role_terms_bind(apply, STORE_EVENT_ROLES_CHANGED, command->member, roles,
+                    keeps ? roles_scope(&store->roles, command->member) : command->scope);
     return lapse_ok();
 }
 
@@ -293,13 +300,12 @@ static lapse_result apply_init(struct apply *apply)
     store->epoch = command->epoch;
     memcpy(store->cluster, command->cluster.data, command->cluster.len);
     store->cluster_len = (uint32_t)command->cluster.len;
-    roles_set(&store->roles, command->member, command->roles | ROLE_OPERATOR, command->scope, &store->sum);
     domains_begin(store, command->text);
     level_set(store, command->count > LEVEL_FIRST ? command->count : LEVEL_FIRST);
     if (command->recovery_key.len > 0)
         governance_touch(store,
                          &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_RECOVERY_KEY), command->recovery_key, 0});
-    transition_about_none(apply, STORE_EVENT_INITIALIZED);
+    role_terms_bind(apply, STORE_EVENT_INITIALIZED, command->member, command->roles | ROLE_OPERATOR, command->scope);
     return lapse_ok();
 }
 
@@ -323,6 +329,7 @@ static lapse_result dispatch(struct apply *apply)
         [COMMAND_REVOKE] = apply_end,
         [COMMAND_ADVANCE] = apply_advance,
         [COMMAND_SET_ROLES] = apply_set_roles,
+        [COMMAND_SET_ROLE_TERM] = apply_set_roles,
         [COMMAND_INIT] = apply_init,
         [COMMAND_REVOKE_MATCHING] = bulk_revocations_apply,
         [COMMAND_REGISTER] = apply_register,

@@ -11,6 +11,7 @@
 #include "proto/command/levels.h"
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/binding.h"
 #include "store/operations/waiting.h"
@@ -206,7 +207,8 @@ static lapse_result check_room(struct apply *apply, const struct grant *terms)
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "grant %s exists already; request with a new id",
                           id);
     }
-    return decision_check_review(apply, terms, apply->command->principal);
+    lapse_result result = role_grants_check_room(apply, terms);
+    return lapse_is_ok(result) ? decision_check_review(apply, terms, apply->command->principal) : result;
 }
 
 /* --- all of it ---------------------------------------------------------------------------------------------------- */

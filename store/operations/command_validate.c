@@ -196,6 +196,9 @@ lapse_result command_validate(const struct command *command, struct lapse_error 
         return validate_count(command, UINT32_MAX, error);
     case COMMAND_SET_ROLES:
         return validate_roles(command, error);
+    case COMMAND_SET_ROLE_TERM:
+        result = command->name.len > 0 ? principal_validate(command->name, "owner", error) : lapse_ok();
+        return lapse_is_ok(result) ? validate_roles(command, error) : result;
     case COMMAND_INIT:
         return validate_init(command, error);
     case COMMAND_REGISTER:

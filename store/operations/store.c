@@ -9,6 +9,8 @@
 #include "proto/command/levels.h"
 #include "proto/grant/hash.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
+#include "proto/policy/policy.h"
 #include "store/governance/login_shares.h"
 #include "store/state/internal.h"
 
@@ -148,6 +150,7 @@ void store_free(struct store *store)
     barriers_free(&store->barriers);
     points_free(&store->points);
     roles_free(&store->roles);
+    free(store->role_grants.slots);
     keys_free(&store->keys);
     strings_free(&store->strings);
     extra_approvals_free(store);
@@ -284,13 +287,45 @@ static uint32_t roles_of_groups(const struct store *store, const struct login *l
     return roles & ~(uint32_t)(ROLE_ENFORCER | ROLE_PROBER);
 }
 
-uint32_t store_roles_of_login(const struct store *store, struct slice principal, struct slice key)
+/* Binding by binding, for the moment between the end of a term and its ADVANCE. */
+static uint32_t power_in_force(const struct store *store, const struct principal *principal, int64_t now_ms)
+{
+    uint32_t roles = 0;
+    for (const struct role_entry *entry = store->roles.entries; entry < store->roles.entries + store->roles.n; entry++)
+        if ((entry->roles & POWER_ROLES) != 0 && principal_is_in(role_member(entry), principal) &&
+            role_terms_hold(store, role_member(entry), now_ms))
+            roles |= entry->roles;
+    return roles;
+}
+
+uint32_t store_standing_roles(const struct store *store, struct slice principal, struct slice key, int64_t now_ms)
 {
     if (!store_login_lives(store, principal, key) || locks_of_principal(store, principal, store->time_ms) != NULL)
         return 0;
     struct login login;
     bool found = store_login_of_caller(store, principal, key, &login);
-    return store_roles_bound(store, principal) | (found ? roles_of_groups(store, &login) : 0);
+    uint32_t roles = store_roles_bound(store, principal) | (found ? roles_of_groups(store, &login) : 0);
+    const struct object *due = (roles & POWER_ROLES) == 0 ? NULL : object_next_due(&store->objects);
+    if (due == NULL || due->due_ms > now_ms || store->level < LEVEL_POWER)
+        return roles;
+    const struct principal caller = {principal, found ? login_groups(&login) : (struct groups){0}};
+    return roles & (~POWER_ROLES | power_in_force(store, &caller, now_ms));
+}
+
+uint32_t store_roles_at(const struct store *store, struct slice principal, struct slice key, int64_t now_ms,
+                        int64_t *until_ms)
+{
+    uint32_t roles = store_standing_roles(store, principal, key, now_ms);
+    *until_ms = 0;
+    if (store->role_grants.n == 0 || !store_login_lives(store, principal, key))
+        return roles;
+    return roles | role_grants_roles(store, principal, now_ms, until_ms);
+}
+
+uint32_t store_roles_of_login(const struct store *store, struct slice principal, struct slice key)
+{
+    int64_t until_ms;
+    return store_roles_at(store, principal, key, store->time_ms, &until_ms);
 }
 
 uint32_t store_roles_of(const struct store *store, struct slice principal)

@@ -12,6 +12,7 @@
 #include "proto/model.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 #include "store/snapshot/restore.h"
 #include "store/state/internal.h"
 
@@ -307,6 +308,7 @@ static lapse_result finish(struct store_restore *restore, struct lapse_error *er
     if (why != NULL)
         return damaged(restore, why, error);
     bulk_revocations_link(restore->store);
+    role_grants_link(restore->store);
     return lapse_ok();
 }
 

@@ -88,6 +88,12 @@ enum heap_kind {
     HEAP_ENDED /* ended grants that may leave, by the time of their end */
 };
 
+/* The live grants that give a role, by subject (store/governance/role_grants.c). */
+struct role_grants {
+    uint32_t *slots;
+    uint32_t n, capacity;
+};
+
 struct store {
     uint32_t live_max, ended_max;
     uint64_t requester_bytes_max, ended_bytes_max;
@@ -136,6 +142,7 @@ struct store {
     struct login_shares *login_shares;          /* NULL: nobody has logged in */
     uint32_t other_names;                       /* of people, in their certificates */
     uint32_t locked_subjects, locked_resources; /* how many of these locks there are */
+    struct role_grants role_grants;
     struct cluster_time cluster_time;
     uint64_t seed;
 

@@ -31,6 +31,7 @@ uint32_t object_kind_max(enum object_kind kind)
                          LIMIT_MOVERS_CAUSES * LIMIT_MOVERS_MAX,
         [OBJECT_STANDING_SCAN] = LIMIT_STANDING_SCANS,
         [OBJECT_STANDING_FINDING] = LIMIT_STANDING_FINDINGS,
+        [OBJECT_ROLE_TERM] = LIMIT_ROLE_BINDINGS,
     };
     return most[kind];
 }

@@ -13,6 +13,12 @@ const struct store *core_call_store(const struct core_call *call)
     return store;
 }
 
+int64_t core_time_ms(const struct core *core)
+{
+    (void)core;
+    return T0;
+}
+
 static void begin(void)
 {
     store = fixture_store(NULL);

@@ -1,5 +1,6 @@
 /* Which rule decides, what it requires, and the messages of refusals. */
 
+#include "proto/command/levels.h"
 #include "tests/unit/proto/policy_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -501,12 +502,12 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
     good.state = GRANT_ACTIVE;
     good.requested_ms = NOW;
     good.deadline_ms = NOW + HOURS(50); /* approved late: its duration is what counts */
-    expect(policy_still_allows(&policy, &good, true));
+    expect(policy_still_allows(&policy, &good, LEVEL_LOGINS));
 #define EXPECT_ENDED(change)                                                                                           \
     do {                                                                                                               \
         grant = good;                                                                                                  \
         change;                                                                                                        \
-        expect_not(policy_still_allows(&policy, &grant, true), #change);                                               \
+        expect_not(policy_still_allows(&policy, &grant, LEVEL_LOGINS), #change);                                       \
     } while (0)
     EXPECT_ENDED(grant.duration_ms = HOURS(2));
     EXPECT_ENDED(grant.duration_ms = 0);
@@ -523,5 +524,5 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
                                     .resources = LIST(S("db/prod/orders"))}};
     policy.rules = rules;
     policy.n_rules = 2;
-    expect_not(policy_still_allows(&policy, &good, true));
+    expect_not(policy_still_allows(&policy, &good, LEVEL_LOGINS));
 }

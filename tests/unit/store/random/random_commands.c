@@ -492,6 +492,17 @@ static void lifecycle(struct random_commands *world, struct command *command)
     command->value = buf_slice(&world->value);
 }
 
+/* Mostly brief ones, which end within the run. */
+static void set_role_term(struct random_commands *world, struct command *command)
+{
+    command->principal = caller(world);
+    command->member = PICK(world, members);
+    command->roles = random_chance(world, 30) ? 0 : 1 + random_pick(world, ROLE_ENFORCER - 1);
+    command->name = random_chance(world, 50) ? random_person(world) : (struct slice){0};
+    command->until_ms =
+        random_chance(world, 70) ? random_time(world) : -LIMIT_ROLE_TERM_BRIEF_MS * random_pick(world, 2);
+}
+
 static void fill(struct random_commands *world, struct command *command)
 {
     switch (command->type) {
@@ -533,6 +544,9 @@ static void fill(struct random_commands *world, struct command *command)
         break;
     case COMMAND_RECORD_USE:
         record_use(world, command);
+        break;
+    case COMMAND_SET_ROLE_TERM:
+        set_role_term(world, command);
         break;
     case COMMAND_REPORT_DOOR:
         report_door(world, command);
@@ -595,6 +609,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_RECORD_USE, 20},
         {COMMAND_REPORT_DOOR, 20},
         {COMMAND_REPORT_STANDING, 20},
+        {COMMAND_SET_ROLE_TERM, 10},
         {COMMAND_SET_TIME, 20},
         {COMMAND_LOG_IN, 60},
         {COMMAND_RENEW_LOGIN, 30},

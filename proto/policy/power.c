@@ -1,0 +1,27 @@
+#include "proto/policy/power.h"
+
+#include "base/check.h"
+
+struct slice power_resource_of(uint32_t role)
+{
+    CHECK(role == ROLE_APPROVER || role == ROLE_OPERATOR || role == ROLE_AUDITOR);
+    return slice_str(role == ROLE_APPROVER   ? POWER_RESOURCES "approver"
+                     : role == ROLE_OPERATOR ? POWER_RESOURCES "operator"
+                                             : POWER_RESOURCES "auditor");
+}
+
+uint32_t power_role_of(struct slice resource)
+{
+    /* Each request and each event asks. */
+    if (resource.len < sizeof POWER_RESOURCES || memcmp(resource.data, POWER_RESOURCES, strlen(POWER_RESOURCES)) != 0)
+        return 0;
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
+        if (slice_equal(resource, power_resource_of(role)))
+            return role;
+    return 0;
+}
+
+bool power_overlaps(struct slice pattern)
+{
+    return power_role_of(pattern) != 0 || resource_covers(pattern, power_resource_of(ROLE_OPERATOR));
+}

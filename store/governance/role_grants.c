@@ -1,0 +1,268 @@
+/* Role grants: approver, operator or auditor for a few hours, by a grant on lapse/roles/NAME.
+ *
+ * Which requests become such grants, the policy engine decides (proto/policy/policy_decide.c). The live ones are listed
+ * here by subject, so that asking for somebody's roles costs one comparison while there are none, and a binary search
+ * otherwise. The role itself is kept nowhere: it holds exactly while the grant allows.
+ *
+ * Who has a role this way may do the day's work, but nothing that decides who has power tomorrow. role_grants_permit()
+ * lists what they may do: a new command is closed to them until it is named there. */
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/command/levels.h"
+#include "proto/grant/lock.h"
+#include "proto/policy/policy.h"
+#include "store/governance/eligibility_index.h"
+#include "store/governance/power.h"
+
+/* --- the list ----------------------------------------------------------------------------------------------------- */
+
+/* The last revision below LEVEL_POWER; 0: the cluster has begun at that level, or above. */
+static uint64_t since(const struct store *store)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_ROLES_SINCE));
+    return object == NULL ? 0 : object_hook_revision(object);
+}
+
+void role_grants_begin(struct store *store)
+{
+    uint8_t bytes[OBJECT_HOOK_BYTES];
+    for (int i = 0; i < OBJECT_HOOK_BYTES; i++)
+        bytes[i] = (uint8_t)(store->revision >> 8 * (OBJECT_HOOK_BYTES - 1 - i));
+    governance_touch(
+        store, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_ROLES_SINCE), slice_of(bytes, sizeof bytes), 0});
+}
+
+const char *role_grants_check_since(const struct store *store, struct slice value)
+{
+    return value.len == OBJECT_HOOK_BYTES && store->level >= LEVEL_POWER ? NULL : "bad beginning of role grants";
+}
+
+static uint32_t role_of(const struct store *store, uint32_t slot)
+{
+    return power_role_of(store_string(store, store_record(store, slot)->resource));
+}
+
+static struct slice subject_at(const struct store *store, uint32_t i)
+{
+    return store_string(store, store_record(store, store->role_grants.slots[i])->subject);
+}
+
+/* The place of the first grant whose subject is not less than this one. */
+static uint32_t first_of(const struct store *store, struct slice subject)
+{
+    uint32_t low = 0, high = store->role_grants.n;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (slice_compare(subject_at(store, middle), subject) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool is_of(const struct store *store, uint32_t i, struct slice subject)
+{
+    return i < store->role_grants.n && slice_equal(subject_at(store, i), subject);
+}
+
+void role_grants_mark(struct store *store, uint32_t slot, bool live)
+{
+    struct role_grants *list = &store->role_grants;
+    const struct record *record = store_record(store, slot);
+    if (role_of(store, slot) == 0 || store->level < LEVEL_POWER || u48_get(record->requested_revision) <= since(store))
+        return;
+    uint32_t at = first_of(store, store_string(store, record->subject));
+    if (live) {
+        ARRAY_GROW(list->slots, list->n, list->capacity);
+        memmove(list->slots + at + 1, list->slots + at, (list->n++ - at) * sizeof list->slots[0]);
+        list->slots[at] = slot;
+        return;
+    }
+    while (at < list->n && list->slots[at] != slot)
+        at++;
+    CHECK(at < list->n);
+    memmove(list->slots + at, list->slots + at + 1, (--list->n - at) * sizeof list->slots[0]);
+}
+
+void role_grants_link(struct store *store)
+{
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1) {
+        const struct index_list *list = index_find(store, INDEX_RESOURCE, power_resource_of(role));
+        for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
+             slot = index_next(store, INDEX_RESOURCE, list->string, slot))
+            if (!grant_state_is_ended((enum grant_state)store_record(store, slot)->state))
+                role_grants_mark(store, slot, true);
+    }
+}
+
+lapse_result role_grants_check_room(struct apply *apply, const struct grant *terms)
+{
+    const struct store *store = apply->store;
+    if (power_role_of(terms->resource) == 0)
+        return lapse_ok();
+    if (is_of(store, first_of(store, terms->subject) + LIMIT_ROLE_GRANTS_PER_SUBJECT - 1, terms->subject))
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%.*s has %u grants and open requests for roles, which is the limit; end or cancel one",
+                          SHOWN(terms->subject), LIMIT_ROLE_GRANTS_PER_SUBJECT);
+    if (store->role_grants.n >= LIMIT_ROLE_GRANTS)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u grants and open requests for roles exist, which is the limit; end or deny some",
+                          LIMIT_ROLE_GRANTS);
+    return lapse_ok();
+}
+
+uint32_t role_grants_roles(const struct store *store, struct slice principal, int64_t now_ms, int64_t *until_ms)
+{
+    uint32_t roles = 0;
+    for (uint32_t i = first_of(store, principal); is_of(store, i, principal); i++) {
+        uint32_t slot = store->role_grants.slots[i];
+        const struct record *record = store_record(store, slot);
+        const struct grant_query query = {.subject = principal, .resource = store_string(store, record->resource)};
+        if (state_at(store, slot, now_ms) != GRANT_ACTIVE || locks_deny(store, &query, now_ms))
+            continue;
+        int64_t deadline_ms = (int64_t)u48_get(record->deadline_ms);
+        if (until_ms != NULL)
+            *until_ms = roles == 0 ? deadline_ms : min_i64(*until_ms, deadline_ms);
+        roles |= role_of(store, slot);
+    }
+    return roles;
+}
+
+/* --- what their holders may not do -------------------------------------------------------------------------------- */
+
+/* By any of the person's names, and by the groups in which they were seen last. Whether they are locked or not. */
+static uint32_t standing_power_of(const struct store *store, struct slice name)
+{
+    const struct slice person = accounts_person(store, name);
+    const struct object *at = NULL;
+    struct login login;
+    const struct groups groups = groups_of(store, person, &login);
+    uint32_t roles = roles_of(&store->roles, person);
+    for (uint32_t i = 0; i < groups.n; i++)
+        roles |= roles_of(&store->roles, groups.names[i]);
+    while (accounts_next_name(store, person, &at, &name))
+        roles |= roles_of(&store->roles, name);
+    return roles & POWER_ROLES;
+}
+
+/* Whether lifting the lock of this name, or giving it an earlier end, could give power back. */
+static bool lock_holds_power(const struct store *store, struct slice name)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_LOCK, name);
+    struct lock lock;
+    if (object == NULL || !lapse_is_ok(lock_decode(object->value, &lock, NULL)))
+        return false;
+    return lock.kind == LOCK_RESOURCE ? power_overlaps(lock.target)
+                                      : lock.kind == LOCK_SUBJECT && standing_power_of(store, lock.target) != 0;
+}
+
+/* A deny rule for more than the roles may be what keeps somebody from them. */
+static bool policy_decides_power(struct slice value)
+{
+    struct policy *policy;
+    bool decides = false;
+    CHECK(lapse_is_ok(policy_decode(value, &policy, NULL)));
+    for (const struct policy_rule *rule = policy->rules; rule < policy->rules + policy->n_rules; rule++)
+        for (uint32_t i = 0; i < rule->resources.n; i++) {
+            struct slice resource = rule->resources.items[i];
+            decides = decides || (rule->deny ? power_overlaps(resource) : power_role_of(resource) != 0);
+        }
+    policy_free(policy);
+    return decides;
+}
+
+static bool changes_policy_of_power(const struct store *store, const struct command *command)
+{
+    struct policy *policy = NULL;
+    if (command->type == COMMAND_APPLY_POLICY)
+        CHECK(lapse_is_ok(policy_decode(command->value, &policy, NULL)));
+    const struct object *was =
+        object_find(&store->objects, OBJECT_POLICY, policy != NULL ? policy->name : command->name);
+    bool changes =
+        (was != NULL && policy_decides_power(was->value)) || (policy != NULL && policy_decides_power(command->value));
+    policy_free(policy);
+    return changes;
+}
+
+static bool names_role(const struct eligibility *eligibility)
+{
+    for (uint32_t i = 0; i < eligibility->n_resources; i++)
+        if (power_role_of(eligibility->resources[i]) != 0)
+            return true;
+    return false;
+}
+
+static bool changes_eligibility_for_power(const struct store *store, const struct command *command)
+{
+    struct eligibility put = {.name = command->name}, was = {0};
+    if (command->type == COMMAND_PUT_ELIGIBILITY)
+        CHECK(lapse_is_ok(eligibility_decode(command->value, false, &put, NULL)));
+    const struct object *object = object_find(&store->objects, OBJECT_ELIGIBILITY, put.name);
+    if (object != NULL)
+        was = eligibility_of(object);
+    return names_role(&put) || names_role(&was);
+}
+
+#define LIFTS_LOCK "lift or change a lock that keeps somebody from a role"
+#define SHUTS_OUT "shut a standing operator out"
+
+/* What the command would do that takes a standing role; NULL: nothing. Its form has been checked. */
+static const char *find_obstacle(const struct store *store, const struct command *command, uint32_t slot)
+{
+    struct lock lock;
+    char name[LOCK_NAME_SIZE];
+    struct slice subject = command->member;
+    switch (command->type) {
+    case COMMAND_DENY:
+    case COMMAND_CANCEL:
+    case COMMAND_REVOKE:
+    case COMMAND_REVOKE_MATCHING:
+    case COMMAND_END_SESSION:
+    case COMMAND_CLOSE_REVIEW:
+        return NULL;
+    case COMMAND_APPROVE: /* neither their own next term, nor that of who approves theirs */
+        return role_of(store, slot) != 0 ? "approve a request for a role" : NULL;
+    case COMMAND_SET_ROLES:
+        return ((command->roles | roles_bound(&store->roles, subject)) & ~(uint32_t)ROLE_REQUESTER) != 0
+                   ? "give or take another role than requester"
+                   : NULL;
+    case COMMAND_APPLY_POLICY:
+    case COMMAND_REMOVE_POLICY:
+        return changes_policy_of_power(store, command) ? "change a policy that allows or denies a role" : NULL;
+    case COMMAND_PUT_ELIGIBILITY:
+    case COMMAND_REMOVE_ELIGIBILITY:
+    case COMMAND_CERTIFY:
+        return changes_eligibility_for_power(store, command) ? "change who is eligible for a role" : NULL;
+    case COMMAND_UNLOCK:
+        return lock_holds_power(store, command->name) ? LIFTS_LOCK : NULL;
+    case COMMAND_LOCK:
+        CHECK(lapse_is_ok(lock_decode(command->value, &lock, NULL)));
+        if (lock_holds_power(store, lock_name(lock.kind, lock.target, name)))
+            return LIFTS_LOCK;
+        if (lock.kind != LOCK_SUBJECT)
+            return NULL;
+        subject = lock.target;
+        break;
+    case COMMAND_OFFBOARD:
+        break;
+    case COMMAND_LOG_OUT:
+        subject = logins_subject_of(command);
+        break;
+    default:
+        return "do this";
+    }
+    return subject.len <= LIMIT_PRINCIPAL && (standing_power_of(store, subject) & ROLE_OPERATOR) != 0 ? SHUTS_OUT
+                                                                                                      : NULL;
+}
+
+lapse_result role_grants_permit(const struct store *store, const struct command *command, uint32_t slot,
+                                struct lapse_error *error)
+{
+    const char *obstacle = find_obstacle(store, command, slot);
+    const char *role = command->type == COMMAND_APPROVE ? "approver" : "operator";
+    if (obstacle == NULL)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%.*s is a temporary %s, and may not %s: ask a standing %s",
+                      SHOWN(command->principal), role, obstacle, role);
+}
