@@ -79,24 +79,33 @@ agent_lib = static_library('lapse-agent', schema_tables[1],
   implicit_include_directories: false, dependencies: agent_deps)
 agent_dep = declare_dependency(link_with: agent_lib, dependencies: agent_deps)
 
+# Standing access, for the provisioner and the proxy. They and the prober wait for libpq alike.
+pg_client_dep = declare_dependency(dependencies: [postgres_dep, pq_dep],
+  link_with: static_library('lapse-pg-client', files('postgres/pg_receive.c'), dependencies: [base_dep, pq_dep]))
+standing_deps = [agent_dep, client_dep, jansson_dep, mariadb_dep, pg_client_dep]
+standing_lib = static_library('lapse-standing',
+  files('standing/findings.c', 'standing/mariadb.c', 'standing/postgresql.c', 'standing/scan.c', 'standing/scanner.c'),
+  implicit_include_directories: false, dependencies: standing_deps)
+standing_dep = declare_dependency(link_with: standing_lib, dependencies: standing_deps)
+
 # The provisioner, a subcommand, too.
-provisioner_deps = [agent_dep, client_dep, mariadb_dep, postgres_dep, pq_dep]
+provisioner_deps = [agent_dep, client_dep, mariadb_dep, pg_client_dep, standing_dep]
 provisioner_lib = static_library('lapse-provisioner',
   files(
-  'provisioner/active_grants.c', 'provisioner/config.c', 'provisioner/database.c', 'provisioner/database_end.c', 'provisioner/exec.c',
-  'provisioner/mariadb.c', 'provisioner/origin.c', 'provisioner/postgresql.c', 'provisioner/provisioner.c', 'provisioner/server.c', 'provisioner/servers.c'),
+  'provisioner/active_grants.c', 'provisioner/config.c', 'provisioner/connect.c', 'provisioner/database.c', 'provisioner/database_end.c', 'provisioner/exec.c',
+  'provisioner/mariadb.c', 'provisioner/origin.c', 'provisioner/postgresql.c', 'provisioner/provisioner.c', 'provisioner/server.c', 'provisioner/servers.c', 'provisioner/standing.c'),
   implicit_include_directories: false, dependencies: provisioner_deps)
 provisioner_dep = declare_dependency(link_with: provisioner_lib, dependencies: provisioner_deps)
 
 # The proxy, a subcommand, too.
-proxy_deps = [agent_dep, client_dep, jansson_dep, postgres_dep, pq_dep]
+proxy_deps = [agent_dep, client_dep, jansson_dep, postgres_dep, pq_dep, standing_dep]
 proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c', 'proxy/leftovers.c', 'proxy/open_roles.c', 'proxy/places.c', 'proxy/proxy.c', 'proxy/server.c',
-    'proxy/session.c', 'proxy/session_login.c', 'proxy/session_end.c', 'proxy/session_relay.c', 'proxy/session_startup.c', 'proxy/shared_role.c', 'proxy/statement_log.c', 'proxy/watchdog.c', 'proxy/watchdog_process.c'),
+    'proxy/session.c', 'proxy/session_login.c', 'proxy/session_end.c', 'proxy/session_relay.c', 'proxy/session_startup.c', 'proxy/shared_role.c', 'proxy/standing.c', 'proxy/statement_log.c', 'proxy/watchdog.c', 'proxy/watchdog_process.c'),
   implicit_include_directories: false, dependencies: proxy_deps)
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 
 # The prober, a subcommand, too.
-probe_deps = [agent_dep, client_dep, http1_dep, http_client_dep, mariadb_dep, postgres_dep, pq_dep, systemd_dep]
+probe_deps = [agent_dep, client_dep, http1_dep, http_client_dep, mariadb_dep, pg_client_dep, systemd_dep]
 probe_lib = static_library('lapse-probe',
   files('probe/config.c', 'probe/door.c', 'probe/exec.c', 'probe/http.c', 'probe/mariadb.c', 'probe/postgresql.c', 'probe/probe.c',
     'probe/round.c', 'probe/tally.c'),
@@ -126,7 +135,7 @@ audit_lib = static_library('lapse-audit',
     'reports/unused.c', 'reports/unused_print.c', 'reports/use_gaps.c', 'reports/use_sum.c',
     'reports/audit_evidence_text.c',
     'reports/html_page.c', 'reports/html_plot.c', 'reports/record_range.c', 'reports/report_document.c', 'reports/report_doors.c', 'reports/report_gather.c', 'reports/report_grants.c',
-    'reports/report_html.c', 'reports/report_text.c', 'reports/session_end.c', 'reports/undo.c', 'reports/who.c', 'reports/who_print.c'),
+    'reports/report_html.c', 'reports/report_standing.c', 'reports/report_text.c', 'reports/session_end.c', 'reports/undo.c', 'reports/who.c', 'reports/who_print.c'),
   implicit_include_directories: false, dependencies: audit_deps)
 audit_dep = declare_dependency(link_with: audit_lib, dependencies: audit_deps)
 

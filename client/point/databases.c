@@ -55,6 +55,20 @@ lapse_result databases_add_role(struct database_role *roles, uint32_t *n, size_t
     return result;
 }
 
+bool databases_subject_of(const char *user, const char *account, char out[LIMIT_SUBJECT + 1])
+{
+    const char *at = strstr(user, DATABASES_NAME);
+    size_t len = strlen(account), before = at == NULL ? 0 : (size_t)(at - user);
+    if (at == NULL)
+        return false;
+    const char *after = at + sizeof DATABASES_NAME - 1;
+    if (len <= before + strlen(after) || strncmp(account, user, before) != 0 ||
+        strcmp(account + len - strlen(after), after) != 0)
+        return false;
+    (void)snprintf(out, LIMIT_SUBJECT + 1, "user:%.*s", (int)(len - before - strlen(after)), account + before);
+    return true;
+}
+
 /* ---- Reloads */
 
 void databases_take_live(const struct databases *config, const struct databases *fresh, struct buf *changed,

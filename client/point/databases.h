@@ -32,4 +32,9 @@ lapse_result databases_set_resource(const struct setting *setting, const char *v
 lapse_result databases_add_role(struct database_role *roles, uint32_t *n, size_t name_max, const char *action,
                                 const char *value, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* In the setting `user`, which says how a person's account is called: the person's name. */
+#define DATABASES_NAME "${name}"
+/* Whose account it is by that setting. False: it isn't called like a person's. */
+bool databases_subject_of(const char *user, const char *account, char out[LIMIT_SUBJECT + 1]);
+
 #endif

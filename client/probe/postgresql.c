@@ -1,11 +1,11 @@
 /* PostgreSQL, by libpq: behind `lapse proxy`, or with roles by `lapse provisioner`. */
-#include <errno.h>
 #include <libpq-fe.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "client/postgres/pg_receive.h"
 #include "client/probe/door.h"
 
 /* What the proxy says, and the server itself to who has no role any more. */
@@ -29,39 +29,13 @@ static void leave(struct visit *visit)
     free(visit);
 }
 
-static bool wait_for(PGconn *connection, short events, int64_t until_ms)
-{
-    struct pollfd poller = {.fd = PQsocket(connection), .events = events};
-    int64_t left_ms = until_ms - clock_boot_ms();
-    int n = left_ms <= 0 ? 0 : poll(&poller, 1, (int)left_ms);
-    return n > 0 || (n < 0 && errno == EINTR);
-}
-
 /* ---- One question */
-
-/* The first refusal, or the last answer; NULL: none came in time, or the connection is gone. */
-static PGresult *receive(PGconn *connection, int64_t until_ms)
-{
-    PGresult *last = NULL, *next;
-    for (;;) {
-        while (PQisBusy(connection))
-            if (!wait_for(connection, POLLIN, until_ms) || !PQconsumeInput(connection)) {
-                PQclear(last);
-                return NULL;
-            }
-        next = PQgetResult(connection);
-        if (next == NULL)
-            return last;
-        PQclear(last);
-        last = next;
-    }
-}
 
 /* `n_rows` may be NULL. */
 static void question(struct visit *visit, const char *sql, int *n_rows, struct door_answer *answer)
 {
     const int64_t until_ms = clock_boot_ms() + visit->door->timeout_ms;
-    PGresult *rows = PQsendQuery(visit->connection, sql) ? receive(visit->connection, until_ms) : NULL;
+    PGresult *rows = PQsendQuery(visit->connection, sql) ? pg_receive(visit->connection, until_ms) : NULL;
     const char *said = rows == NULL ? PQerrorMessage(visit->connection) : PQresultErrorMessage(rows);
     if (PQresultStatus(rows) == PGRES_TUPLES_OK || PQresultStatus(rows) == PGRES_COMMAND_OK)
         door_answer(answer, DOOR_OPEN, "%s", PQcmdStatus(rows));
@@ -94,7 +68,7 @@ static bool finish_connection(PGconn *connection, int64_t until_ms)
 {
     PostgresPollingStatusType status = PGRES_POLLING_WRITING;
     while (status == PGRES_POLLING_WRITING || status == PGRES_POLLING_READING) {
-        if (!wait_for(connection, status == PGRES_POLLING_READING ? POLLIN : POLLOUT, until_ms))
+        if (!pg_wait(connection, status == PGRES_POLLING_READING ? POLLIN : POLLOUT, until_ms))
             return false;
         status = PQconnectPoll(connection);
     }

@@ -7,8 +7,6 @@
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 
-#define NAME_VARIABLE "${name}"
-
 /* ---- Settings of a database */
 
 static lapse_result add_account(void *config, const char *name, const char *value, struct lapse_error *error)
@@ -53,12 +51,13 @@ static const struct setting of_database[] = {
     {NULL, "resource", databases_set_resource, MEMBER(resource)},
     {NULL, "server", setting_text, MEMBER(server)},
     {NULL, "command", setting_text, MEMBER(server)},
-    {NULL, "user", setting_text, MEMBER(user), .fallback = NAME_VARIABLE},
+    {NULL, "user", setting_text, MEMBER(user), .fallback = DATABASES_NAME},
     {NULL, "people", setting_text, MEMBER(people)},
     {NULL, "login", setting_switch, MEMBER(login)},
     {NULL, "server.", NULL, MEMBER(servers), .add = add_server},
     {NULL, "role.", NULL, MEMBER(roles), .add = add_role},
     {NULL, "account.", NULL, MEMBER(accounts), .add = add_account},
+    STANDING_SETTINGS(struct provisioner_database),
     {.key = NULL},
 #undef MEMBER
 };
@@ -143,7 +142,7 @@ lapse_result provisioner_account_of(const struct provisioner_database *database,
 {
     static const char user[] = "user:";
     char name[LIMIT_PROVISIONER_NAME + LIMIT_SUBJECT + 1];
-    const char *at = strstr(database->user, NAME_VARIABLE);
+    const char *at = strstr(database->user, DATABASES_NAME);
     for (uint32_t i = 0; i < database->n_accounts; i++)
         if (strcmp(database->accounts[i].subject, subject) == 0) {
             memcpy(out, database->accounts[i].name, sizeof database->accounts[i].name);
@@ -153,7 +152,7 @@ lapse_result provisioner_account_of(const struct provisioner_database *database,
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s has no account here: write account.NAME = %s into [database %s]",
                           subject, subject, database->name);
     (void)snprintf(name, sizeof name, "%.*s%s%s", (int)(at - database->user), database->user, subject + sizeof user - 1,
-                   at + sizeof NAME_VARIABLE - 1);
+                   at + sizeof DATABASES_NAME - 1);
     if (!slice_to_cstr(slice_str(name), out, LIMIT_PROVISIONER_NAME + 1))
         return lapse_fail(error, LAPSE_NOT_FOUND, "the account of %s would have more than %u bytes", subject,
                           LIMIT_PROVISIONER_NAME);
@@ -163,21 +162,12 @@ lapse_result provisioner_account_of(const struct provisioner_database *database,
 bool provisioner_subject_of(const struct provisioner_database *database, const char *account,
                             char out[LIMIT_SUBJECT + 1])
 {
-    const char *at = strstr(database->user, NAME_VARIABLE);
-    size_t len = strlen(account), before = at == NULL ? 0 : (size_t)(at - database->user);
     for (uint32_t i = 0; i < database->n_accounts; i++)
         if (strcmp(database->accounts[i].name, account) == 0) {
             memcpy(out, database->accounts[i].subject, LIMIT_SUBJECT + 1);
             return true;
         }
-    if (at == NULL)
-        return false;
-    const char *after = at + sizeof NAME_VARIABLE - 1;
-    if (len <= before + strlen(after) || strncmp(account, database->user, before) != 0 ||
-        strcmp(account + len - strlen(after), after) != 0)
-        return false;
-    (void)snprintf(out, LIMIT_SUBJECT + 1, "user:%.*s", (int)(len - before - strlen(after)), account + before);
-    return true;
+    return databases_subject_of(database->user, account, out);
 }
 
 bool provisioner_names_account(const struct provisioner_database *database, const char *account)
@@ -205,4 +195,7 @@ const char provisioner_config_example[] = "# lapse provisioner FILE; see lapse-p
                                           "resource = db/prod/orders\n"
                                           "server = host=/run/postgresql user=lapse_provisioner dbname=orders\n"
                                           "role.read = orders_read\n"
-                                          "role.write = orders_write\n";
+                                          "role.write = orders_write\n"
+                                          "# Standing access of these accounts is counted, but it is no news.\n"
+                                          "expected-superusers = postgres\n"
+                                          "#expected = app\n";

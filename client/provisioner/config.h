@@ -5,6 +5,7 @@
 #define LAPSE_CLIENT_PROVISIONER_CONFIG_H
 
 #include "client/point/databases.h"
+#include "client/standing/findings.h"
 
 enum provisioner_kind { PROVISIONER_POSTGRESQL, PROVISIONER_MARIADB, PROVISIONER_EXEC };
 
@@ -36,6 +37,7 @@ struct provisioner_database {
     uint32_t n_roles;
     struct provisioner_account accounts[LIMIT_PROVISIONER_ACCOUNTS];
     uint32_t n_accounts;
+    struct standing_settings standing;
 };
 
 struct provisioner_config {

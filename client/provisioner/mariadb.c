@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/provisioner/connect.h"
 #include "client/provisioner/server.h"
 
 #define HOSTS_SIZE 4096 /* for about 16 hosts of an account */
@@ -75,33 +76,13 @@ static lapse_result fail(struct server *server, struct lapse_error *error)
     return result;
 }
 
-/* server = FILE [GROUP] */
 static lapse_result connect_server(struct server *server, struct lapse_error *error)
 {
-    const unsigned timeout_s = TIMEOUT_S;
-    char file[AGENT_PATH_SIZE], limit[64];
     if (server->connection != NULL)
         return lapse_ok();
-    (void)snprintf(file, sizeof file, "%s", server->follows == NULL ? server->database->server : server->follows);
-    char *group = strchr(file, ' ');
-    if (group != NULL)
-        *group++ = '\0';
-    (void)snprintf(limit, sizeof limit, "SET max_statement_time = %u, sql_mode = ''", timeout_s);
     server->n_certain = 0; /* a server that was started again counts anew */
-    MYSQL *connection = server->connection = mysql_init(NULL);
-    CHECK(connection != NULL);
-    (void)mysql_options(connection, MYSQL_READ_DEFAULT_FILE, file);
-    (void)mysql_options(connection, MYSQL_READ_DEFAULT_GROUP, group == NULL ? "lapse" : group);
-    (void)mysql_options(connection, MYSQL_OPT_CONNECT_TIMEOUT, &timeout_s);
-    (void)mysql_options(connection, MYSQL_OPT_READ_TIMEOUT, &timeout_s);
-    (void)mysql_options(connection, MYSQL_OPT_WRITE_TIMEOUT, &timeout_s);
-    (void)mysql_options(connection, MYSQL_SET_CHARSET_NAME, "utf8mb4");
-    (void)mysql_options(connection, MYSQL_INIT_COMMAND, limit);
-    if (mysql_real_connect(connection, NULL, NULL, NULL, NULL, 0, NULL, CLIENT_MULTI_STATEMENTS) != NULL)
-        return lapse_ok();
-    lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "MariaDB can't be reached: %s", mysql_error(connection));
-    disconnect(server);
-    return result;
+    return connect_mariadb(server->follows == NULL ? server->database->server : server->follows, TIMEOUT_S,
+                           &server->connection, error);
 }
 
 /* The rows of the last statement that has any; NULL: none had. Until the first failure. */

@@ -1,8 +1,6 @@
 /* PostgreSQL, by SQL. Roles are memberships; sessions are ended by pg_terminate_backend, never by a signal of ours: when
  * a backend is killed, the server restarts and ends everybody's. */
-#include <errno.h>
 #include <libpq-fe.h>
-#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +10,8 @@
 #include "base/clock.h"
 #include "client/postgres/pg_elsewhere.h"
 #include "client/postgres/pg_message.h"
+#include "client/postgres/pg_receive.h"
+#include "client/provisioner/connect.h"
 #include "client/provisioner/server.h"
 
 #define STATEMENT_SIZE 4096 /* with all names at their longest, quoted */
@@ -64,42 +64,12 @@ static lapse_result fail(enum lapse_code code, const char *said, struct lapse_er
     return lapse_fail(error, code, "PostgreSQL: %s", line);
 }
 
-static bool wait_readable(PGconn *connection, int64_t until_ms)
-{
-    struct pollfd poller = {.fd = PQsocket(connection), .events = POLLIN};
-    for (;;) {
-        int64_t left_ms = until_ms - clock_boot_ms();
-        int n = poll(&poller, 1, left_ms > 0 ? (int)left_ms : 0);
-        if (n > 0 || (n < 0 && errno != EINTR))
-            return true;
-        if (n == 0)
-            return false;
-    }
-}
-
-/* The last statement's answer, or the first refusal; NULL: none came in time. The server's own limit comes first. */
-static PGresult *receive(PGconn *connection)
-{
-    int64_t until_ms = clock_boot_ms() + LIMIT_PROVISIONER_STATEMENT_MS * 5 / 4;
-    PGresult *last = NULL, *next;
-    for (;;) {
-        while (PQisBusy(connection))
-            if (!wait_readable(connection, until_ms) || !PQconsumeInput(connection)) {
-                PQclear(last);
-                return NULL;
-            }
-        next = PQgetResult(connection);
-        if (next == NULL)
-            return last;
-        PQclear(last);
-        last = next;
-    }
-}
-
 /* After a question was sent. `out`: to be cleared by the caller; NULL: not wanted. */
 static lapse_result finish(struct server *server, int sent, PGresult **out, struct lapse_error *error)
 {
-    PGresult *answer = sent ? receive(server->connection) : NULL;
+    /* The server's own limit comes first. */
+    PGresult *answer =
+        sent ? pg_receive(server->connection, clock_boot_ms() + LIMIT_PROVISIONER_STATEMENT_MS * 5 / 4) : NULL;
     ExecStatusType status = PQresultStatus(answer);
     lapse_result result = lapse_ok();
     server->state[0] = '\0';
@@ -121,28 +91,17 @@ static lapse_result finish(struct server *server, int sent, PGresult **out, stru
     return result;
 }
 
-static void ignore_notice(void *arg, const char *message)
-{
-    (void)arg, (void)message;
-}
-
 /* Names in our statements are PostgreSQL's own, whatever schemas its users make. */
 static lapse_result connect_server(struct server *server, struct lapse_error *error)
 {
-    const char *const keys[] = {"connect_timeout", "fallback_application_name", "dbname", NULL};
-    const char *const values[] = {"2", "lapse provisioner",
-                                  server->follows == NULL ? server->database->server : server->follows, NULL};
     char sql[128];
     if (server->connection != NULL && PQstatus(server->connection) == CONNECTION_OK)
         return lapse_ok();
     disconnect(server);
-    server->connection = PQconnectdbParams(keys, values, 1);
-    if (PQstatus(server->connection) != CONNECTION_OK) {
-        lapse_result result = fail(LAPSE_UNAVAILABLE, PQerrorMessage(server->connection), error);
-        disconnect(server);
+    lapse_result result = connect_postgresql(server->follows == NULL ? server->database->server : server->follows,
+                                             "lapse provisioner", &server->connection, error);
+    if (!lapse_is_ok(result))
         return result;
-    }
-    (void)PQsetNoticeProcessor(server->connection, ignore_notice, NULL);
     (void)snprintf(sql, sizeof sql, "SET statement_timeout = %u; SET lock_timeout = %u; SET search_path = pg_catalog",
                    LIMIT_PROVISIONER_STATEMENT_MS, LOCK_MS);
     return finish(server, PQsendQuery(server->connection, sql), NULL, error);

@@ -23,7 +23,8 @@ struct provisioner {
     struct active_grants grants;
     _Atomic(bool) has_databases; /* callbacks may look at them */
     struct database *databases[LIMIT_PROVISIONER_DATABASES];
-    _Atomic(uint32_t) unsettled; /* databases */
+    _Atomic(uint32_t) unsettled;                           /* databases */
+    struct scanner *scanners[LIMIT_PROVISIONER_DATABASES]; /* NULL: a program switches access there */
 };
 
 /* ---- What the guard calls back, on its own thread */
@@ -64,6 +65,8 @@ static lapse_result reload(struct point *point, struct buf *changed, struct buf 
     if (lapse_is_ok(result)) {
         provisioner_config_take_live(provisioner->config, fresh, changed, held);
         log_setup(fresh->point.log_level, fresh->point.log_format, STDERR_FILENO);
+        for (uint32_t i = 0; i < provisioner->config->n_databases; i++)
+            scanner_update(provisioner->scanners[i], provisioner_standing_target(provisioner->config, i));
     }
     free(fresh);
     return result;
@@ -80,6 +83,11 @@ static void on_tick(struct point *point)
 {
     if (point->put_out)
         uv_stop(&point->loop);
+}
+
+static void write_metrics(void *point, struct exposition *page)
+{
+    scanners_write_metrics(CONTAINER_OF(point, struct provisioner, point)->scanners, LIMIT_PROVISIONER_DATABASES, page);
 }
 
 /* ---- From beginning to end */
@@ -109,7 +117,8 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                       .reload = reload,
                       .stop = on_stop,
                       .tick = on_tick,
-                      .tick_ms = 500}};
+                      .tick_ms = 500,
+                      .metrics = write_metrics}};
     return point_begin(&provisioner->point, &options, error);
 }
 
@@ -131,6 +140,9 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0077);
     active_grants_init(&provisioner.grants);
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        if (config->databases[i].kind != PROVISIONER_EXEC)
+            provisioner.scanners[i] = scanner_start(provisioner_standing_target(config, i));
     lapse_result result = begin(&provisioner, accept_new_history, error);
     if (lapse_is_ok(result)) {
         provisioner.unsettled = config->n_databases;
@@ -155,6 +167,7 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
         for (uint32_t i = 0; i < config->n_databases; i++)
             database_free(provisioner.databases[i]);
     }
+    scanners_stop(provisioner.scanners, config->n_databases);
     active_grants_free(&provisioner.grants);
     return result;
 }
@@ -260,6 +273,8 @@ uint32_t provisioner_check(const struct provisioner_config *config, provisioner_
         for (uint32_t j = 0; j < database->n_servers; j++)
             if (*database->servers[j].address != '\0')
                 check_server(&checking, &database->servers[j]);
+        if (database->kind != PROVISIONER_EXEC)
+            standing_check(provisioner_standing_target(config, i), each, arg);
     }
     origin_close(&checking.origin);
     return checking.n;

@@ -12,6 +12,7 @@
 #define LAPSE_CLIENT_PROVISIONER_PROVISIONER_H
 
 #include "client/provisioner/config.h"
+#include "client/standing/scanner.h"
 
 /* Runs until SIGTERM or SIGINT; SIGHUP reads `file` anew, where `config` came from. Logs to standard error, tells
  * systemd. Roles stay as they are when it ends. A failure says why it could not start, or why it may not go on. */
@@ -21,5 +22,8 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
 typedef void (*provisioner_fault_cb)(void *arg, const char *database, const char *fault);
 /* What would keep it from doing its work at the servers; returns how many faults there are. */
 uint32_t provisioner_check(const struct provisioner_config *config, provisioner_fault_cb each, void *arg);
+
+/* For a scan of database `i`, of PostgreSQL or MariaDB; points into `config`. */
+struct standing_target provisioner_standing_target(const struct provisioner_config *config, uint32_t i);
 
 #endif

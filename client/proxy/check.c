@@ -277,7 +277,10 @@ static uint32_t check_all(const struct proxy_config *config, struct checking *ch
 
 uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, void *arg)
 {
-    return check_all(config, &(struct checking){.each = each, .arg = arg});
+    const uint32_t n = check_all(config, &(struct checking){.each = each, .arg = arg});
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        standing_check(proxy_standing_target(config, i), each, arg);
+    return n;
 }
 
 /* ---- While the proxy runs */

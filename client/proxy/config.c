@@ -74,6 +74,8 @@ static const struct setting of_database[] = {
     {NULL, "role.", NULL, SETTING_MEMBERS(struct proxy_database, n_roles, roles), .add = add_role, .live = true},
     {NULL, "set.", NULL, SETTING_MEMBERS(struct proxy_database, n_settings, settings), .add = add_setting,
      .live = true},
+    {NULL, "user", setting_text, MEMBER(user), .fallback = DATABASES_NAME, .live = true},
+    STANDING_SETTINGS(struct proxy_database),
     {.key = NULL},
 #undef MEMBER
 };

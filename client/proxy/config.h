@@ -5,6 +5,7 @@
 #define LAPSE_CLIENT_PROXY_CONFIG_H
 
 #include "client/point/databases.h"
+#include "client/standing/findings.h"
 
 /* set.NAME = VALUE: sent when a session begins, so it outranks what the database has been given. */
 struct proxy_setting {
@@ -28,6 +29,9 @@ struct proxy_database {
     struct database_role roles[LIMIT_DATABASE_ROLES];
     uint32_t n_settings;
     struct proxy_setting settings[LIMIT_PROXY_SETTINGS];
+    char user[LIMIT_PROVISIONER_NAME +
+              1]; /* how an account is called that a person has at the server, beside the proxy */
+    struct standing_settings standing;
 };
 
 struct proxy_config {

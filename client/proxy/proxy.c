@@ -25,6 +25,7 @@ struct proxy {
     uv_prepare_t before_poll;
     uv_poll_t watchdogs[LIMIT_PROXY_DATABASES];
     uint32_t n_watchdogs;
+    struct scanner *scanners[LIMIT_PROXY_DATABASES];
     bool settled, watchdog_died;
 };
 
@@ -184,6 +185,8 @@ static lapse_result reload(struct point *point, struct buf *changed, struct buf 
         proxy_settings_unref(old);
         log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
         proxy_check_aside(&fresh->config, proxy->host.upstreams[0].logins);
+        for (uint32_t i = 0; i < fresh->config.n_databases; i++)
+            scanner_update(proxy->scanners[i], proxy_standing_target(&fresh->config, i));
     }
     free(loaded);
     return result;
@@ -215,6 +218,11 @@ static void on_tick(struct point *point)
         stop_listening(proxy);
         session_end_all(&proxy->host, "the proxy is being restarted: connect again");
     }
+}
+
+static void write_metrics(void *point, struct exposition *page)
+{
+    scanners_write_metrics(CONTAINER_OF(point, struct proxy, point)->scanners, LIMIT_PROXY_DATABASES, page);
 }
 
 /* ---- From beginning to end */
@@ -250,7 +258,8 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                       .renewed = on_renewed,
                       .stop = on_stop,
                       .tick = on_tick,
-                      .tick_ms = 100}};
+                      .tick_ms = 100,
+                      .metrics = write_metrics}};
     return point_begin(&proxy->point, &options, error);
 }
 
@@ -308,6 +317,8 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         if (config->databases[i].statements[0] != '\0')
             result = statement_log_open(config->databases[i].statements, &upstreams[i].log, error);
     }
+    for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
+        proxy->scanners[i] = scanner_start(proxy_standing_target(config, i));
     if (lapse_is_ok(result))
         result = begin(proxy, config, accept_new_history, error);
     if (lapse_is_ok(result))
@@ -318,6 +329,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         worker_pool_end(upstreams[i].logins);
         worker_pool_free(upstreams[i].logins);
     }
+    scanners_stop(proxy->scanners, config->n_databases);
     open_roles_free(proxy->host.open_roles);
     tls_identity_unref(proxy->identity);
     proxy_settings_unref(proxy->host.settings);

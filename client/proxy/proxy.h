@@ -13,6 +13,7 @@
 
 #include "client/point/worker_pool.h"
 #include "client/proxy/config.h"
+#include "client/standing/scanner.h"
 
 /* Runs until it is told to stop: SIGTERM lets sessions end by themselves, SIGINT ends them. SIGHUP reads `file` anew.
  * Logs to standard error, tells systemd. `accept_new_history`: as for the agent. A failure says why it could not start.
@@ -26,5 +27,8 @@ uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, voi
 /* What is wrong with the roles, on a worker, into the log, for a proxy that runs: it takes one connection. Copies
  * `config`. */
 void proxy_check_aside(const struct proxy_config *config, struct worker_pool *pool);
+
+/* For a scan of database `i`; points into `config`. */
+struct standing_target proxy_standing_target(const struct proxy_config *config, uint32_t i);
 
 #endif

@@ -260,6 +260,7 @@ json_t *report_document(struct report *report, const struct record_range *record
         values_of(report->not_ended));
     CHECK(document != NULL);
     json_object_set_new(document, "unused", unused_json(report, from_ms, to_ms));
+    json_object_set_new(document, "beside_lapse", report_standing_json(report, from_ms, to_ms));
     grant_counts_free(counts);
     return document;
 }

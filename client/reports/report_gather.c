@@ -21,7 +21,7 @@ struct report *report_new(int64_t from_ms, int64_t to_ms)
                                 &report->leases,      &report->points,    &report->sweeps,    &report->roles,
                                 &report->eligibility, &report->locks,     &report->reviews,   &report->campaigns,
                                 &report->sessions,    &report->ownerless, &report->not_ended, &report->open_receipts,
-                                &report->doors,       &report->tested};
+                                &report->doors,       &report->tested,    &report->scans};
     for (size_t i = 0; i < ARRAY_LEN(objects); i++)
         *objects[i] = json_object();
     report->odd_sessions = json_array();
@@ -52,7 +52,7 @@ void report_free(struct report *report)
                            report->eligibility, report->locks,     report->reviews,       report->campaigns,
                            report->sessions,    report->ownerless, report->odd_sessions,  report->offboarded,
                            report->misused,     report->not_ended, report->open_receipts, report->doors,
-                           report->tested};
+                           report->tested,      report->scans};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     for (size_t i = 0; i < report->n_histories; i++)
@@ -439,6 +439,8 @@ static void take_event(struct report *report, const json_t *event)
         keep(report->eligibility, audit_text(eligibility, "name"), eligibility, is(event, "EVENT_ELIGIBILITY_ENDED"));
     } else if (campaign != NULL) {
         keep(report->campaigns, audit_text(campaign, "name"), campaign, is(event, "EVENT_CAMPAIGN_ENDED"));
+    } else if (is(event, "EVENT_STANDING_SCANNED")) {
+        report_take_standing(report, event);
     } else if (is(event, "EVENT_DOOR_TESTED")) {
         report_take_door(report, event);
     } else if (audit_member(event, "policy") != NULL) {

@@ -7,7 +7,7 @@
 #include "client/auditor/audit_event.h"
 #include "client/reports/html_page.h"
 #include "client/reports/html_plot.h"
-#include "client/reports/report_gather.h"
+#include "client/reports/report_internal.h"
 
 #define TEXT 1024
 #define BARS_MAX 64
@@ -457,6 +457,7 @@ void report_print_html(FILE *out, const json_t *document)
     print_eligibility(out, audit_member(standing, "eligibility"));
     print_long_grants(out, standing);
     html_section_end(out);
+    report_print_standing_html(out, audit_member(document, "beside_lapse"));
     print_exceptions(out, document);
     snprintf(text, sizeof text, "Made by lapse %s at %s. Times are the cluster's, in UTC.", lapse_version(),
              audit_clock(audit_number(document, "report.made_ms"), from));

@@ -53,8 +53,9 @@ struct report {
     struct numbers barriers, receipts;           /* in ms */
     json_t *not_ended;                           /* points that may have kept open sessions, by id */
     json_t *doors;                               /* by name, resource and prober: what was found in the period */
-    json_t *tested;                              /* "PROBER RESOURCE": first_ms, last_ms, and rounds between them */
-    json_t *open_receipts;                       /* times of receipts by barrier, until ENFORCED has the beginning */
+    json_t *scans;         /* of standing access, by name: the last one, its findings, what has gone */
+    json_t *tested;        /* "PROBER RESOURCE": first_ms, last_ms, and rounds between them */
+    json_t *open_receipts; /* times of receipts by barrier, until ENFORCED has the beginning */
 };
 
 bool report_in_period(const struct report *report, int64_t time_ms);
@@ -78,6 +79,15 @@ void report_count_probes(const struct report *report, json_t *probes, const stru
 /* New arrays for the document. */
 json_t *report_probes_json(json_t *probes);
 json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t end_ms);
+
+/* ---- client/reports/report_standing.c */
+
+/* The event STANDING_SCANNED. */
+void report_take_standing(struct report *report, const json_t *event);
+/* A new array for the document, and the section that shows it. */
+json_t *report_standing_json(const struct report *report, int64_t from_ms, int64_t end_ms);
+void report_print_standing_text(FILE *out, const json_t *databases);
+void report_print_standing_html(FILE *out, const json_t *databases);
 
 /* ---- client/reports/report_grants.c */
 

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
-#include "client/reports/report_gather.h"
+#include "client/reports/report_internal.h"
 #include "client/text/output_table.h"
 
 static void print_rows(FILE *out, const char *title, const json_t *rows)
@@ -230,4 +230,5 @@ void report_print_text(FILE *out, const json_t *document)
     print_names(out, "review open", audit_member(document, "reviews_open"), "name");
     print_names(out, "found misused", audit_member(document, "misused"), "name");
     print_names(out, "offboarded", audit_member(document, "offboarded"), "subject");
+    report_print_standing_text(out, audit_member(document, "beside_lapse"));
 }

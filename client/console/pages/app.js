@@ -18,6 +18,7 @@ import { Evidence } from './evidence.js';
 import { MyAccess } from './my_access.js';
 import { Request } from './request.js';
 import { Revoke } from './revoke.js';
+import { Standing } from './standing.js';
 import { OneRequest, Waiting, WithWaiting, useWaiting } from './waiting.js';
 
 /** `roles`: who has something to do there. Others can open it all the same, and are told by the cluster what they may not. */
@@ -27,6 +28,7 @@ const PAGES = [
   { path: 'revoke', name: 'Revoke', icon: 'revoke', page: Revoke, roles: ['operator', 'approver'] },
   { path: 'cluster', name: 'Cluster', icon: 'cluster', page: Cluster, roles: ['operator', 'auditor'] },
   { path: 'doors', name: 'Doors', icon: 'doors', page: Doors, roles: ['operator', 'auditor', 'approver'] },
+  { path: 'standing', name: 'Standing access', short: 'Standing', icon: 'standing', page: Standing, roles: ['operator', 'auditor'] },
   { path: 'evidence', name: 'Evidence', icon: 'evidence', page: Evidence, roles: ['operator', 'auditor'] },
 ];
 /** One that there is, by its id, or a new one. */

@@ -213,6 +213,27 @@ class Access(Pages):
         oncall.sees("Let in after access was over", "a page was still shown", "What “not known” means")
         self.assertLess(oncall.text().index("web/shop"), oncall.text().index("db/prod/orders"))
 
+    def test_standing_access_is_shown_as_text_and_not_known_is_not_clean(self):
+        cluster = self.cluster_of(1)
+        def scanned(name, **more):
+            cluster.call("proxy1", "Standing", "Report", scan={"resource": f"db/prod/{name}", "program": "proxy", "database": name, "every_ms": 3600_000, **more})
+        auditor = self.visitor(cluster, "auditor")
+        auditor.press("Standing access")
+        auditor.sees("No proxy or provisioner has reported")
+        scanned("billing", problem="could not look: PostgreSQL: connection refused")
+        auditor.sees("Not known", "could not look", "Last complete: never")
+        self.assertNotIn("Nothing unexpected", auditor.text())
+        app = {"kind": "login", "account": "app", "detail": "may log in", "expected": True}
+        scanned("stock", changes=[app])
+        scanned("orders", changes=[app, {"kind": "membership", "account": "<img src=x>", "detail": "is a member of pg_read_all_data through analysts"},
+                                   {"kind": "left", "account": "dev3", "detail": "is the account of user:dev3, who is offboarded"}])
+        auditor.sees("Nothing unexpected", "2 findings", "1 expected finding", "<img src=x>", "First seen")
+        self.assertLess(auditor.text().index("dev3"), auditor.text().index("<img src=x>"))
+        self.nothing_serious(auditor, "standing")
+        oncall = self.visitor(cluster, "oncall")
+        oncall.go("standing")
+        oncall.sees("only operators and auditors")
+
     def test_after_a_gap_in_the_events_a_page_begins_anew_without_all_grants(self):
         cluster = self.cluster_of(1)
         cluster.request_active()

@@ -5,6 +5,8 @@
 
 #include "base/check.h"
 #include "proto/grant/lock.h"
+#include "proto/grant/standing.h"
+#include "proto/model.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
 #include "proto/policy/review.h"
@@ -37,7 +39,8 @@ static enum command_type draw_kind(struct sim *sim)
                  {COMMAND_CERTIFY, 6},        {COMMAND_REMOVE_ELIGIBILITY, 2},
                  {COMMAND_START_CAMPAIGN, 4}, {COMMAND_CLOSE_CAMPAIGN, 1},
                  {COMMAND_CLOSE_REVIEW, 25},  {COMMAND_SET_TOKEN, 12},
-                 {COMMAND_SET_ROLES, 4},      {COMMAND_SET_DOMAIN, 1}};
+                 {COMMAND_SET_ROLES, 4},      {COMMAND_SET_DOMAIN, 1},
+                 {COMMAND_REPORT_STANDING, 4}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;
@@ -198,6 +201,9 @@ void governance_next(struct governance *governance, struct workload_op *op, cons
         command->grant = grant->id;
         command->text = (struct slice){0};
         act_as(op, "user:req", grant->requester);
+    } else if (command->type == COMMAND_REPORT_STANDING) {
+        command->text = (struct slice){0};
+        act_as(op, "user:ep", sim_below(sim, 2));
     } else if (command->type == COMMAND_SET_ROLES) {
         command->text = (struct slice){0};
         draw_roles(sim, op);
@@ -407,6 +413,24 @@ static void fill_token(struct governance *governance, struct workload_op *op)
     op->command.value = slice_of(op->value, 32);
 }
 
+/* Few accounts, so that they come and go again. */
+static void fill_standing(struct sim *sim, struct workload_op *op)
+{
+    static const char *const accounts[] = {"dev1", "dev2", "app"};
+    const struct standing_scan scan = {.resource = slice_str("db/r1/orders"),
+                                       .program = slice_str("proxy"),
+                                       .database = slice_str("orders"),
+                                       .every_ms = 1000};
+    struct standing_finding finding = {.kind = slice_str("login"), .account = slice_str(PICK(sim, accounts))};
+    struct buf out;
+    finding.gone = sim_chance(sim, 400000);
+    buf_init(&out, sizeof(op->value));
+    struct wire_writer writer = wire_writer(&out);
+    standing_scan_write(&writer, &scan);
+    standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
+    end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
+}
+
 void governance_fill(struct governance *governance, struct workload_op *op, int64_t now_ms)
 {
     struct sim *sim = governance->sim;
@@ -425,6 +449,9 @@ void governance_fill(struct governance *governance, struct workload_op *op, int6
         break;
     case COMMAND_START_CAMPAIGN:
         fill_campaign(sim, op, now_ms);
+        break;
+    case COMMAND_REPORT_STANDING:
+        fill_standing(sim, op);
         break;
     case COMMAND_SET_TOKEN:
         fill_token(governance, op);

@@ -1,0 +1,328 @@
+#!/usr/bin/python3
+"""Standing access beside Lapse, at real servers: what proxy and provisioner list, what they don't, and what they say when they can't look."""
+
+import json
+import pathlib
+import signal
+import sys
+import unittest
+
+E2E = pathlib.Path(__file__).resolve().parents[1]
+sys.path[:0] = [str(E2E), str(E2E / "servers")]
+
+import grpc
+
+import documents
+import harness
+from harness import LONG_LEASES, Cluster, assert_conventional, eventually, free_ports, principal, refused
+from mariadb import Mariadb, is_installed
+from postgres import Postgres, programs
+from provisioner import Provisioner
+from proxies import Process, fetch
+
+cluster = None
+
+
+def setUpModule():
+    global cluster
+    cluster = unittest.enterModuleContext(Cluster(nodes=1, settings=LONG_LEASES))
+
+
+def scan_of(resource):
+    return next((scan for scan in cluster.call("auditor", "Standing", "ListScans").scans if scan.resource == resource), None)
+
+
+def findings_of(resource):
+    scan, findings, token = scan_of(resource), [], ""
+    while scan:
+        page = cluster.call("auditor", "Standing", "ListFindings", prefix=scan.name, page_size=1000, page_token=token)
+        findings += page.findings
+        if not (token := page.next_page_token):
+            break
+    return findings
+
+
+def lines(resource, expected=False):
+    return {f"{found.kind} {found.account} {found.detail}" for found in findings_of(resource) if found.expected == expected}
+
+
+def report(*args):
+    return cluster.lapse("auditor", "report", *args).stdout
+
+
+def reported(resource, *args):
+    return next(entry for entry in json.loads(report("--output", "json", *args))["beside_lapse"] if entry["resource"] == resource)
+
+
+class WithAPoint(unittest.TestCase):
+    maxDiff = None
+
+    def start(self, point):
+        self.point = point.start()
+        self.addCleanup(point.stop)
+
+    def lists(self, wanted):
+        """Has it scan again, until the cluster has this complete list."""
+        self.point.send(signal.SIGHUP)
+        try:
+            eventually("the list is as it should be", lambda: (scan := scan_of(self.resource)) and not scan.problem and not scan.more and lines(self.resource) == set(wanted))
+        except AssertionError:
+            self.assertEqual((lines(self.resource), getattr(scan_of(self.resource), "problem", None)), (set(wanted), ""))
+            raise
+
+    def has_problem(self, words):
+        self.point.send(signal.SIGHUP)
+        eventually(f"the cluster hears: {words}", lambda: words in getattr(scan_of(self.resource), "problem", ""))
+
+    def metrics(self):
+        return fetch(self.metrics_port, "/metrics")[2]
+
+    def grant(self, has_role):
+        grant = cluster.request_active(resource=self.resource, actions=["read"])
+        eventually("dev1 has the role", has_role)
+        self.addCleanup(cluster.lapse, "operator", "revoke", grant.id, "--reason", "over", "--until", "committed", code=None)
+
+
+PLANTED = """
+CREATE ROLE boss SUPERUSER; CREATE ROLE maker CREATEROLE; CREATE ROLE copier LOGIN REPLICATION;
+CREATE ROLE analysts; GRANT pg_read_all_data TO analysts; GRANT CONNECT ON DATABASE {db} TO analysts;
+CREATE ROLE analyst LOGIN; GRANT analysts TO analyst;
+CREATE ROLE by_hand; GRANT orders_read TO by_hand; GRANT UPDATE (state) ON orders TO by_hand; GRANT CREATE ON SCHEMA public TO by_hand;
+GRANT SELECT ON pg_authid TO by_hand; GRANT SELECT, DELETE ON orders TO dev1; GRANT SELECT ON orders TO PUBLIC;
+CREATE TABLE notes (); ALTER TABLE notes OWNER TO by_hand;
+ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO analysts;
+CREATE FUNCTION harmless() RETURNS int LANGUAGE sql AS 'SELECT 1'; GRANT EXECUTE ON FUNCTION harmless TO by_hand;
+CREATE FUNCTION as_owner(int) RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1';
+"""
+FOUND = {
+    "superuser boss is a superuser", "superuser maker has CREATEROLE", "superuser copier has REPLICATION", "login analyst may log in",
+    "membership analysts is a member of pg_read_all_data", "membership analyst is a member of analysts",
+    "membership analyst is a member of pg_read_all_data through analysts", "membership by_hand is a member of orders_read",
+    "right by_hand UPDATE on column public.orders.state", "right by_hand CREATE on schema public", "right by_hand SELECT on table pg_catalog.pg_authid",
+    "right dev1 DELETE, SELECT on table public.orders", "right PUBLIC SELECT on table public.orders", "owner by_hand owns table public.notes",
+    "default analysts SELECT on new tables of postgres in schema public", "right by_hand EXECUTE on routine public.harmless()",
+    "right PUBLIC EXECUTE on SECURITY DEFINER routine public.as_owner(integer)"}
+CATALOGS = " UNION ALL ".join(f"SELECT md5(string_agg(t::text, ',' ORDER BY t::text)) FROM (SELECT xmin::text, * FROM {table}) t" for table in (
+    "pg_authid", "pg_auth_members", "pg_database", "pg_namespace", "pg_class", "pg_attribute", "pg_proc", "pg_default_acl"))
+
+
+@unittest.skipUnless(programs(), "PostgreSQL is not installed: install the package postgresql")
+class OnPostgresql(WithAPoint):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = cls.enterClassContext(Postgres())
+        cls.server.sql("CREATE DATABASE orders")
+
+    def sql(self, text):
+        return self.server.sql(text, "orders")
+
+    def setUp(self):
+        self.resource, (self.metrics_port,) = f"db/prod/{self._testMethodName[-40:].strip('_')}", free_ports(1)
+        self.sql("CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write; CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN;"
+                 "CREATE TABLE orders (id int, state text); GRANT SELECT ON orders TO orders_read, app; GRANT CONNECT ON DATABASE orders TO app;"
+                 + documents.block("docs/databases.md", "CREATE ROLE lapse_provisioner"))
+        self.addCleanup(self.sql, """DROP SCHEMA public CASCADE; CREATE SCHEMA public; DO $$ DECLARE name text; BEGIN
+            FOR name IN SELECT rolname FROM pg_roles WHERE oid >= 16384 LOOP EXECUTE format('DROP OWNED BY %I; DROP ROLE %1$I', name); END LOOP; END $$""")
+
+    def provisioner(self, more=""):
+        self.start(Provisioner(cluster, self.resource[8:], f"""[metrics]\nlisten = 127.0.0.1:{self.metrics_port}
+[database orders]\nkind = postgresql\nresource = {self.resource}\nserver = {self.server.conninfo("lapse_provisioner", "orders")}
+role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{documents.block("docs/lifecycle.md", "expected-superusers")}{more}"""))
+        self.point.wait_settled()
+
+    def has_role(self):
+        return self.sql("SELECT pg_has_role('dev1', 'orders_read', 'MEMBER')") == "t"
+
+    def test_a_clean_database_has_nothing_and_each_kind_is_found_where_it_stays(self):
+        self.provisioner()
+        self.grant(self.has_role)
+        self.lists([])
+        self.assertEqual(lines(self.resource, expected=True), {"superuser postgres is a superuser", "login app may log in", "right app SELECT on table public.orders"})
+        self.assertIn("0 found, and 3 expected", reported(self.resource)["summary"])
+
+        self.sql(PLANTED.format(db="orders"))
+        before = self.sql(CATALOGS)
+        self.lists(FOUND)  # dev1 gets in by Lapse's role alone, so that is no login
+        said, code = self.point.check()
+        self.assertEqual(self.sql(CATALOGS), before, "nothing is taken away")
+        self.assertRegex(said, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
+        self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", said)
+        eventually("the metric has them", lambda: 'lapse_agent_standing_findings{database="orders",kind="superuser",expected="no"} 3' in self.metrics())
+        self.assertIn('lapse_agent_standing_complete{database="orders"} 1', self.metrics())
+        assert_conventional(self, self.metrics())
+
+        self.sql("DROP ROLE boss")
+        self.lists(FOUND - {"superuser boss is a superuser"})
+        entry = reported(self.resource)
+        self.assertEqual((entry["state"], entry["found"], [gone["account"] for gone in entry["gone"]]), ("COMPLETE", len(FOUND) - 1, ["boss"]))
+        for form in ("text", "html"):
+            self.assertIn("is a member of pg_read_all_data through analysts", report("--format", form))
+        for command in documents.commands(documents.block("docs/lifecycle.md", "STANDING_SCANNED")):
+            self.assertIn(self.resource, cluster.said("auditor", *command.split()[1:]))
+        self.assertIn("pg_read_all_data", cluster.said("auditor", "audit", "query", "--type", "STANDING_SCANNED", "--resource", self.resource, "--output", "json"))
+
+    def test_nothing_hides_behind_lapse_or_an_expected_account(self):
+        self.provisioner()
+        self.sql("""CREATE ROLE eve; CREATE ROLE "PUBLIC"; CREATE ROLE "e\x1b[2J\u202e<b>" CREATEROLE; GRANT SELECT ON orders TO "PUBLIC";
+                    GRANT pg_read_all_data TO eve GRANTED BY lapse_provisioner; GRANT lapse_provisioner TO dev1; GRANT DELETE ON orders TO lapse_provisioner;
+                    ALTER ROLE orders_write LOGIN; ALTER ROLE app BYPASSRLS""")
+        self.lists({"membership eve is a member of pg_read_all_data", "right lapse_provisioner DELETE on table public.orders", "superuser app has BYPASSRLS",
+                    'right "PUBLIC" SELECT on table public.orders', "superuser e<U+001B>[2J<U+202E><b> has CREATEROLE", "login dev1 may log in",
+                    "login orders_write is a role of Lapse, and may log in with a password", "membership orders_write is a member of orders_read",
+                    "membership dev1 is a member of lapse_provisioner",
+                    *(f"membership dev1 is a member of {role} through lapse_provisioner" for role in ("orders_read", "orders_write", "pg_signal_backend", "pg_read_all_stats"))})
+        shown = [line for line in self.point.check()[0].splitlines() if "standing" in line]
+        self.assertNotRegex("".join(shown) + report() + self.point.log(), "[\x1b\u202e]")
+        self.assertIn("&lt;b&gt;", report("--format", "html"))
+
+    def test_who_has_left_is_named_and_first_seen_survives_restarts(self):
+        self.sql("CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN")
+        self.provisioner("user = p_${name}\nstanding-every-ms = 200\n")
+        self.lists([])
+        for name in ("gone", "cleaned"):
+            cluster.call("operator", "Locks", "Offboard", subject=f"user:{name}", reason="has left")
+        cluster.call("operator", "Locks", "Lock", lock={"kind": 1, "target": "user:held", "reason": "laptop lost"})
+        left = {"left p_gone is the account of user:gone, who is offboarded", "left p_held is the account of user:held, who is locked"}
+        eventually("the next scan finds them by itself", lambda: lines(self.resource) == left)
+        before, scan = findings_of(self.resource), scan_of(self.resource)
+        self.point.stop()
+        cluster.nodes[0].kill()
+        cluster.nodes[0].start()
+        cluster.wait_ready()
+        scans = self.server.log().count("lapse provisioner: scan")
+        self.point.start()
+        eventually("it has scanned three times", lambda: self.server.log().count("lapse provisioner: scan") >= scans + 3)
+        self.assertEqual((findings_of(self.resource), scan_of(self.resource)), (before, scan), "and nothing is written while nothing changes")
+
+    def test_a_scan_that_hangs_delays_no_revocation_and_is_never_an_empty_list(self):
+        self.sql("CREATE ROLE boss SUPERUSER")
+        self.provisioner()
+        self.lists({"superuser boss is a superuser"})
+        grant = cluster.request_active(resource=self.resource, actions=["read"])
+        eventually("dev1 has the role", self.has_role)
+        with self.server.session("dev1", "orders"), self.server.session("postgres", "orders") as holder:
+            holder.ask("BEGIN; LOCK pg_largeobject_metadata")
+            self.has_problem("could not look: PostgreSQL")
+            self.point.send(signal.SIGHUP)
+            waits = "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'"
+            pid = int(eventually("a scan waits", lambda: self.sql(waits) or self.point.send(signal.SIGHUP)))
+            harness.run("kill", "-STOP", str(pid))
+            try:
+                cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "enforced")
+                self.assertEqual(self.server.backends("dev1"), [])
+            finally:
+                harness.run("kill", "-CONT", str(pid))
+            self.assertEqual(lines(self.resource), {"superuser boss is a superuser"})
+            self.assertRegex(reported(self.resource)["summary"], "^NOT KNOWN: could not look")
+            self.assertIn('lapse_agent_standing_complete{database="orders"} 0', self.metrics())
+        self.lists({"superuser boss is a superuser"})
+
+    def test_a_list_that_is_too_long_says_so_and_keeps_the_most_urgent(self):
+        self.sql("""CREATE ROLE zz SUPERUSER; DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('CREATE ROLE r%s', n);
+                    END LOOP; FOR n IN 1..46 LOOP EXECUTE format('CREATE SCHEMA s%s; GRANT CREATE ON SCHEMA s%1$s TO r1; CREATE TABLE s%1$s.t (); GRANT SELECT ON s%1$s.t TO %s', n,
+                    (SELECT string_agg('r' || m, ',') FROM generate_series(1, 46) m)); END LOOP; END $$""")
+        self.provisioner()
+        self.has_problem("cut short")
+        eventually("all that fits is there", lambda: scan_of(self.resource).findings == 2048 and not scan_of(self.resource).more)
+        self.assertLess({"superuser zz is a superuser", "right r1 CREATE on 46 schemas"}, lines(self.resource))
+        self.assertEqual(reported(self.resource)["state"], "INCOMPLETE")
+        self.sql("DO $$ BEGIN FOR n IN 1..46 LOOP EXECUTE format('DROP SCHEMA s%s CASCADE', n); END LOOP; END $$")
+        self.lists({"superuser zz is a superuser"})
+
+    def test_the_proxy_lists_the_same(self):
+        self.sql("""DROP OWNED BY lapse_provisioner; DROP ROLE lapse_provisioner; REVOKE orders_read FROM orders_write; ALTER ROLE orders_read LOGIN VALID UNTIL '1970-01-01';
+                    CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy; GRANT CONNECT ON DATABASE orders TO lapse_proxy""")
+        certificate, key, authorities = cluster.pki.files("proxy1")
+        file = cluster.dir / "proxy.conf"
+        file.write_text(f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}
+[point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
+[database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/lifecycle.md", "expected-superusers")}""")
+        self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", file))
+        eventually("it decides", lambda: "deciding" in self.point.log())
+        self.lists([])
+        self.sql(PLANTED.format(db="orders") + "CREATE ROLE quit LOGIN")
+        cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
+        self.lists(FOUND | {"left quit is the account of user:quit, who is offboarded"})
+        eventually("the metric has them", lambda: 'kind="left",expected="no"} 1' in self.metrics())
+        self.assertIn("standing access: left: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", file, check=False).stdout)
+
+
+@unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")
+class OnMariadb(WithAPoint):
+    def test_missing_rights_then_a_clean_server_then_each_kind(self):
+        server, self.resource = self.enterContext(Mariadb()), "db/prod/maria"
+        server.sql("CREATE DATABASE orders; CREATE TABLE orders.orders (id int, state text); CREATE ROLE orders_read; GRANT SELECT ON orders.* TO orders_read;"
+                   "CREATE USER dev1, app; GRANT SELECT ON orders.* TO app; CREATE PROCEDURE orders.pay() DO 0;"
+                   + documents.block("docs/man/lapse-provisioner.5", "CREATE USER lapse_provisioner").replace(" IDENTIFIED VIA unix_socket", ""))
+        options = cluster.dir / "orders.cnf"
+        options.write_text(f"[lapse]\nsocket = {server.socket}\nuser = lapse_provisioner\n")
+        self.start(Provisioner(cluster, "maria", f"[database orders]\nkind = mariadb\nresource = {self.resource}\nserver = {options}\nrole.read = orders_read\n"
+                               "expected = app\nexpected-superusers = root\n"))
+        self.point.wait_settled()
+        self.has_problem("STANDING ACCESS")
+        said = self.point.check()[0]
+        self.assertIn("standing access: could not look: MariaDB", said)
+        self.assertNotIn("0 found", said)
+
+        server.sql(documents.block("docs/man/lapse-provisioner.5", "CREATE VIEW lapse.accounts"))
+        self.grant(lambda: server.sql("SELECT 1 FROM mysql.roles_mapping WHERE User = 'dev1'"))
+        self.lists([])
+        self.assertLess({"right app SELECT on database orders (from host %)", "superuser root is a superuser (from host localhost)"}, lines(self.resource, expected=True))
+
+        server.sql("""CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@localhost, frozen ACCOUNT LOCK; ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@localhost ACCOUNT UNLOCK;
+                      GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts; GRANT orders_read TO analysts; GRANT analysts TO analyst;
+                      GRANT orders_read TO by_hand@'10.%'; GRANT UPDATE (state), DELETE ON orders.orders TO frozen; GRANT EXECUTE ON PROCEDURE orders.pay TO frozen;
+                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen; GRANT SELECT ON orders.orders TO lapse_provisioner""")
+        cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")
+        catalogs = "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, mysql.roles_mapping, mysql.proxies_priv"
+        before = server.sql(catalogs)
+        self.lists({"left fired is the account of user:fired, who is offboarded", "right PUBLIC INSERT on database orders", "membership analysts is a member of orders_read",
+                    "login by_hand may log in (from host 10.%)", "membership by_hand is a member of orders_read (from host 10.%)", 'login "" may log in (from host localhost)',
+                    *(f"{line} (from host %)" for line in (
+                        "superuser boss is a superuser", "superuser files has FILE", "right files SELECT on all databases", "login files may log in", "login analyst may log in",
+                        "membership analyst is a member of analysts", "membership analyst is a member of orders_read through analysts",
+                        "right frozen DELETE on table orders.orders", "right frozen UPDATE on column orders.orders.state", "right frozen EXECUTE on routine orders.pay",
+                        "membership frozen may log in as app@% by PROXY", "right lapse_provisioner SELECT on table orders.orders"))})
+        self.assertEqual(server.sql(catalogs), before, "nothing is taken away")
+
+
+class AtTheCluster(unittest.TestCase):
+    def report(self, user, resource, **more):
+        return cluster.call(user, "Standing", "Report", scan={"resource": resource, "program": "proxy", "database": "orders", "every_ms": 3600_000, **more})
+
+    def test_a_point_reports_and_reads_its_own_and_only_operators_and_auditors_read_all(self):
+        cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "enforcer", "--scope", "db/test/*")
+        self.report("proxy1", "db/other/a", changes=[{"kind": "login", "account": "secret"}])
+        with refused(self, grpc.StatusCode.PERMISSION_DENIED, "guard this resource"):
+            self.report("dev2", "db/other/a")
+        self.report("dev2", "db/test/a")
+        self.assertEqual([scan.resource for scan in cluster.call("dev2", "Standing", "ListScans").scans], ["db/test/a"])
+        self.assertEqual(list(cluster.call("dev2", "Standing", "ListFindings", prefix=scan_of("db/other/a").name).findings), [])
+        for user in ("dev1", "oncall"):
+            for method in ("ListScans", "ListFindings", "FindLeavers"):
+                with refused(self, grpc.StatusCode.PERMISSION_DENIED, "auditors"):
+                    cluster.call(user, "Standing", method)
+
+    def test_an_approver_who_watches_everything_is_not_told(self):
+        def types_until_a_request(watch):
+            for message in watch:
+                if message.HasField("event"):
+                    yield message.event.type
+                    if message.event.HasField("grant"):
+                        return
+        watches = [cluster.watch(user) for user in ("oncall", "auditor")]
+        for watch in watches:
+            self.addCleanup(watch.cancel)
+            next(watch)
+        self.report("proxy1", "db/other/watched")
+        cluster.request_active(resource="db/other/watched")
+        self.assertEqual([harness.messages("grant").EVENT_STANDING_SCANNED in types_until_a_request(watch) for watch in watches], [False, True])
+
+    def test_a_point_that_has_fallen_silent_is_not_a_clean_database(self):
+        self.report("proxy1", "db/other/silent", every_ms=1)
+        entry = eventually("it counts as silent", lambda: (entry := reported("db/other/silent"))["state"] == "SILENT" and entry)
+        self.assertRegex(entry["summary"], "^NOT KNOWN: nothing has been reported since")
+
+
+if __name__ == "__main__":
+    unittest.main()
