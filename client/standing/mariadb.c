@@ -35,9 +35,9 @@ static const char *const statement[] = {
     /* What the provisioner has to read is its own; mariadb.sys, which is locked, serves the view mysql.user. */
     "on_tables AS (SELECT t.* FROM (SELECT User, Host, Db, Table_name, 'table' AS what, CONCAT(Table_name) AS name, CONCAT(Table_priv) AS rights FROM mysql.tables_priv WHERE Table_priv <> ''"
     "  UNION ALL SELECT User, Host, Db, Table_name, 'column', CONCAT(Table_name, '.', Column_name), CONCAT(Column_priv) FROM mysql.columns_priv"
-    "  UNION ALL SELECT User, Host, Db, '', 'routine', CONVERT(Routine_name USING utf8mb3) COLLATE utf8mb3_bin, CONCAT(Proc_priv) FROM mysql.procs_priv) t JOIN accounts a USING (User, Host)"
-    "  WHERE NOT (a.is_locked AND t.User = 'mariadb.sys' AND t.Db = 'mysql' AND t.Table_name = 'global_priv')"
-    "  AND NOT (a.is_me AND t.rights = 'Select' AND (CONCAT(t.Db, '.', t.Table_name) IN ('mysql.roles_mapping', 'mysql.db', 'mysql.tables_priv',"
+    "  UNION ALL SELECT User, Host, Db, '', 'routine', CONVERT(Routine_name USING utf8mb3) COLLATE utf8mb3_bin, CONCAT(Proc_priv) FROM mysql.procs_priv) t LEFT JOIN accounts a USING (User, Host)"
+    "  WHERE NOT (a.is_locked IS TRUE AND t.User = 'mariadb.sys' AND t.Db = 'mysql' AND t.Table_name = 'global_priv')"
+    "  AND NOT (a.is_me IS TRUE AND t.rights = 'Select' AND (CONCAT(t.Db, '.', t.Table_name) IN ('mysql.roles_mapping', 'mysql.db', 'mysql.tables_priv',"
     "    'mysql.columns_priv', 'mysql.procs_priv', 'mysql.proxies_priv', 'performance_schema.threads', 'lapse.accounts')"
     "    OR t.what = 'column' AND t.Db = 'mysql' AND t.name NOT IN ('user.Password', 'user.authentication_string') AND t.Table_name IN ('user', 'event', 'proc')))),"
     /* Many of a kind are one finding, so that one application doesn't fill the list. */
@@ -57,9 +57,10 @@ static const char *const statement[] = {
          IF_HAS("Create_routine", "CREATE ROUTINE") "," IF_HAS("Alter_routine", "ALTER ROUTINE") "," IF_HAS("Execute", "EXECUTE") ","
          IF_HAS("Event", "EVENT") "," IF_HAS("Trigger", "TRIGGER") "," IF_HAS("Delete_history", "DELETE HISTORY") "), ' on database ', Db) FROM mysql.db"
     "  UNION SELECT 6, User, Host, CONCAT(UPPER(REPLACE(rights, ',', ', ')), ' on ', IF(n > 20, CONCAT(n, ' ', what, 's in database ', Db), CONCAT(what, ' ', Db, '.', name))) FROM counted),"
-    /* A superuser has everything: one finding says so. An account without any right sees nothing when it logs in. */
+    /* A superuser has everything: one finding says so. An account without any right sees nothing when it logs in.
+     * A right can name a user and host that no account has, and still apply. */
     "found(kind, User, Host, detail) AS ("
-    "  SELECT kind, User, Host, detail FROM held JOIN accounts USING (User, Host) WHERE NOT (has_all OR is_lapses)"
+    "  SELECT kind, User, Host, detail FROM held LEFT JOIN accounts USING (User, Host) WHERE (has_all OR is_lapses) IS NOT TRUE"
     "  UNION SELECT 1, User, Host, 'is a superuser' FROM accounts WHERE has_all AND NOT is_lapses"
     "  UNION SELECT 2, User, Host, 'may log in' FROM accounts WHERE Host <> '' AND NOT (is_locked OR is_me OR has_all)"
     "    AND (User = '' OR (User, Host) IN (SELECT User, Host FROM held)) AND NOT (@logins AND (User, Host) IN"

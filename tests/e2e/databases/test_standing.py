@@ -269,17 +269,18 @@ class OnMariadb(WithAPoint):
         self.lists([])
         self.assertLess({"right app SELECT on database orders (from host %)", "superuser root is a superuser (from host localhost)"}, lines(self.resource, expected=True))
 
-        server.sql("""CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@localhost, frozen ACCOUNT LOCK; ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@localhost ACCOUNT UNLOCK;
+        server.sql("""CREATE USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%', frozen ACCOUNT LOCK; ALTER USER boss, files, analyst, by_hand@'10.%', fired, ''@'10.%' ACCOUNT UNLOCK;
                       GRANT ALL ON *.* TO boss; GRANT FILE, SELECT ON *.* TO files; CREATE ROLE analysts; GRANT orders_read TO analysts; GRANT analysts TO analyst;
                       GRANT orders_read TO by_hand@'10.%'; GRANT UPDATE (state), DELETE ON orders.orders TO frozen; GRANT EXECUTE ON PROCEDURE orders.pay TO frozen;
-                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen; GRANT SELECT ON orders.orders TO lapse_provisioner""")
+                      GRANT INSERT ON orders.* TO PUBLIC; GRANT PROXY ON app TO frozen; GRANT SELECT ON orders.orders TO lapse_provisioner;
+                      INSERT INTO mysql.db (Host, Db, User, Select_priv) VALUES ('%', 'orders', 'no_account', 'Y')""")
         cluster.call("operator", "Locks", "Offboard", subject="user:fired", reason="has left")
         catalogs = "CHECKSUM TABLE mysql.global_priv, mysql.db, mysql.tables_priv, mysql.columns_priv, mysql.procs_priv, mysql.roles_mapping, mysql.proxies_priv"
         before = server.sql(catalogs)
         self.lists({"left fired is the account of user:fired, who is offboarded", "right PUBLIC INSERT on database orders", "membership analysts is a member of orders_read",
-                    "login by_hand may log in (from host 10.%)", "membership by_hand is a member of orders_read (from host 10.%)", 'login "" may log in (from host localhost)',
+                    "login by_hand may log in (from host 10.%)", "membership by_hand is a member of orders_read (from host 10.%)", 'login "" may log in (from host 10.%)',
                     *(f"{line} (from host %)" for line in (
-                        "superuser boss is a superuser", "superuser files has FILE", "right files SELECT on all databases", "login files may log in", "login analyst may log in",
+                        "right no_account SELECT on database orders", "superuser boss is a superuser", "superuser files has FILE", "right files SELECT on all databases", "login files may log in", "login analyst may log in",
                         "membership analyst is a member of analysts", "membership analyst is a member of orders_read through analysts",
                         "right frozen DELETE on table orders.orders", "right frozen UPDATE on column orders.orders.state", "right frozen EXECUTE on routine orders.pay",
                         "membership frozen may log in as app@% by PROXY", "right lapse_provisioner SELECT on table orders.orders"))})
