@@ -21,10 +21,11 @@
 /* Prints what the event is about. */
 static void print_about(FILE *out, const json_t *event)
 {
-    static const char *const paths[] = {"grant.id",      "grant.subject", "grant.resource", "roles.member",
-                                        "point.id",      "lock.name",     "policy.name",    "eligibility.name",
-                                        "campaign.name", "review.name",   "session.point",  "session.description",
-                                        "sweep.reason",  "grant.reason",  "door.door",      "door.finding"};
+    static const char *const paths[] = {"grant.id",          "grant.subject",   "grant.resource", "roles.member",
+                                        "point.id",          "lock.name",       "policy.name",    "eligibility.name",
+                                        "campaign.name",     "review.name",     "session.point",  "session.description",
+                                        "sweep.reason",      "grant.reason",    "door.door",      "door.finding",
+                                        "standing.resource", "standing.problem"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         const char *text = audit_text(event, paths[i]);
         if (*text == '\0')
