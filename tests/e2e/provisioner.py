@@ -30,7 +30,7 @@ lease-ms = {lease_ms}
         eventually("the provisioner has looked at the servers", lambda: self.log().count("is dealt with") >= times)
         return self
 
-    def check(self):
-        """What `--check` says, and its exit code."""
+    def check(self, standing=False):
+        """What `--check` says, and its exit code. `standing`: with the lines about standing access."""
         done = harness.run(harness.LAPSE, "provisioner", "--check", self.path, check=False)
-        return done.stdout + done.stderr, done.returncode
+        return "".join(line for line in done.stdout.splitlines(True) if standing or ": standing access: " not in line) + done.stderr, done.returncode

@@ -131,7 +131,7 @@ const struct cli_command command_agent = {
 
 static const struct cli_flag database_point_flags[] = {
     {.name = "check-config", .kind = CLI_SWITCH, .help = "check the settings, then exit"},
-    {.name = "check", .kind = CLI_SWITCH, .help = "check the settings and the servers, then exit"},
+    {.name = "check", .kind = CLI_SWITCH, .help = "check the settings and the servers, and list standing access there, then exit"},
     {.name = "example", .kind = CLI_SWITCH, .help = "print example settings, then exit"},
     {.name = "accept-new-history", .kind = CLI_SWITCH, .help = "accept that the cluster's history has changed, after somebody has checked why; sets the kept state aside"},
     END};

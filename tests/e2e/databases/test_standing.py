@@ -143,7 +143,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.sql(PLANTED.format(db="orders"))
         before = self.sql(CATALOGS)
         self.lists(FOUND)  # dev1 gets in by Lapse's role alone, so that is no login
-        said, code = self.point.check()
+        said, code = self.point.check(standing=True)
         self.assertEqual(self.sql(CATALOGS), before, "nothing is taken away")
         self.assertRegex(said, r"orders: standing access: superuser: boss: is a superuser \(first seen 20.* UTC\)\n")
         self.assertIn(f"standing access: {len(FOUND)} found, and 3 expected", said)
@@ -171,7 +171,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
                     "login orders_write is a role of Lapse, and may log in with a password", "membership orders_write is a member of orders_read",
                     "membership dev1 is a member of lapse_provisioner",
                     *(f"membership dev1 is a member of {role} through lapse_provisioner" for role in ("orders_read", "orders_write", "pg_signal_backend", "pg_read_all_stats"))})
-        shown = [line for line in self.point.check()[0].splitlines() if "standing" in line]
+        shown = [line for line in self.point.check(standing=True)[0].splitlines() if "standing" in line]
         self.assertNotRegex("".join(shown) + report() + self.point.log(), "[\x1b\u202e]")
         self.assertIn("&lt;b&gt;", report("--format", "html"))
 
@@ -260,7 +260,7 @@ class OnMariadb(WithAPoint):
                                "expected = app\nexpected-superusers = root\n"))
         self.point.wait_settled()
         self.has_problem("STANDING ACCESS")
-        said = self.point.check()[0]
+        said = self.point.check(standing=True)[0]
         self.assertIn("standing access: could not look: MariaDB", said)
         self.assertNotIn("0 found", said)
 

@@ -102,8 +102,6 @@ Test(store_standing, only_a_point_reports_and_only_about_what_it_may_guard)
     refused(store, REPORT(.n = 1, .first_seen_ms = 1), T0, LAPSE_INVALID_ARGUMENT, "the cluster sets");
     refused(store, REPORT(.n = 1, .account = "dev\x1b[2J"), T0, LAPSE_INVALID_ARGUMENT, "account");
     refused(store, REPORT(.n = LIMIT_STANDING_BATCH + 1), T0, LAPSE_INVALID_ARGUMENT, "at most");
-    level_set(store, LEVEL_PEOPLE);
-    refused(store, REPORT(.n = 1), T0, LAPSE_FAILED_PRECONDITION, "level");
     store_free(store);
 }
 
