@@ -151,6 +151,8 @@ extern const struct cli_command command_cluster_domains_add;
 extern const struct cli_command command_cluster_domains_remove;
 extern const struct cli_command command_cluster_roles_list;
 extern const struct cli_command command_cluster_roles_set;
+extern const struct cli_command command_cluster_roles_certify;
+extern const struct cli_command command_cluster_roles_terms;
 extern const struct cli_command command_cluster_register_certificate;
 extern const struct cli_command command_cluster_set_time;
 extern const struct cli_command command_cluster_transfer;

@@ -88,6 +88,8 @@ const struct cli_command *const cli_commands[] = {
     &command_cluster_domains_remove,
     &command_cluster_roles_list,
     &command_cluster_roles_set,
+    &command_cluster_roles_certify,
+    &command_cluster_roles_terms,
     &command_cluster_register_certificate,
     &command_cluster_set_time,
     &command_cluster_transfer,

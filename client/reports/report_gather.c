@@ -430,6 +430,12 @@ static void take_event(struct report *report, const json_t *event)
     } else if (roles != NULL) {
         count(report, event, "role_changes");
         keep(report->roles, audit_text(roles, "member"), roles, audit_member(roles, "roles") == NULL);
+        json_t *binding = json_object_get(report->roles, audit_text(roles, "member"));
+        if (audit_member(event, "role_term") != NULL && audit_member(event, "role_term.ended") == NULL) {
+            binding = json_copy(binding);
+            json_object_set(binding, "term", audit_member(event, "role_term"));
+            json_object_set_new(report->roles, audit_text(roles, "member"), binding);
+        }
     } else if (lock != NULL) {
         count(report, event, is(event, "EVENT_LOCKED") ? "locked" : "unlocked");
         keep(report->locks, audit_text(lock, "name"), lock, is(event, "EVENT_UNLOCKED"));

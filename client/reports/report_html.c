@@ -312,17 +312,22 @@ static void print_sessions(FILE *out, const json_t *document)
 
 static void print_roles(FILE *out, const json_t *roles)
 {
-    static const char *const titles[] = {"Member", "Roles", "Note"};
+    static const char *const titles[] = {"Member", "Roles", "Owner", "Until", "Note"};
+    char until[AUDIT_CLOCK_SIZE];
     size_t i;
     json_t *row;
     fputs("<h3>Roles</h3>\n", out);
-    html_table(out, 3, titles);
+    html_table(out, 5, titles);
     json_array_foreach(roles, i, row)
     {
         char *names = audit_join(audit_member(row, "roles"), ", ");
-        const char *cells[] = {audit_text(row, "member"), names,
-                               json_is_true(audit_member(row, "wide")) ? "for many principals" : ""};
-        html_cells(out, 3, cells);
+        const char *cells[] = {audit_text(row, "member"), names, audit_text(row, "term.owner"),
+                               audit_member(row, "term") != NULL ? audit_clock(audit_number(row, "term.ends_ms"), until)
+                                                                 : "",
+                               audit_number(row, "term.kept_until_ms") != 0 ? "over, and kept as the last way in"
+                               : json_is_true(audit_member(row, "wide"))    ? "for many principals"
+                                                                            : ""};
+        html_cells(out, 5, cells);
         free(names);
     }
     html_table_end(out);

@@ -1,5 +1,6 @@
 /* The document as plain text. External text goes through output_text. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -93,6 +94,19 @@ static void print_standing(FILE *out, const json_t *document)
         fputs("  roles for many: ", out);
         output_text(out, audit_text(row, "member"));
         fputc('\n', out);
+    }
+    json_array_foreach(audit_member(standing, "roles"), i, row) if (audit_member(row, "term") != NULL)
+    {
+        char *roles = audit_join(audit_member(row, "term.roles"), ", ");
+        fputs("  power over Lapse: ", out);
+        output_text(out, audit_text(row, "member"));
+        fputs(" (", out);
+        output_text(out, roles);
+        fputs("), owner ", out);
+        output_text(out, audit_text(row, "term.owner"));
+        fprintf(out, ", until %s%s\n", audit_clock(audit_number(row, "term.ends_ms"), until),
+                audit_number(row, "term.kept_until_ms") != 0 ? ": OVER, and kept as the last way in" : "");
+        free(roles);
     }
     json_array_foreach(audit_member(standing, "eligibility"), i, row) if (json_is_true(audit_member(row, "wide")))
     {

@@ -368,6 +368,26 @@ tests:
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
+    input_series:
+      - {series: 'lapse_role_terms_ending{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseRolesEnding",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count(ALERTS{alertname="LapseRolesEnding",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_role_terms_kept{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorOver",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorOver",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
     # Tests begin at the Unix epoch; these backups are from before it, and 90,000 s and 90,001 s old in those minutes.
     input_series:
       - {series: 'lapse_last_backup_timestamp_seconds{instance="node1"}', values: -89460x9 -89401x60}

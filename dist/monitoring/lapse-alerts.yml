@@ -285,6 +285,25 @@ groups:
           summary: The newest backup is older than 25 hours, or there is none
           runbook: docs/OPERATIONS.md#lapsebackupold
 
+  # Who has power over Lapse itself
+  - name: lapse-power
+    rules:
+      - alert: LapseRolesEnding
+        expr: max by (cluster) (lapse_role_terms_ending) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Approvers, operators or auditors lose their roles within three weeks unless they are certified
+          runbook: docs/OPERATIONS.md#lapserolesending
+
+      - alert: LapseLastOperatorOver
+        expr: max by (cluster) (lapse_role_terms_kept) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An operator is past their end, and keeps the role only as the last way in
+          runbook: docs/OPERATIONS.md#lapselastoperatorover
+
   # Whether the evidence is complete, and true
   - name: lapse-audit
     rules:

@@ -37,6 +37,7 @@ lapse_result certificates_apply(struct apply *apply)
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_ROLES_CHANGED,
                                                  .member = command->principal,
                                                  .roles = roles_bound(&store->roles, command->principal),
-                                                 .scope = roles_scope(&store->roles, command->principal)});
+                                                 .scope = roles_scope(&store->roles, command->principal),
+                                                 .object = store_object(store, OBJECT_ROLE_TERM, command->principal)});
     return lapse_ok();
 }

@@ -86,6 +86,10 @@ static bool has_way_in(const struct store *store, struct slice member, enum othe
             (other == OTHER_PERSON && slice_equal(accounts_person(store, name), member)) ||
             !is_way_in(store, name, now_ms))
             continue;
+        /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
+        if (other == OTHER_NOT_OVER && roles_certificate_ends_ms(&store->roles, member) > now_ms &&
+            roles_certificate_ends_ms(&store->roles, name) <= now_ms)
+            continue;
         const struct object *object = other == OTHER_NOT_OVER ? find(store, name) : NULL;
         if (object == NULL || (term_of(object).kept_until_ms == 0 && !is_due(store, object, now_ms)))
             return true;
@@ -295,6 +299,7 @@ bool role_term_end(struct apply *apply, const struct object *object, const char 
     struct store *store = apply->store;
     struct role_term term = term_of(object);
     if (!is_kept(store, term.member, apply->now_ms)) {
+        movers_lost(apply, term.member);
         bind(apply, STORE_EVENT_ROLES_CHANGED, term.member, roles_bound(&store->roles, term.member) & ~POWER_ROLES,
              roles_scope(&store->roles, term.member), ended);
         return true;

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
+#include "client/include/lapse_governance.h"
 #include "client/lib/call.h"
 #include "client/text/value.h"
 #include "proto/policy/login.h"
@@ -305,11 +307,46 @@ static bool is_role(const char *name)
     return false;
 }
 
+static bool names_term(const struct cli *cli)
+{
+    return cli_given(cli, "owner") || cli_given(cli, "until") || cli_given(cli, "for") || cli_given(cli, "reason");
+}
+
+/* `ends_ms`: where no flag names an end. */
+static lapse_result send_term(struct cli *cli, const struct lapse_set_roles_args *roles, int64_t ends_ms,
+                              struct lapse_roles_change *done, struct lapse_error *error)
+{
+    const struct lapse_set_role_term_args args = {.request_id = roles->request_id,
+                                                  .binding = roles->binding,
+                                                  .owner = cli_text(cli, "owner"),
+                                                  .ends_ms = cli_given(cli, "until") ? cli_number(cli, "until")
+                                                             : cli_given(cli, "for") ? -cli_number(cli, "for")
+                                                                                     : ends_ms,
+                                                  .reason = cli_text(cli, "reason")};
+    struct lapse_change change;
+    if (args.owner != NULL)
+        nobody_tell(cli, LAPSE_LOCK_SUBJECT, args.owner);
+    lapse_result result = lapse_set_role_term(cli->client, &args, cli->timeout_ms, &change, error);
+    if (!lapse_is_ok(result))
+        return result;
+    *done = (struct lapse_roles_change){change.epoch, change.revision, change.time_ms};
+    lapse_change_free(&change);
+    return result;
+}
+
 static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
 {
+    const bool certifies = cli->command == &command_cluster_roles_certify;
     struct lapse_roles_change change;
     struct lapse_error error;
-    if (!lapse_is_ok(lapse_set_roles(cli->client, args, cli->timeout_ms, &change, &error))) {
+    if (cli_given(cli, "until") && cli_given(cli, "for"))
+        return cli_usage_error(cli, "name the end with --until or --for, not with both");
+    if (cli_given(cli, "for") && cli_number(cli, "for") == 0)
+        return cli_usage_error(cli, "--for must be longer than 0; to end roles now, set the others or use --remove");
+    lapse_result result = certifies || names_term(cli)
+                              ? send_term(cli, args, certifies ? -LIMIT_ROLE_TERM_MS_DEFAULT : 0, &change, &error)
+                              : lapse_set_roles(cli->client, args, cli->timeout_ms, &change, &error);
+    if (!lapse_is_ok(result)) {
         /* There are no roles to take away: the name may be mistyped. */
         int code = cli_fail(&error);
         if (error.code != LAPSE_NOT_FOUND)
@@ -332,6 +369,28 @@ static bool names_enforcer(const struct cli *cli)
     return false;
 }
 
+/* Roles are for callers, and these are people or have a SPIFFE ID: nobody ever calls as "workload:NAME". */
+static int check_kind(struct cli *cli, const char *member)
+{
+    static const char *const kinds[] = {"user:", "group:", "spiffe:", "lapse:"};
+    const char *colon = strchr(member, ':');
+    struct lapse_cluster_status status;
+    struct lapse_error error;
+    for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
+        if (colon == NULL || strncasecmp(member, kinds[i], strlen(kinds[i])) == 0)
+            return CLI_OK;
+    if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
+        return cli_fail(&error);
+    const char *domains = status.domains[0] != '\0' ? status.domains : "DOMAIN";
+    fprintf(stderr,
+            "lapse: no certificate is called %s, so nobody would get these roles: a workload goes by its SPIFFE ID.\n"
+            "Did you mean spiffe://%.*s/%.*s/%s?\nNothing was changed. If the name is right, repeat the command with "
+            "--yes.\n",
+            member, (int)strcspn(domains, " "), domains, (int)(colon - member), member, colon + 1);
+    lapse_cluster_status_free(&status);
+    return CLI_NOBODY;
+}
+
 /* A principal may get roles before the first login, so an unknown name is only reported. A prefix must match somebody,
  * unless --yes is given. An unknown group is always reported: a typing error would go unnoticed. */
 static int check_member(struct cli *cli)
@@ -340,6 +399,9 @@ static int check_member(struct cli *cli)
     char one_form[CLI_TARGET_SIZE];
     if (cli_given(cli, "remove"))
         return CLI_OK;
+    int code = cli_given(cli, "yes") ? CLI_OK : check_kind(cli, member);
+    if (code != CLI_OK)
+        return code;
     if (strchr(member, '*') != NULL)
         return nobody_check(cli, LAPSE_LOCK_SUBJECT, member, one_form);
     if (!cli_given(cli, "yes") || principal_is_group(slice_str(member)))
@@ -360,6 +422,8 @@ static int cmd_roles_set(struct cli *cli)
             return cli_usage_error(cli,
                                    "\"%s\" is not a role: requester, approver, operator, auditor, enforcer, prober",
                                    cli->operands[i]);
+    if (cli_given(cli, "remove") && names_term(cli))
+        return cli_usage_error(cli, "--remove ends the roles now: leave out --owner, --until, --for and --reason");
     if (cli_given(cli, "scope") && !names_enforcer(cli))
         return cli_usage_error(cli, "--scope is for an enforcer: what it may guard");
     int code = check_member(cli);
@@ -370,6 +434,11 @@ static int cmd_roles_set(struct cli *cli)
     code = send_roles(cli, &args);
     cli_list_free(scope, args.binding.n_scope);
     return code;
+}
+
+static int cmd_roles_certify(struct cli *cli)
+{
+    return send_roles(cli, &(struct lapse_set_roles_args){cli_text(cli, "request-id"), {.member = cli->operands[0]}});
 }
 
 /* Prints the resulting cluster time. */
@@ -547,17 +616,31 @@ const struct cli_command command_cluster_roles_list = {
     "cluster roles list", "", 0, 0, "list everybody's roles", NULL, NULL, roles_list_examples, cmd_roles_list, true, .reads = true};
 
 #define ROLES "requester approver operator auditor enforcer prober"
+#define TERM_FLAGS \
+    {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "who answers for the roles approver, operator and auditor; otherwise as before, or you"}, \
+    {.name = "until", .value = "TIME", .kind = CLI_TIME, .help = "when these roles end, at most 366 days away"}, \
+    {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "the same as a duration, for example 90d"}, \
+    REASON_FLAG
 static const struct cli_flag roles_set_flags[] = {
     {.name = "remove", .kind = CLI_SWITCH, .help = "take all roles away"},
     {.name = "scope", .value = "RESOURCE,...", .kind = CLI_LIST, .help = "the paths or subtrees that an enforcer may guard; otherwise everything"},
+    TERM_FLAGS,
     YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_set_examples) = {
     {"a proxy that may guard one part of the resources", "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'", OPERATOR, NULL, 0},
+    {"an auditor for the yearly audit", "lapse cluster roles set user:audit1 auditor --owner user:oncall --for 60d --yes", OPERATOR, NULL, 0},
     {"a team of approvers, by prefix, before any of them has logged in", "lapse cluster roles set 'user:lead-*' approver --yes", OPERATOR, NULL, 0},
     {"the team is dissolved", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_set = {
     "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
-    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". Needs the role operator.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
+    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles terms). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
+
+static const struct cli_flag roles_certify_flags[] = {TERM_FLAGS, REQUEST_ID_FLAG, END};
+EXAMPLES(roles_certify_examples) = {
+    {"for another half a year", "lapse cluster roles certify user:oncall --for 180d --reason \"still on call\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_cluster_roles_certify = {
+    "cluster roles certify", "MEMBER", 1, 1, "certify that an approver, operator or auditor still needs the role",
+    "Gives the binding a new end, in 365 days unless you name one, and answers the campaigns under way. You can't certify your own. Needs the standing role operator.", roles_certify_flags, roles_certify_examples, cmd_roles_certify, true};
 
 EXAMPLES(register_certificate_examples) = {
     {"once for each of the two certificates", "lapse cluster register-certificate", OPERATOR, NULL, 0}, NO_EXAMPLES};

@@ -8,6 +8,7 @@
 #include "client/cli/output.h"
 #include "client/include/lapse_governance.h"
 #include "client/text/value.h"
+#include "proto/policy/power.h"
 
 /* ---- changes */
 
@@ -90,12 +91,19 @@ static int cmd_campaign_start(struct cli *cli)
                                                           .reason = cli_text(cli, "reason")}};
     struct lapse_change change;
     struct lapse_error error;
+    bool takes_roles = n_resources == 0;
+    for (size_t i = 0; i < n_resources; i++)
+        takes_roles = takes_roles || power_overlaps(slice_str(resources[i]));
     lapse_result result = lapse_start_campaign(cli->client, &args, cli->timeout_ms, &change, &error);
     cli_list_free(members, n_members);
     cli_list_free(resources, n_resources);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     (void)output_change(cli, cli->operands[0], "has begun", &change);
+    if (takes_roles)
+        fputs("Note: approvers, operators and auditors in its scope lose these roles unless they are certified: see "
+              "`lapse cluster roles terms`.\n",
+              stderr);
     return check_scope(cli);
 }
 
@@ -208,7 +216,7 @@ EXAMPLES(campaign_start_examples) = {
     {"eligibility that nobody certifies within two weeks ends",
      "lapse campaign start 2026-q1 --due +14d --resource 'k8s/prod/*' --reason \"quarterly recertification\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_campaign_start = {
-    "campaign start", "NAME", 1, 1, "start a recertification: ask which eligibility is still needed", "Eligibility in its scope that existed at its start and is not certified by --due ends. Eligibility of a prefix is in scope if one --member covers all of that prefix. Needs the role operator.",
+    "campaign start", "NAME", 1, 1, "start a recertification: ask which eligibility is still needed", "Eligibility in its scope that existed at its start and is not certified by --due ends. Eligibility of a prefix is in scope if one --member covers all of that prefix. The same goes for standing approvers, operators and auditors: their resources are lapse/roles/NAME. Needs the standing role operator.",
     campaign_start_flags, campaign_start_examples, cmd_campaign_start, true};
 
 EXAMPLES(campaign_list_examples) = {

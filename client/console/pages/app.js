@@ -5,9 +5,10 @@
 //   ui, route, policy               parts of pages; where one is; what policies will say
 //   my_access, request, ...         a page each
 
-import { html, render, useErrorBoundary } from './preact.js';
+import { html, render, useEffect, useErrorBoundary } from './preact.js';
 import * as live from './live.js';
 import { useValue } from './observable.js';
+import { ROLES } from './policy.js';
 import { link, route } from './route.js';
 import * as session from './session.js';
 import { person, plain } from './text.js';
@@ -65,6 +66,9 @@ function toContent(event) {
 function Side({ me, at }) {
   const { waiting = [], reviews } = useWaiting();
   const count = waiting.length + reviews.length;
+  useEffect(() => live.listen(({ event }) => {
+    if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.learn(); // a role begins or ends
+  }), [me.name]);
   const pages = PAGES.filter(page => !page.roles || session.hasRole(me, ...page.roles));
   return html`
     <header class="side">

@@ -3,6 +3,7 @@
 import { html, useEffect, useState } from './preact.js';
 import { callNode } from './api.js';
 import { useAnswer } from './data.js';
+import { Power, termAlarms, useTerms } from './power.js';
 import { info } from './session.js';
 import { count, list, plain, prose, shown } from './text.js';
 import { date, duration, moment, now } from './time.js';
@@ -17,14 +18,16 @@ export function Cluster() {
   const { answer: status, error } = useAnswer('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
   const { answer } = useAnswer('Enforcement/ListPoints', {}, { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS });
   const each = useEachNode();
+  const terms = useTerms();
   if (!status) return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
   const points = answer?.points ?? [];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
-    <${Alarms} of=${[...(error ? [`The cluster doesn't answer: ${plain(error.message)}`] : []), ...alarmsOf(status, each, points)]} />
+    <${Alarms} of=${[...(error ? [`The cluster doesn't answer: ${plain(error.message)}`] : []), ...alarmsOf(status, each, points), ...termAlarms(terms)]} />
     <${Figures} status=${status} points=${points} />
     <${Nodes} status=${status} each=${each} />
-    ${answer && html`<${Points} points=${points} />`}`;
+    ${answer && html`<${Points} points=${points} />`}
+    <${Power} terms=${terms} />`;
 }
 
 /** Calls `ask` now and every `ms` in which somebody looks, until the component is gone. */

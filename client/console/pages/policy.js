@@ -3,6 +3,11 @@
 
 const DEFAULT_MAX_MS = 30 * 24 * 3600_000;
 
+/** The resources of the roles approver, operator and auditor begin so. Only a rule that names one exactly gives the role. */
+export const ROLES = 'lapse/roles/';
+const isRole = resource => ['approver', 'operator', 'auditor'].some(role => resource === ROLES + role);
+const ROLE_MS = 2 * 3600_000, ROLE_MAX_MS = 24 * 3600_000;
+
 /** What holds as long as there is no policy. */
 const BUILT_IN = { name: '', description: 'No policy is in force: you may ask for anything, and one approver decides.' };
 
@@ -27,7 +32,9 @@ export function rulesOf(policies) {
   return rules.length > 0 ? rules : [BUILT_IN];
 }
 
-export const longest = rule => rule.max_duration_ms || DEFAULT_MAX_MS;
+export const longest = rule => (rule.resources?.every(isRole)
+  ? Math.min(rule.max_duration_ms || ROLE_MS, ROLE_MAX_MS)
+  : rule.max_duration_ms || DEFAULT_MAX_MS);
 
 function denies(rule, { resource, actions }) {
   const isAbout = !rule.actions || actions.some(action => rule.actions.includes(action));
@@ -35,7 +42,9 @@ function denies(rule, { resource, actions }) {
 }
 
 function allows(rule, { resource, actions, emergency }) {
-  const isAbout = !rule.resources || rule.resources.some(pattern => covers(pattern, resource));
+  const isAbout = isRole(resource)
+    ? Boolean(rule.resources?.includes(resource))
+    : !rule.resources || rule.resources.some(pattern => covers(pattern, resource));
   const isWithin = !rule.actions || actions.every(action => rule.actions.includes(action));
   return !rule.deny && Boolean(rule.break_glass) === emergency && isAbout && isWithin;
 }

@@ -165,7 +165,7 @@ export function findDraft() {
 // ---- Who one is
 
 /** Asks who we are. While the cluster can't say it, what was known stays. */
-async function learn() {
+export async function learn() {
   const answer = await ask('/console/info').then(it => it.json()).catch(() => null);
   if (answer === null) return;
   if (token) sessionStorage.setItem(KEY, token);

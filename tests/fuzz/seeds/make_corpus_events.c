@@ -337,6 +337,15 @@ static void used(struct story *story)
     tell_seed(story, "record-use", fixture_record_use(3, (struct use_batch){.sequence = 1, .through_ms = T0}, 53, use));
 }
 
+static void role_term(struct story *story)
+{
+    struct command command = by_ops(COMMAND_SET_ROLE_TERM, "user:ops", "for the yearly audit");
+    command.member = slice_str("group:auditors");
+    command.roles = ROLE_AUDITOR;
+    command.until_ms = -LIMIT_ROLE_TERM_BRIEF_MS;
+    tell_seed(story, "set-role-term", command);
+}
+
 static void new_epoch(struct story *story)
 {
     const uint64_t epoch = epoch_after(store_epoch(story->store), 0, 1);
@@ -406,6 +415,7 @@ void seed_events(void)
     owned_point(&story);
     far_nodes(&story);
     door(&story);
+    role_term(&story);
     standing(&story);
     used(&story);
     new_epoch(&story);

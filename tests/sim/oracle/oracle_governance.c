@@ -245,7 +245,7 @@ static void eligibility_event(struct governance_model *model, const struct store
     model->counts.eligibilities++;
 }
 
-/* Members are requesters here, and a campaign reviews all of them or everybody. */
+/* Members are requesters here, and a campaign reviews all of them. */
 static void campaign_ended(struct governance_model *model, const struct store_event *event)
 {
     struct campaign campaign;

@@ -39,7 +39,7 @@ static enum command_type draw_kind(struct sim *sim)
                  {COMMAND_CERTIFY, 6},        {COMMAND_REMOVE_ELIGIBILITY, 2},
                  {COMMAND_START_CAMPAIGN, 4}, {COMMAND_CLOSE_CAMPAIGN, 1},
                  {COMMAND_CLOSE_REVIEW, 25},  {COMMAND_SET_TOKEN, 12},
-                 {COMMAND_SET_ROLES, 4},      {COMMAND_SET_DOMAIN, 1},
+                 {COMMAND_SET_ROLES, 4}, {COMMAND_SET_ROLE_TERM, 3},      {COMMAND_SET_DOMAIN, 1},
                  {COMMAND_REPORT_STANDING, 4}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
@@ -207,6 +207,10 @@ void governance_next(struct governance *governance, struct workload_op *op, cons
     } else if (command->type == COMMAND_SET_ROLES) {
         command->text = (struct slice){0};
         draw_roles(sim, op);
+    } else if (command->type == COMMAND_SET_ROLE_TERM) {
+        command->member = slice_str("user:stand-in");
+        command->roles = sim_chance(sim, 500000) ? ROLE_AUDITOR : ROLE_AUDITOR | ROLE_OPERATOR;
+        command->until_ms = -sim_between(sim, 100, 3000);
     } else if (command->type == COMMAND_LOCK) {
         op->lock_kind = draw_lock(sim, op);
         op->wait = op->lock_kind == LOCK_POINT ? 0 : draw_wait(sim);
@@ -392,8 +396,10 @@ static void fill_campaign(struct sim *sim, struct workload_op *op, int64_t now_m
     struct campaign campaign = {.name = name_object(op, "c", sim_below(sim, CAMPAIGNS)),
                                 .due_ms = now_ms + sim_between(sim, 100, 3000),
                                 .reason = slice_str("each quarter")};
+    /* Never the approvers: they would lapse, and nothing would be approved any more. */
+    campaign.members[campaign.n_members++] = slice_str("user:req*");
     if (sim_chance(sim, 500000)) {
-        campaign.members[campaign.n_members++] = slice_str("user:req*");
+        campaign.members[campaign.n_members++] = slice_str("user:stand-in");
     }
     if (sim_chance(sim, 500000)) {
         campaign.resources[campaign.n_resources++] = slice_str(PICK(sim, scopes));

@@ -11,9 +11,11 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/governance/rules.h"
 #include "tests/unit/store/random/random_commands.h"
+#include "tests/unit/store/way_in.h"
 #include "tests/unit/unit.h"
 
 #define MISSED_MAX 400u
@@ -120,7 +122,10 @@ static enum lapse_code apply(struct world *world, const struct command *command)
     uint64_t revision = store_revision(world->store);
     struct store_outcome foreseen;
     bool would = ask(world, command, &foreseen);
+    bool had_way_in = store_level(world->store) >= LEVEL_POWER && fixture_has_way_in(world->store);
     store_apply(world->store, command, world->commands.now_ms, keep_head, &world->head, &outcome);
+    expect(!had_way_in || fixture_has_way_in(world->store), "seed %llu: command %d takes the last way in",
+           (unsigned long long)world->seed, command->type);
     compare_foreseen(world, command, would, &foreseen, &outcome);
     store_apply(world->twin, command, world->commands.now_ms, keep_head, &world->twin_head, &twin);
     compare(world, command, &outcome, &twin);

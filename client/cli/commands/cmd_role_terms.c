@@ -1,0 +1,84 @@
+/* lapse cluster roles terms: who answers for the standing roles approver, operator and auditor, and when they end. */
+#include <string.h>
+
+#include "base/check.h"
+#include "client/cli/command.h"
+#include "client/cli/lists.h"
+#include "client/include/lapse_governance.h"
+#include "client/text/value.h"
+#include "proto/command/event.h"
+#include "proto/policy/eligibility.h"
+#include "proto/policy/power.h"
+
+static bool waits_for(const struct lapse_campaign *campaign, const struct lapse_role_term *term)
+{
+    struct campaign scope = {0};
+    struct eligibility item = {.member = slice_str(term->member)};
+    for (; scope.n_members < campaign->n_members && scope.n_members < ARRAY_LEN(scope.members); scope.n_members++)
+        scope.members[scope.n_members] = slice_str(campaign->members[scope.n_members]);
+    for (; scope.n_resources < campaign->n_resources && scope.n_resources < ARRAY_LEN(scope.resources);
+         scope.n_resources++)
+        scope.resources[scope.n_resources] = slice_str(campaign->resources[scope.n_resources]);
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
+        for (size_t i = 0; i < term->n_roles && i < POWER_N_ROLES; i++)
+            if (strcmp(term->roles[i], role_name(role)) == 0)
+                item.resources[item.n_resources++] = power_resource_of(role);
+    return term->revision < campaign->revision && campaign_takes(&scope, &item);
+}
+
+struct listing {
+    struct output_table *table;
+    struct lapse_campaign_list campaigns;
+};
+
+static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    const struct listing *listing = arg;
+    const struct lapse_role_term *term = item;
+    const struct lapse_campaign *campaigns = listing->campaigns.campaigns, *first = NULL;
+    char time[96];
+    (void)error;
+    for (size_t i = 0; i < listing->campaigns.n_campaigns; i++)
+        if (campaigns[i].due_ms < (first != NULL ? first->due_ms : term->ends_ms) && waits_for(&campaigns[i], term))
+            first = &campaigns[i];
+    value_format_time(first != NULL ? first->due_ms : term->ends_ms, now_ms, time, sizeof time);
+    output_table_texts(listing->table, term->member, NULL);
+    output_table_words(listing->table, term->roles, term->n_roles, "");
+    output_table_texts(listing->table, term->owner, time, term->set_by, NULL);
+    if (term->kept_until_ms != 0)
+        output_table_texts(listing->table, "OVER: kept as the last way in", NULL);
+    else if (first != NULL)
+        output_table_cell(listing->table, "campaign %s waits for its certification", first->name);
+    else
+        output_table_texts(listing->table, term->reason, NULL);
+    return lapse_ok();
+}
+
+static int cmd_terms(struct cli *cli)
+{
+    static const char *const titles[] = {"MEMBER", "ROLES", "OWNER", "ENDS", "CERTIFIED", "NOTE"};
+    const struct lapse_list_objects_args args = {.page_token = cli->page_token}, all = {.page_size = LIMIT_PAGE};
+    struct listing listing;
+    struct lapse_error error;
+    if (cli_output(cli) == CLI_JSON || cli_output(cli) == CLI_ID)
+        return cli_list_print(cli, &cli_role_terms, &args, &(struct cli_table){ARRAY_LEN(titles), titles});
+    if (!lapse_is_ok(lapse_list_campaigns(cli->client, &all, cli->timeout_ms, &listing.campaigns, &error)))
+        return cli_fail(&error);
+    listing.table = output_table_new(ARRAY_LEN(titles), titles);
+    lapse_result result = cli_list_each(cli, &cli_role_terms, &args, add_term, &listing, &error);
+    if (lapse_is_ok(result))
+        output_table_print(listing.table, cli->out,
+                           "No terms: they begin with feature level 4 (lapse cluster upgrade).");
+    output_table_free(listing.table);
+    lapse_campaign_list_free(&listing.campaigns);
+    return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+}
+
+/* clang-format off */
+EXAMPLES(terms_examples) = {
+    {"who has standing power, and until when", "lapse cluster roles terms", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_cluster_roles_terms = {
+    "cluster roles terms", "", 0, 0, "list owner and end of the standing approvers, operators and auditors",
+    "ENDS is the binding's own end, or that of a campaign which waits for its certification. Who has one of these roles for a few hours: lapse list --resource 'lapse/roles/*'. Needs the role operator or auditor.",
+    NULL, terms_examples, cmd_terms, true, .reads = true};
+/* clang-format on */

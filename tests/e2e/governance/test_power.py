@@ -1,0 +1,142 @@
+#!/usr/bin/python3
+"""Lapse's own power isn't standing: roles by request and approval, and standing ones with an owner and an end."""
+
+import json
+import pathlib
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+
+from harness import DOMAIN, Cluster, eventually, grpc, message, principal, refused
+
+DENIED = grpc.StatusCode.PERMISSION_DENIED
+RULES = [{"name": "roles", "requesters": ["user:dev*"], "resources": [f"lapse/roles/{role}" for role in ("approver", "auditor", "operator")]},
+         {"name": "all", "requesters": ["user:dev*"], "resources": ["*"]}]
+
+
+class Power(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(nodes=1)
+        cls.cluster.__enter__()
+        cls.cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": RULES})
+        cls.node = cls.cluster.nodes[0]
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.__exit__(None, None, None)
+
+    def become(self, role, duration_ms=600_000):
+        asked = self.cluster.grants("dev2", "Request", subject=principal("dev2"), resource=f"lapse/roles/{role}", actions=["use"],
+                                    justification="INC-7", duration_ms=duration_ms)
+        return self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id).grant
+
+    def terms(self):
+        return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "terms", "--output", "json").splitlines())}
+
+    def test_a_revocation_ends_the_backup_the_audit_stream_and_the_sight_of_a_temporary_operator(self):
+        cluster = self.cluster
+        with refused(self, DENIED, "only operators"):
+            cluster.call("dev2", "Cluster", "Backup")
+        watch = cluster.watch("dev2")
+        self.addCleanup(watch.cancel)
+        next(watch)
+        grant = self.become("operator")
+        eventually("the metric counts it", lambda: self.node.metric("lapse_role_grants") == 1)
+        self.assertIn("temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2))
+        backup = cluster.call("dev2", "Cluster", "Backup")
+        tail = cluster.stub("dev2", "Audit").Tail(message("Audit", "Tail")(from_revision=1), timeout=180)
+        self.addCleanup(tail.cancel)
+        next(tail)
+        before = cluster.request_active(resource="db/before")
+        next(told for told in watch if told.event.grant.id == before.id)
+
+        revoked = cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="done")
+        after = cluster.request_active(resource="db/after")
+        with refused(self, DENIED, "only operators"):
+            cluster.call("dev2", "Cluster", "Backup", backup_id=backup.backup_id)
+        with refused(self, DENIED, "only operators and auditors"):
+            for told in tail:
+                self.assertLess(told.record.revision, revoked.revision)
+        own = cluster.grants("dev2", "Request", subject=principal("dev2"), resource="db/own", actions=["read"], justification="mine", duration_ms=1000)
+        for told in watch:
+            self.assertNotEqual(told.event.grant.id, after.id)
+            if told.event.grant.id == own.grant.id:
+                break
+
+    def test_a_bulk_revocation_ends_the_sight_of_a_temporary_auditor_before_the_grants_own_event(self):
+        cluster = self.cluster
+        others = cluster.request_active(resource="lapse/other")
+        grant = self.become("auditor")
+        watch = cluster.watch("dev2")
+        self.addCleanup(watch.cancel)
+        next(watch)
+        cluster.grants("operator", "RevokeMatching", filter={"resource": "lapse/*"}, reason="incident")
+        for told in watch:
+            self.assertNotEqual(told.event.grant.id, others.id)
+            if told.event.grant.id == grant.id:
+                break
+
+    def test_G3_a_node_that_is_cut_off_ends_the_role_by_its_own_clock(self):
+        with Cluster(nodes=2) as cluster:
+            self.cluster = cluster
+            cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": RULES})
+            listed = lambda: cluster.stub("dev2", "Cluster").ListRoles(  # noqa: E731
+                message("Cluster", "ListRoles")(), metadata=[("lapse-stale", "1")], timeout=60)
+
+            def is_denied():
+                try:
+                    listed()
+                except grpc.RpcError as error:
+                    return error.code() == DENIED
+                return False
+            grant = self.become("auditor", duration_ms=2500)
+            cluster.nodes[1].kill()
+            eventually("the role ends without a quorum", is_denied)
+            self.assertGreaterEqual(cluster.status(cluster.nodes[0]).time_ms, grant.deadline_ms)
+
+    def test_a_standing_role_lapses_at_its_end_with_a_record(self):
+        cluster = self.cluster
+        cluster.said("operator", "cluster", "roles", "set", principal("stranger"), "auditor", "requester", "--owner", "OnCall", "--for", "1s")
+        eventually("it lapses", lambda: "user:stranger" not in self.terms())
+        with refused(self, DENIED, "only operators and auditors"):
+            cluster.call("stranger", "Cluster", "ListRoles")
+
+        def lapsed():
+            records = cluster.said("auditor", "audit", "query", "--subject", "user:stranger", "--output", "json")
+            return "EXPIRED" in records and records
+        self.assertIn('"owner":"user:oncall"', eventually("it is on record", lapsed).replace(" ", ""))
+
+    def test_standing_roles_are_in_campaigns_metrics_and_the_report_also_after_a_restart(self):
+        cluster = self.cluster
+        self.assertEqual({"user:operator", "user:oncall", "user:auditor"} - set(self.terms()), set())
+        started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
+        self.assertIn("cluster roles terms", started.stderr)
+        self.assertRegex(cluster.said("auditor", "cluster", "roles", "terms"), r"user:oncall .* campaign q1 waits")
+        eventually("the metric warns", lambda: self.node.metric("lapse_role_terms_ending") == 1)
+        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--for", "90d", "--owner", "user:dev1")
+        self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "terms"))
+        eventually("the warning is over", lambda: self.node.metric("lapse_role_terms_ending") == 0)
+        self.assertRegex(cluster.lapse("auditor", "report", code=None).stdout, r"power over Lapse: user:oncall \(approver\), owner user:dev1, until \d{4}")
+        self.assertRegex(cluster.lapse("auditor", "report", "--format", "html", code=None).stdout, r"user:oncall</td><td[^>]*>approver</td><td[^>]*>user:dev1")
+        terms = self.terms()
+        self.node.kill()
+        self.node.start()
+        cluster.wait_ready()
+        cluster.__dict__.pop("_channels")
+        self.assertEqual(self.terms(), terms)
+
+    def test_each_wrong_use_is_explained(self):
+        def said(*args, code):
+            return self.cluster.said("operator", "cluster", "roles", *args, code=code)
+        self.assertIn("their own", said("certify", "user:operator", code=2))
+        self.assertIn("last operator", said("set", "user:operator", "operator", "--for", "1d", code=5))
+        self.assertIn("--until or --for", said("certify", "user:oncall", "--for", "1d", "--until", "+1d", code=64))
+        self.assertIn("--remove", said("set", "user:oncall", "--remove", "--for", "1d", code=64))
+        self.assertIn("only the roles", said("set", "user:dev1", "requester", "--for", "1d", code=5))
+        self.assertIn(f"spiffe://{DOMAIN}/workload/proxy1", said("set", "workload:proxy1", "enforcer", code=6))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,309 @@
+/* Roles by grants: how one gets them and how not, when they end, and that nobody makes them last. */
+#include "proto/policy/eligibility.h"
+#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/unit.h"
+
+#define TEMP "user:req1"
+
+static struct store *store;
+
+static void begin(void)
+{
+    store = power_store();
+}
+
+static void end(void)
+{
+    store_free(store);
+}
+
+TestSuite(role_grants, .init = begin, .fini = end);
+
+static void must(struct command command)
+{
+    struct store_outcome outcome = fixture_apply(store, command, T0);
+    expect_eq(outcome.error.code, LAPSE_OK, "command %d: %s", command.type, outcome.error.message);
+}
+
+static void denied(struct command command, const char *word)
+{
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, word);
+}
+
+static void get(struct command request)
+{
+    struct command approve = fixture_about(COMMAND_APPROVE, 0, "user:app1");
+    approve.grant = request.grant;
+    must(request);
+    must(approve);
+}
+
+static struct command policy_named(const char *name, struct policy_rule rule)
+{
+    struct buf value;
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(policy_encode(&(struct policy){.name = slice_str(name), .rules = &rule, .n_rules = 1}, &value)));
+    const struct command command = {.type = COMMAND_APPLY_POLICY, .value = keep(&value)};
+    buf_free(&value);
+    return sent_by("user:ops", command);
+}
+
+static struct command make_eligible(const char *name, const char *member, const char *resource)
+{
+    const struct eligibility eligibility = {.name = slice_str(name),
+                                            .member = slice_str(member),
+                                            .resources = {slice_str(resource)},
+                                            .n_resources = 1,
+                                            .expires_ms = T0 + DAY_MS};
+    struct buf value;
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(eligibility_encode(&eligibility, &value)));
+    const struct command command = {.type = COMMAND_PUT_ELIGIBILITY, .value = keep(&value)};
+    buf_free(&value);
+    return sent_by("user:ops", command);
+}
+
+static struct command about_name(enum command_type type, const char *name)
+{
+    return (struct command){.type = type, .principal = slice_str(TEMP), .name = slice_str(name)};
+}
+
+Test(role_grants, G3_each_role_holds_from_its_approval_to_its_deadline_also_after_a_restore)
+{
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1) {
+        must(ask_for_role(role, TEMP, role));
+        expect_eq(power_at(store, TEMP, T0) & role, 0);
+        must(fixture_about(COMMAND_APPROVE, role, "user:app1"));
+        expect_eq(power_at(store, TEMP, T0) & role, role);
+    }
+    struct store *was = store;
+    store = restored_from(was);
+    store_free(was);
+    expect_eq(power_at(store, TEMP, T0 + HOUR_MS - 1), POWER_ROLES);
+    expect_eq(power_at(store, TEMP, T0 + HOUR_MS), 0);
+    expect_eq(power_at(store, "user:req2", T0), 0);
+    const struct command lock = sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:dev1", 0));
+    expect_eq(fixture_apply(store, lock, T0 + HOUR_MS - 1).error.code, LAPSE_OK);
+    expect_eq(fixture_apply(store, lock, T0 + HOUR_MS).error.code, LAPSE_PERMISSION_DENIED, "without any ADVANCE");
+    catch_up_to(store, T0 + HOUR_MS);
+}
+
+Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_at_once)
+{
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must(lock_on(LOCK_RESOURCE, "lapse/*", 0));
+    expect_eq(power_at(store, TEMP, T0), 0);
+    must(lift_lock("resource:lapse/*"));
+    must(lock_on(LOCK_SUBJECT, TEMP, 0));
+    expect_eq(power_at(store, TEMP, T0), 0);
+    must(lift_lock("subject:" TEMP));
+    expect_eq(power_at(store, TEMP, T0), ROLE_OPERATOR);
+    must(fixture_about(COMMAND_REVOKE, 1, "user:app1"));
+    expect_eq(power_at(store, TEMP, T0), 0);
+
+    get(ask_for_role(2, TEMP, ROLE_OPERATOR));
+    must(sent_by("user:ops", (struct command){.type = COMMAND_REVOKE_MATCHING,
+                                              .filter.resource = slice_str("*"),
+                                              .text = slice_str("incident")}));
+    expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "its own event is still to come");
+    expect_eq(power_at(store, TEMP, T0), 0);
+}
+
+Test(role_grants, neither_the_built_in_rule_nor_a_pattern_gives_one)
+{
+    struct command wide = ask_for_role(1, TEMP, ROLE_OPERATOR);
+    static const char *const patterns[] = {"*", "lapse/*", "lapse/roles/*"};
+    for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
+        must(policy_named("test", governed_rule("wide", patterns[i])));
+        denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a pattern never gives a role");
+        wide.grant = fixture_id(1 + i);
+        wide.terms.resource = slice_str(patterns[i]);
+        get(wide);
+        expect_eq(power_at(store, TEMP, T0), 0, "a grant for %s", patterns[i]);
+    }
+    must(sent_by("user:ops", about_name(COMMAND_REMOVE_POLICY, "test")));
+    denied(ask_for_role(9, TEMP, ROLE_OPERATOR), "a role needs a policy");
+}
+
+Test(role_grants, an_eligibility_must_name_the_role)
+{
+    struct policy_rule rule = governed_rule("roles", ALL_ROLES);
+    rule.eligibility = true;
+    must(policy_named("test", rule));
+    must(make_eligible("all", TEMP, "*"));
+    expect_refused(store, ask_for_role(1, TEMP, ROLE_OPERATOR), LAPSE_FAILED_PRECONDITION, "eligibility");
+    must(make_eligible("on-call", TEMP, "lapse/roles/operator"));
+    must(ask_for_role(1, TEMP, ROLE_OPERATOR));
+}
+
+Test(role_grants, one_from_before_the_feature_level_gives_nothing)
+{
+    store_free(store);
+    store = store_of_people();
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must(ask_for_role(2, TEMP, ROLE_AUDITOR));
+    expect_eq(power_at(store, TEMP, T0), 0);
+    raise_level(store, LEVEL_POWER);
+    must(fixture_about(COMMAND_APPROVE, 2, "user:app1"));
+    struct store *restored = restored_from(store);
+    expect_eq(power_at(store, TEMP, T0) | power_at(restored, TEMP, T0), 0);
+    store_free(restored);
+    catch_up_to(store, T0 + DAY_MS);
+}
+
+Test(role_grants, it_is_not_derived_passed_on_bound_counted_or_turned_into_a_token)
+{
+    struct policy_rule rules[] = {governed_rule("roles", ALL_ROLES), governed_rule("all", "*")};
+    rules[0].delegation_depth = rules[1].delegation_depth = 2;
+    must(governed_policy(rules, 2));
+    struct command request = ask_for_role(1, TEMP, ROLE_OPERATOR);
+    request.terms.resource = slice_str("*");
+    get(request);
+#define WITH(change, word)                                                                                             \
+    request = ask_for_role(2, TEMP, ROLE_OPERATOR);                                                                    \
+    request.terms.change;                                                                                              \
+    denied(request, word)
+    WITH(parent = fixture_id(1), "not derived");
+    WITH(subject = slice_str("user:ops"), "somebody else");
+    WITH(max_uses = 1, "number of uses");
+    WITH(binding.spiffe_id = slice_str("spiffe://x/a"), "bound to nothing");
+    WITH(actions[0] = slice_str("read"), "one action");
+    get(ask_for_role(2, TEMP, ROLE_OPERATOR));
+    struct command token = fixture_about(COMMAND_SET_TOKEN, 2, TEMP);
+    token.value = key(1);
+    expect_not(fixture_apply(store, token, T0).error.code == LAPSE_OK);
+}
+
+Test(role_grants, it_lasts_two_hours_with_its_extensions_and_a_day_whatever_the_rule_says)
+{
+    struct command more = {.type = COMMAND_REQUEST, .grant = fixture_id(2), .principal = slice_str(TEMP)};
+    more.terms = (struct grant){.extends = fixture_id(1), .justification = slice_str("not done yet")};
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    more.terms.duration_ms = HOUR_MS + 1;
+    expect_refused(store, more, LAPSE_FAILED_PRECONDITION, "at most 2h");
+    more.terms.duration_ms = HOUR_MS;
+    get(more);
+    expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS - 1), ROLE_OPERATOR);
+    expect_eq(power_at(store, TEMP, T0 + 2 * HOUR_MS), 0);
+
+    struct policy_rule rule = governed_rule("roles", ALL_ROLES);
+    rule.max_duration_ms = 30 * DAY_MS;
+    must(policy_named("test", rule));
+    struct command request = ask_for_role(3, TEMP, ROLE_AUDITOR);
+    request.terms.duration_ms = DAY_MS + 1;
+    expect_refused(store, request, LAPSE_FAILED_PRECONDITION, "at most 1d");
+}
+
+Test(role_grants, break_glass_gives_it_at_once_with_a_review)
+{
+    struct policy_rule rule = governed_rule("emergency", "lapse/roles/operator");
+    struct command request = ask_for_role(1, TEMP, ROLE_OPERATOR);
+    rule.break_glass = rule.automatic = request.terms.break_glass = true;
+    must(policy_named("emergency", rule));
+    must(request);
+    expect_eq(power_at(store, TEMP, T0), ROLE_OPERATOR);
+    expect_not_null(store_object_at(store, OBJECT_REVIEW, 0));
+}
+
+Test(role_grants, one_subject_cannot_use_up_the_room_of_all)
+{
+    for (uint32_t i = 1; i <= LIMIT_ROLE_GRANTS_PER_SUBJECT; i++)
+        must(ask_for_role(i, TEMP, ROLE_OPERATOR));
+    expect_refused(store, ask_for_role(100, TEMP, ROLE_AUDITOR), LAPSE_RESOURCE_EXHAUSTED, "for roles");
+    must(ask_for_role(101, "user:req2", ROLE_OPERATOR));
+    must(fixture_about(COMMAND_CANCEL, 3, TEMP));
+    must(ask_for_role(100, TEMP, ROLE_AUDITOR));
+}
+
+Test(role_grants, a_temporary_approver_approves_access_but_no_role)
+{
+    struct policy_rule rules[] = {governed_rule("roles", ALL_ROLES), governed_rule("all", "*")};
+    rules[0].self_approval = true;
+    must(governed_policy(rules, 2));
+    get(ask_for_role(1, TEMP, ROLE_APPROVER));
+    must(ask_for_role(2, TEMP, ROLE_APPROVER));
+    must(ask_for_role(3, "user:req2", ROLE_APPROVER));
+    denied(fixture_about(COMMAND_APPROVE, 2, TEMP), "temporary approver");
+    denied(fixture_about(COMMAND_APPROVE, 3, TEMP), "temporary approver");
+
+    must(give_roles("user:app1", 0));
+    must(give_roles("user:app2", 0));
+    struct command request = sent_by("user:req2", fixture_request(4));
+    request.terms.subject = request.principal;
+    must(request);
+    must(fixture_about(COMMAND_APPROVE, 4, TEMP));
+    expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
+}
+
+Test(role_grants, a_temporary_operator_does_the_days_work)
+{
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must(sent_by(TEMP, give_roles("user:new", ROLE_REQUESTER)));
+    must(sent_by(TEMP, policy_named("orders", governed_rule("read", "db/*"))));
+    must(about_name(COMMAND_REMOVE_POLICY, "orders"));
+    must(sent_by(TEMP, make_eligible("orders", "user:new", "db/*")));
+    must(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:new", 0)));
+    must(sent_by(TEMP, lift_lock("subject:user:new")));
+    must(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", 0)));
+    must(sent_by(TEMP, offboard_one("user:new")));
+}
+
+Test(role_grants, a_temporary_operator_binds_no_power_by_name_prefix_group_or_account)
+{
+    static const char *const members[] = {TEMP, "user:req*", "group:theirs", "spiffe://x/theirs"};
+    const struct account account = {
+        .issuer = slice_str("corp"), .id = slice_str("theirs"), .person = slice_str("user:ops")};
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    for (size_t i = 0; i < ARRAY_LEN(members); i++)
+        for (uint32_t role = ROLE_APPROVER; role <= ROLE_PROBER; role <<= 1) {
+            denied(sent_by(TEMP, give_roles(members[i], ROLE_REQUESTER | role)), "temporary operator");
+            denied(sent_by(TEMP, give_term(members[i], role, -HOUR_MS)), "temporary operator");
+        }
+    denied(put_account(TEMP, &account), "temporary operator");
+    denied(sent_by(TEMP, put_issuer("theirs")), "temporary operator");
+    denied(about_name(COMMAND_FREE_NAME, "user:ops"), "temporary operator");
+    denied(about_name(COMMAND_SET_DOMAIN, "theirs.example"), "temporary operator");
+    denied(sent_by(TEMP, (struct command){.type = COMMAND_SET_TIME, .until_ms = T0 - DAY_MS, .count = 1}),
+           "temporary operator");
+}
+
+Test(role_grants, a_temporary_operator_changes_nothing_that_decides_who_gets_a_role)
+{
+    struct policy_rule automatic = governed_rule("mine", "lapse/roles/operator"), deny = governed_rule("never", "*");
+    automatic.automatic = deny.deny = true;
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    must(policy_named("never", deny));
+    must(make_eligible("on-call", "user:req2", "lapse/roles/operator"));
+    must(lock_on(LOCK_RESOURCE, "lapse/roles/approver", 0));
+    must(lock_on(LOCK_SUBJECT, "user:app2", 0));
+    denied(sent_by(TEMP, policy_named("mine", automatic)), "allows or denies a role");
+    denied(sent_by(TEMP, policy_named("never", governed_rule("other", "db/*"))), "allows or denies a role");
+    denied(about_name(COMMAND_REMOVE_POLICY, "test"), "allows or denies a role");
+    denied(sent_by(TEMP, make_eligible("mine", "user:req*", "lapse/roles/operator")), "eligible for a role");
+    struct command certify = about_name(COMMAND_CERTIFY, "on-call");
+    certify.until_ms = T0 + 100 * DAY_MS;
+    denied(certify, "eligible for a role");
+    denied(sent_by(TEMP, lift_lock("resource:lapse/roles/approver")), "keeps somebody from a role");
+    denied(sent_by(TEMP, lift_lock("subject:user:app2")), "keeps somebody from a role");
+    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app2", -1)), "keeps somebody from a role");
+}
+
+Test(role_grants, a_temporary_operator_gets_rid_of_no_standing_one)
+{
+    const struct account other = {
+        .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:ops-safe"), .person = slice_str("user:boss")};
+    must(give_roles("group:ops", ROLE_OPERATOR));
+    must(give_roles("user:ops-safe", ROLE_OPERATOR));
+    must(put_account("user:ops", &other));
+    must(log_in("user:by-group", 1, "group:ops"));
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    static const char *const operators[] = {"user:ops", "user:by-group", "user:boss"};
+    for (size_t i = 0; i < ARRAY_LEN(operators); i++) {
+        denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, operators[i], 0)), "shut a standing operator out");
+        denied(sent_by(TEMP, offboard_one(operators[i])), "shut a standing operator out");
+        denied(log_out(TEMP, operators[i]), "shut a standing operator out");
+    }
+    denied(sent_by(TEMP, give_roles("user:ops", 0)), "temporary operator");
+    denied(sent_by(TEMP, give_roles("group:ops", ROLE_REQUESTER)), "temporary operator");
+    denied(sent_by(TEMP, start_campaign_on("all", NULL, -1)), "temporary operator");
+}

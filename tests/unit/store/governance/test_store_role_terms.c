@@ -1,0 +1,231 @@
+/* Standing roles with power: their owner, their end, campaigns, and the last way in. */
+#include "proto/model.h"
+#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/unit.h"
+
+#define YEAR_MS LIMIT_ROLE_TERM_MS_DEFAULT
+
+static struct store *store;
+
+static void begin(void)
+{
+    store = power_store();
+}
+
+static void end(void)
+{
+    store_free(store);
+}
+
+TestSuite(role_terms, .init = begin, .fini = end);
+
+static void must_at(struct command command, int64_t now_ms)
+{
+    struct store_outcome outcome = fixture_apply(store, command, now_ms);
+    expect_eq(outcome.error.code, LAPSE_OK, "command %d: %s", command.type, outcome.error.message);
+}
+
+static void must(struct command command)
+{
+    must_at(command, T0);
+}
+
+static struct store_power_counts counts_at(int64_t now_ms)
+{
+    struct store_power_counts counts;
+    store_power_counts(store, now_ms, &counts);
+    return counts;
+}
+
+struct seen {
+    uint32_t n, roles;
+    char ended[32];
+};
+
+static void on_event(void *arg, const struct store_event *event)
+{
+    struct seen *seen = arg;
+    struct role_term term = {0};
+    if (event->type != STORE_EVENT_ROLES_CHANGED)
+        return;
+    expect(role_term_read(event->object->value, &term) && slice_equal(term.member, event->member));
+    expect(slice_to_cstr(term.ended, seen->ended, sizeof seen->ended));
+    seen->roles = event->roles;
+    seen->n++;
+}
+
+static struct seen advance(int64_t now_ms)
+{
+    const struct command command = fixture_advance(LIMIT_ADVANCE_BATCH);
+    struct store_outcome outcome;
+    struct seen seen = {0};
+    store_apply(store, &command, now_ms, on_event, &seen, &outcome);
+    return seen;
+}
+
+Test(role_terms, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded_as_owner)
+{
+    static const char *const members[] = {"user:ops", "user:app1", "user:app2"};
+    for (size_t i = 0; i < ARRAY_LEN(members); i++) {
+        const struct role_term term = term_for(store, members[i]);
+        expect(term.ends_ms == T0 + YEAR_MS && slice_equal(term.owner, slice_str("user:ops")), "%s", members[i]);
+    }
+    expect_null(store_object_at(store, OBJECT_ROLE_TERM, ARRAY_LEN(members)), "other roles have none");
+}
+
+Test(role_terms, setting_the_same_roles_again_prolongs_nothing)
+{
+    must(give_roles("user:aud", ROLE_AUDITOR));
+    must_at(give_roles("user:aud", ROLE_AUDITOR | ROLE_APPROVER), T0 + 100 * DAY_MS);
+    const struct role_term term = term_for(store, "user:aud");
+    expect(term.ends_ms == T0 + YEAR_MS && term.n_roles == 2 && slice_equal(term.owner, slice_str("user:ops")));
+}
+
+Test(role_terms, G3_at_its_end_a_binding_loses_its_power_with_an_event_and_keeps_its_other_roles)
+{
+    struct command command = give_term("group:leads", ROLE_APPROVER | ROLE_REQUESTER, -HOUR_MS);
+    command.name = slice_str("user:boss");
+    must(command);
+    must(log_in("user:lead", 1, "group:leads"));
+    struct store *was = store;
+    store = restored_from(was);
+    store_free(was);
+    expect(slice_equal(term_for(store, "group:leads").owner, slice_str("user:boss")));
+    expect_eq(store_standing_roles(store, slice_str("user:lead"), key(1), T0 + HOUR_MS - 1),
+              ROLE_APPROVER | ROLE_REQUESTER);
+    expect_eq(store_standing_roles(store, slice_str("user:lead"), key(1), T0 + HOUR_MS), ROLE_REQUESTER);
+    expect_eq(power_at(store, "user:app1", T0 + HOUR_MS), ROLE_APPROVER, "the others keep theirs");
+    expect_eq(advance(T0 + HOUR_MS - 1).n, 0);
+    const struct seen seen = advance(T0 + HOUR_MS);
+    expect(seen.n == 1 && seen.roles == ROLE_REQUESTER);
+    expect_str_eq(seen.ended, "EXPIRED");
+    expect_eq(term_for(store, "group:leads").member.len, 0);
+}
+
+Test(role_terms, what_is_wrong_with_a_term_is_said)
+{
+    expect_refused(store, give_term("user:app1", 0, T0), LAPSE_OUT_OF_RANGE, "within the next 366 days");
+    expect_refused(store, give_term("user:app1", 0, -367 * DAY_MS), LAPSE_OUT_OF_RANGE, "within the next 366 days");
+    expect_refused(store, give_term("user:ep", 0, -DAY_MS), LAPSE_FAILED_PRECONDITION, "only the roles");
+    expect_refused(store, give_term("user:nobody", 0, -DAY_MS), LAPSE_NOT_FOUND, "no binding");
+    expect_refused(store, sent_by("user:app1", give_term("user:app2", 0, -DAY_MS)), LAPSE_PERMISSION_DENIED,
+                   "operator");
+}
+
+Test(role_terms, nobody_prolongs_their_own_by_name_or_prefix)
+{
+    must(give_term("user:op*", ROLE_AUDITOR, -40 * DAY_MS));
+    must(give_roles("user:second", ROLE_OPERATOR));
+    expect_refused(store, give_term("user:ops", 0, -366 * DAY_MS), LAPSE_PERMISSION_DENIED, "their own");
+    expect_refused(store, give_term("user:op*", 0, -41 * DAY_MS), LAPSE_PERMISSION_DENIED, "their own");
+    must(sent_by("user:second", give_term("user:ops", 0, -366 * DAY_MS)));
+    expect_eq(term_for(store, "user:ops").ends_ms, T0 + 366 * DAY_MS);
+}
+
+Test(role_terms, the_end_is_announced_three_weeks_before)
+{
+    must(give_term("user:stand-in", ROLE_APPROVER, -DAY_MS));
+    must(give_term("user:aud", ROLE_AUDITOR, -40 * DAY_MS));
+    expect_eq(counts_at(T0 + 19 * DAY_MS - 1).ending, 0, "who is bound for a day needs no warning");
+    expect_eq(counts_at(T0 + 19 * DAY_MS).ending, 1);
+    must(start_campaign_on("q1", "lapse/roles/approver", -14 * DAY_MS));
+    expect_eq(counts_at(T0).ending, 2);
+}
+
+Test(role_terms, in_a_campaign_they_are_certified_by_somebody_else_or_lapse)
+{
+    struct campaign campaign;
+    must(give_roles("user:second", ROLE_OPERATOR));
+    must(start_campaign_on("databases", "db/*", -1));
+    must(start_campaign_on("q1", NULL, -DAY_MS));
+    expect(lapse_is_ok(
+        campaign_decode(store_object(store, OBJECT_CAMPAIGN, slice_str("q1"))->value, true, &campaign, NULL)));
+    expect_eq(campaign.items, 4);
+    must(give_term("user:app1", 0, -90 * DAY_MS));
+    must(give_term("user:second", 0, -90 * DAY_MS));
+    must(give_term("user:ops", 0, -90 * DAY_MS)); /* an earlier end, but no certification */
+    must(give_roles("user:app2", ROLE_APPROVER)); /* nor is this */
+    expect_eq(advance(T0 + 1).n, 0, "a campaign on other resources leaves them alone");
+    expect_eq(power_at(store, "user:app2", T0 + DAY_MS), 0, "without any ADVANCE");
+    const struct seen seen = advance(T0 + DAY_MS);
+    expect_eq(seen.n, 2);
+    expect_str_eq(seen.ended, "NOT_CERTIFIED");
+    expect_eq(power_at(store, "user:ops", T0 + DAY_MS) | power_at(store, "user:app2", T0 + DAY_MS), 0);
+    expect_eq(power_at(store, "user:app1", T0 + DAY_MS) | power_at(store, "user:second", T0 + DAY_MS),
+              ROLE_APPROVER | ROLE_OPERATOR);
+}
+
+Test(role_terms, operators_who_end_together_are_all_kept_until_one_is_certified)
+{
+    int64_t now_ms = T0 + YEAR_MS;
+    must(give_roles("user:second", ROLE_OPERATOR));
+    must(give_roles("group:ops", ROLE_OPERATOR));
+    catch_up_to(store, now_ms);
+    catch_up_to(store, now_ms += DAY_MS);
+    expect_eq(counts_at(now_ms).kept, 2);
+    expect_eq(term_for(store, "group:ops").member.len, 0);
+    expect_eq(power_at(store, "user:ops", now_ms) & power_at(store, "user:second", now_ms), ROLE_OPERATOR);
+    must_at(give_term("user:second", 0, -90 * DAY_MS), now_ms);
+    expect_eq(power_at(store, "user:ops", now_ms + DAY_MS - 1), ROLE_OPERATOR, "time to be certified in turn");
+    catch_up_to(store, now_ms += DAY_MS);
+    expect_eq(power_at(store, "user:ops", now_ms), 0);
+    expect_eq(counts_at(now_ms).kept, 0);
+}
+
+Test(role_terms, the_last_operator_with_an_offline_certificate_is_kept_beside_those_who_log_in)
+{
+    const struct command certificate = {.type = COMMAND_REGISTER_CERTIFICATE, .until_ms = T0 + 50 * DAY_MS};
+    must(give_term("user:safe", ROLE_OPERATOR, -40 * DAY_MS));
+    must(sent_by("user:safe", certificate));
+    catch_up_to(store, T0 + 40 * DAY_MS);
+    expect_eq(power_at(store, "user:safe", T0 + 40 * DAY_MS), ROLE_OPERATOR);
+    catch_up_to(store, T0 + 50 * DAY_MS);
+    expect_eq(power_at(store, "user:safe", T0 + 50 * DAY_MS), 0, "its certificate has ended");
+}
+
+Test(role_terms, a_campaign_that_nobody_answers_leaves_the_last_operator)
+{
+    must(start_campaign_on("q1", NULL, -DAY_MS));
+    catch_up_to(store, T0 + DAY_MS);
+    expect_null(store_object_at(store, OBJECT_CAMPAIGN, 0));
+    expect_eq(power_at(store, "user:ops", T0 + DAY_MS), ROLE_OPERATOR);
+    expect_eq(counts_at(T0 + DAY_MS).kept, 1);
+}
+
+Test(role_terms, a_temporary_operator_a_group_a_prefix_and_one_who_ends_tomorrow_are_no_way_in)
+{
+    must(ask_for_role(1, "user:req1", ROLE_OPERATOR));
+    must(fixture_about(COMMAND_APPROVE, 1, "user:app1"));
+    must(give_roles("group:ops", ROLE_OPERATOR));
+    must(give_roles("user:admin-*", ROLE_OPERATOR));
+    must(give_term("user:stand-in", ROLE_OPERATOR, -DAY_MS));
+    const struct command commands[] = {give_roles("user:ops", 0), give_term("user:ops", 0, -DAY_MS),
+                                       lock_on(LOCK_SUBJECT, "user:ops", -HOUR_MS), offboard_one("user:ops")};
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++) {
+        expect_refused(store, sent_by("user:admin-1", commands[i]), LAPSE_FAILED_PRECONDITION, "last operator");
+        expect_refused(store, sent_by("user:stand-in", commands[i]), LAPSE_FAILED_PRECONDITION, "last operator");
+    }
+    must(give_roles("user:second", ROLE_OPERATOR));
+    must(sent_by("user:admin-1", offboard_one("user:ops")));
+    expect_eq(term_for(store, "user:ops").member.len, 0);
+}
+
+Test(role_terms, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
+{
+    store_free(store);
+    store = store_of_people();
+    must(give_roles("user:op*", ROLE_OPERATOR));
+    must(give_roles("user:ops", 0));
+    raise_level(store, LEVEL_POWER);
+    catch_up_to(store, T0 + 2 * YEAR_MS);
+    expect_eq(power_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
+}
+
+Test(role_terms, the_operator_whom_a_restore_names_has_a_new_term)
+{
+    must(give_term("user:safe", ROLE_AUDITOR, -1));
+    must((struct command){
+        .type = COMMAND_BEGIN_EPOCH, .epoch = epoch_after(1, 0, 1), .member = slice_str("user:safe"), .count = 1});
+    catch_up_to(store, T0 + DAY_MS);
+    expect_eq(power_at(store, "user:safe", T0 + DAY_MS), ROLE_OPERATOR | ROLE_AUDITOR);
+}
