@@ -131,8 +131,8 @@ lapse_result level_apply(struct apply *apply)
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
     if (learns_of_people)
         logins_end_former_names(apply);
-    for (uint32_t i = 0; learns_of_power && i < apply->store->roles.n; i++)
-        role_terms_renew(apply, role_member(&apply->store->roles.entries[i]));
+    if (learns_of_power)
+        role_terms_begin(apply, (struct slice){0});
     leave_behind(apply);
     return lapse_ok();
 }

@@ -43,6 +43,9 @@ void role_terms_bind(struct apply *apply, enum store_event_type type, struct sli
                      struct slice scope);
 /* Gives a binding with power a new term of the default length. */
 void role_terms_renew(struct apply *apply, struct slice member);
+/* The same for all that have none: those from before LEVEL_POWER, and the first operator's. INIT doesn't know what time
+ * it is, so that term begins when any roles are set. */
+void role_terms_begin(struct apply *apply, struct slice except);
 /* Whether the binding's term has not yet taken its power at `now_ms`, although ADVANCE may be still to come. */
 bool role_terms_hold(const struct store *store, struct slice member, int64_t now_ms);
 /* Whether there is a way in that belongs to somebody else than this person. */

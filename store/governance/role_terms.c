@@ -264,7 +264,7 @@ static void bind(struct apply *apply, enum store_event_type type, struct slice n
     const struct slice member = slice_str(member_room);
     const struct object *was = find_in_force(store, member);
     roles_set(&store->roles, member, roles, slice_str(scope_room), &store->sum);
-    if (store->level >= LEVEL_POWER && (roles & POWER_ROLES) != 0) {
+    if (store->level >= LEVEL_POWER && (roles & POWER_ROLES) != 0 && type != STORE_EVENT_INITIALIZED) {
         struct role_term term = next_term(apply, member, was);
         tell(apply, type, member, put(store, &term));
     } else if ((was = find(store, member)) != NULL) {
@@ -290,6 +290,17 @@ void role_terms_renew(struct apply *apply, struct slice member)
         return;
     struct role_term term = default_term(apply, member);
     tell(apply, STORE_EVENT_ROLES_CHANGED, member, put(apply->store, &term));
+}
+
+void role_terms_begin(struct apply *apply, struct slice except)
+{
+    const struct roles *roles = &apply->store->roles;
+    for (uint32_t i = 0; i < roles->n; i++) {
+        const struct slice member = role_member(&roles->entries[i]);
+        if ((roles->entries[i].roles & POWER_ROLES) != 0 && !slice_equal(member, except) &&
+            find(apply->store, member) == NULL)
+            role_terms_renew(apply, member);
+    }
 }
 
 /* --- its end ------------------------------------------------------------------------------------------------------ */

@@ -358,6 +358,26 @@ class DocumentsTest(unittest.TestCase):
         for _, peer, _ in nodes.values():
             self.assertIn(f"127.0.0.1:{peer}", status)
 
+    def test_lifecycle_power(self):
+        reader = Reader(self, "docs/lifecycle.md")
+        reader.commands = [command for block in re.findall(r"```sh\n(.*?)```", (ROOT / reader.path).read_text().split("## Lapse's own power\n")[1].split("\n## ")[0], re.S)
+                           for command in documents.commands(block)]
+        reader.does("cat >roles.yaml")
+        reader.does("lapse policy apply")
+        reader.values["GRANT"] = re.search(r"\b[0-9A-Z]{26}\b", reader.does("lapse request", "dev1"))[0]
+        reader.shell("dev1", "lapse locks", code=2)
+        reader.does("lapse approve", "oncall")
+        self.assertRegex(reader.does("lapse whoami", "dev1"), "roles .*operator")
+        reader.shell("dev1", "lapse locks")
+        reader.does("lapse complete", "dev1")
+        reader.shell("dev1", "lapse locks", code=2)
+        reader.does("lapse cluster roles set")
+        self.assertRegex(reader.does("lapse cluster roles terms"), r"user:lead1 +approver +user:oncall .*in (89|90)d")
+        reader.does("lapse cluster roles certify")
+        reader.does("lapse campaign start")
+        self.assertRegex(reader.shell("auditor", "lapse cluster roles terms"), "user:lead1 .* campaign roles-2027 waits")
+        reader.is_through()
+
     def test_every_document_with_commands_has_a_story(self):
         told = set(re.findall(r'Reader\(self, "([^"]+)"', pathlib.Path(__file__).read_text()))
         told |= {"docs/databases.md", "docs/login.md"}  # databases/test_tutorial.py, login/test_login_tutorial.py

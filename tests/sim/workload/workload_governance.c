@@ -39,8 +39,8 @@ static enum command_type draw_kind(struct sim *sim)
                  {COMMAND_CERTIFY, 6},        {COMMAND_REMOVE_ELIGIBILITY, 2},
                  {COMMAND_START_CAMPAIGN, 4}, {COMMAND_CLOSE_CAMPAIGN, 1},
                  {COMMAND_CLOSE_REVIEW, 25},  {COMMAND_SET_TOKEN, 12},
-                 {COMMAND_SET_ROLES, 4}, {COMMAND_SET_ROLE_TERM, 3},      {COMMAND_SET_DOMAIN, 1},
-                 {COMMAND_REPORT_STANDING, 4}};
+                 {COMMAND_SET_ROLES, 4},      {COMMAND_SET_ROLE_TERM, 3},
+                 {COMMAND_SET_DOMAIN, 1},     {COMMAND_REPORT_STANDING, 4}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;

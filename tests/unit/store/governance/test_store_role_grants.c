@@ -1,4 +1,5 @@
 /* Roles by grants: how one gets them and how not, when they end, and that nobody makes them last. */
+#include "base/check.h"
 #include "proto/policy/eligibility.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/unit.h"
@@ -54,6 +55,7 @@ static struct command make_eligible(const char *name, const char *member, const 
                                             .member = slice_str(member),
                                             .resources = {slice_str(resource)},
                                             .n_resources = 1,
+                                            .reason = slice_str("on call"),
                                             .expires_ms = T0 + DAY_MS};
     struct buf value;
     buf_init(&value, LIMIT_OBJECT_BYTES);
@@ -101,6 +103,12 @@ Test(role_grants, a_revocation_a_lock_and_a_bulk_revocation_end_it_at_once)
     must(fixture_about(COMMAND_REVOKE, 1, "user:app1"));
     expect_eq(power_at(store, TEMP, T0), 0);
 
+    struct policy_rule rule = governed_rule("many", "db/*");
+    rule.automatic = true;
+    must(policy_named("many", rule));
+    must(give_roles("user:dev1", ROLE_REQUESTER));
+    for (uint64_t i = 0; i < 3 * LIMIT_ADVANCE_BATCH; i++)
+        must(sent_by("user:dev1", fixture_request(100 + i)));
     get(ask_for_role(2, TEMP, ROLE_OPERATOR));
     must(sent_by("user:ops", (struct command){.type = COMMAND_REVOKE_MATCHING,
                                               .filter.resource = slice_str("*"),

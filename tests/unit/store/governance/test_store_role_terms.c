@@ -1,4 +1,5 @@
 /* Standing roles with power: their owner, their end, campaigns, and the last way in. */
+#include "base/check.h"
 #include "proto/model.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/unit.h"
@@ -71,6 +72,19 @@ Test(role_terms, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded_as
         expect(term.ends_ms == T0 + YEAR_MS && slice_equal(term.owner, slice_str("user:ops")), "%s", members[i]);
     }
     expect_null(store_object_at(store, OBJECT_ROLE_TERM, ARRAY_LEN(members)), "other roles have none");
+}
+
+Test(role_terms, the_first_operators_term_begins_when_the_cluster_knows_the_time)
+{
+    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new"), .count = LEVEL_POWER};
+    init.member = slice_str("user:ops");
+    store_free(store);
+    store = store_new(NULL);
+    must_at(init, 1);
+    catch_up_to(store, T0);
+    must(give_roles("user:second", ROLE_OPERATOR));
+    const struct role_term term = term_for(store, "user:ops");
+    expect(term.ends_ms == T0 + YEAR_MS && term.kept_until_ms == 0);
 }
 
 Test(role_terms, setting_the_same_roles_again_prolongs_nothing)
