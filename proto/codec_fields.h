@@ -107,6 +107,16 @@ static inline bool read_slice(const struct wire_field *field, size_t max, struct
         struct request_key *: read_request_key)(field, max, &(member))
 /* clang-format on */
 
+static inline bool read_id_text(const struct wire_field *field, size_t max, struct grant_id *id)
+{
+    (void)max;
+    return field->type == WIRE_BYTES && lapse_is_ok(grant_id_parse(field->bytes, id));
+}
+
+/* As WRITE_STRING writes it. */
+#define READ_STRING(field, max, member)                                                                                \
+    _Generic(&(member), struct slice * : read_slice, struct grant_id * : read_id_text)(field, max, &(member))
+
 /* Reads into a number of any type that can hold it. */
 #define READ_NUMBER(field, wire, max, member)                                                                          \
     ({                                                                                                                 \

@@ -327,7 +327,8 @@ class Codec:
             most = str(max(self.schema.enums[m.field.type_name].values())) if kind == Field.TYPE_ENUM else most
             wire = "WIRE_FIXED64" if kind == Field.TYPE_FIXED64 else "WIRE_VARINT"
             return f"READ_NUMBER(&field, {wire}, {most or 'UINT64_MAX'}, {value})"
-        return f"READ_BYTES(&field, {most or 'SIZE_MAX'}, {value})" + (" && slice_is_text(field.bytes, false)" if "text" in m else "")
+        macro = "READ_STRING" if kind == Field.TYPE_STRING else "READ_BYTES"
+        return f"{macro}(&field, {most or 'SIZE_MAX'}, {value})" + (" && slice_is_text(field.bytes, false)" if "text" in m else "")
 
     def read_body(self):
         read = [m for m in self.members if not m.left_out]

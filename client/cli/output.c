@@ -202,6 +202,22 @@ static void lines_of_steps(FILE *out, const struct lapse_grant *grant)
     }
 }
 
+static void lines_of_basis(FILE *out, const struct lapse_basis *basis)
+{
+    char text[256];
+    if (*basis->role == '\0')
+        return;
+    snprintf(text, sizeof text, "role %s%s%s", basis->role, *basis->role_group == '\0' ? "" : ", by ",
+             basis->role_group);
+    line(out, "basis", text);
+    line(out, "basis", basis->group);
+    snprintf(text, sizeof text, "%s, of the subject", basis->subject_group);
+    line(out, "basis", *basis->subject_group == '\0' ? "" : text);
+    snprintf(text, sizeof text, "eligibility %s", basis->eligibility);
+    line(out, "basis", *basis->eligibility == '\0' ? "" : text);
+    line(out, "basis", basis->outlives ? "its rule lets it go on without these" : "");
+}
+
 static void lines_of_terms(FILE *out, const struct lapse_grant *grant)
 {
     char text[600];
@@ -222,6 +238,7 @@ static void lines_of_terms(FILE *out, const struct lapse_grant *grant)
     line(out, "parent", grant->parent);
     line(out, "extends", grant->extends);
     lines_of_policy(out, grant);
+    lines_of_basis(out, &grant->basis);
     line(out, "token", grant->token_sha256.len > 0 ? "has one" : "");
 }
 

@@ -388,6 +388,16 @@ tests:
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m
+    input_series:
+      - {series: 'lapse_holds{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseChangeHeld",alertstate="firing"})'
+        eval_time: 10m
+      - expr: 'count(ALERTS{alertname="LapseChangeHeld",alertstate="firing"})'
+        eval_time: 11m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
     # Tests begin at the Unix epoch; these backups are from before it, and 90,000 s and 90,001 s old in those minutes.
     input_series:
       - {series: 'lapse_last_backup_timestamp_seconds{instance="node1"}', values: -89460x9 -89401x60}

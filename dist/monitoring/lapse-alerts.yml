@@ -277,6 +277,14 @@ groups:
           summary: An authority's certificate ends in less than 30 days, and with it all that it has signed
           runbook: docs/OPERATIONS.md#lapseauthorityends
 
+      - alert: LapseChangeHeld
+        expr: max by (cluster) (lapse_holds) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A change would end many people's access, and waits for an operator; they keep it meanwhile
+          runbook: docs/OPERATIONS.md#lapsechangeheld
+
       - alert: LapseBackupOld
         expr: time() - max by (cluster) (lapse_last_backup_timestamp_seconds) > 90000
         for: 5m

@@ -32,6 +32,8 @@ static const struct {
     [STORE_EVENT_REVIEW_OPENED] = {.plural = "uses of break-glass"},
     [STORE_EVENT_REVIEW_OVERDUE] = {.plural = "overdue reviews"},
     [STORE_EVENT_REVIEW_CLOSED] = {.plural = "closed reviews"},
+    [STORE_EVENT_HOLD_OPENED] = {.plural = "changes that wait for an operator"},
+    [STORE_EVENT_HOLD_ENDED] = {.plural = "holds that have ended"},
 };
 
 const char *hook_note_plural(enum store_event_type type)
@@ -41,7 +43,8 @@ const char *hook_note_plural(enum store_event_type type)
 
 bool hook_note_calls(enum store_event_type type)
 {
-    return type == STORE_EVENT_REQUESTED || type == STORE_EVENT_REVIEW_OPENED || type == STORE_EVENT_REVIEW_OVERDUE;
+    return type == STORE_EVENT_REQUESTED || type == STORE_EVENT_REVIEW_OPENED || type == STORE_EVENT_REVIEW_OVERDUE ||
+           type == STORE_EVENT_HOLD_OPENED;
 }
 
 /* --- runs --------------------------------------------------------------------------------------------------------- */
@@ -346,12 +349,37 @@ static bool write_review(struct hook_note *note, const struct hook_event *event,
     return true;
 }
 
+static bool write_hold(struct hook_note *note, const struct hook_event *event)
+{
+    const json_t *hold = json_object_get(event->value, "hold");
+    const char *ended = hook_text(hold, "ended");
+    char text[96];
+    if (event->type == STORE_EVENT_HOLD_OPENED) {
+        (void)snprintf(text, sizeof text, "A change would hit %" PRId64 " or more people, and waits for an operator: ",
+                       hook_number(hold, "people"));
+        say(note, text);
+    } else if (strcmp(ended, "RESOLVED") == 0) {
+        say(note, "Nobody is left in the hold ");
+    } else {
+        say_actor(note, event);
+        say(note, strcmp(ended, "CONFIRMED") == 0 ? " confirmed the hold " : " dismissed the hold ");
+    }
+    name(note, hook_text(hold, "name"));
+    add_fact(note, "Why", strcmp(ended, "RESOLVED") == 0 ? "" : hook_text(hold, "reason"));
+    if (event->type == STORE_EVENT_HOLD_OPENED)
+        say_where(note, "", hook_text(hold, "name"), "Who", "lifecycle show", NULL);
+    return true;
+}
+
 static bool write_any(struct hook_note *note, const struct hook_event *event, const char *console)
 {
     switch (event->type) {
     case STORE_EVENT_LOCKED:
     case STORE_EVENT_UNLOCKED:
         return write_lock(note, event);
+    case STORE_EVENT_HOLD_OPENED:
+    case STORE_EVENT_HOLD_ENDED:
+        return write_hold(note, event);
     case STORE_EVENT_SWEEP_ENDED:
         return write_bulk_revocation(note, event);
     case STORE_EVENT_REVIEW_OPENED:

@@ -49,6 +49,12 @@ static struct question question_of(const struct policy_request *request)
 
 /* --- who and what ------------------------------------------------------------------------------------------------- */
 
+/* For a grant that exists, groups that are uncertain allow, and deny nothing. */
+static bool is_lenient(const struct question *question)
+{
+    return question->request->long_ago || question->request->granted;
+}
+
 static bool action_in(const struct policy_patterns *actions, struct slice action)
 {
     for (uint32_t i = 0; i < actions->n; i++)
@@ -79,7 +85,7 @@ static bool denies(const struct policy_rule *rule, const struct question *questi
 {
     const struct grant *terms = question->terms;
     const struct principal *subject = &question->subject;
-    perhaps = perhaps && !question->request->long_ago;
+    perhaps = perhaps && !is_lenient(question);
     bool subject_perhaps = perhaps && !question->request->waits;
     return resource_in(&rule->resources, terms->resource, resource_overlaps) &&
            (rule->actions.n == 0 || actions_in(&rule->actions, terms) > 0) &&
@@ -91,11 +97,11 @@ static bool denies(const struct policy_rule *rule, const struct question *questi
 /* The subject may be the requester itself, somebody it may ask for, or somebody to whom it may pass on its access. */
 static bool is_for(const struct policy_rule *rule, const struct question *question)
 {
-    bool long_ago = question->request->long_ago;
-    if (question->request->passes_on && policy_principal_in(&rule->delegates, &question->subject, long_ago))
+    bool perhaps = is_lenient(question);
+    if (question->request->passes_on && policy_principal_in(&rule->delegates, &question->subject, perhaps))
         return true;
     return rule->subjects.n == 0 ? question->for_itself
-                                 : policy_principal_in(&rule->subjects, &question->subject, long_ago);
+                                 : policy_principal_in(&rule->subjects, &question->subject, perhaps);
 }
 
 static bool matches(const struct policy_rule *rule, const struct question *question)
@@ -104,8 +110,7 @@ static bool matches(const struct policy_rule *rule, const struct question *quest
     return rule->break_glass == terms->break_glass && resource_in(&rule->resources, terms->resource, resource_covers) &&
            (!question->for_role || resource_in(&rule->resources, terms->resource, slice_equal)) &&
            (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
-           policy_principal_in(&rule->requesters, &question->requester, question->request->long_ago) &&
-           is_for(rule, question);
+           policy_principal_in(&rule->requesters, &question->requester, is_lenient(question)) && is_for(rule, question);
 }
 
 /* --- requirements ------------------------------------------------------------------------------------------------- */
@@ -228,7 +233,7 @@ static lapse_result require_login(const struct requirement *at, const struct pol
     for (uint32_t i = 0; i < ways->n; i++)
         len += (size_t)snprintf(by + len, sizeof by - len, "%s%.*s", i > 0 ? " " : "", (int)ways->items[i].len,
                                 (const char *)ways->items[i].data);
-    if (request->long_ago ||
+    if (request->long_ago || request->granted ||
         lapse_is_ok(login_meets(request->login, at->rule->login_within_ms, slice_of(by, len), request->now_ms, &error)))
         return lapse_ok();
     return UNMET(at, "%s", error.message);
@@ -458,6 +463,50 @@ struct policy policy_for(const struct policy *policy, const struct principal *re
         if (policy_principal_in(&policy->rules[i].requesters, requester, policy->rules[i].deny))
             rules[theirs.n_rules++] = policy->rules[i];
     return theirs;
+}
+
+/* Whether `joined` is these patterns, with a space between each. */
+static bool is_joined(struct slice joined, const struct policy_patterns *patterns)
+{
+    struct slice pattern;
+    for (uint32_t i = 0; i < patterns->n; i++)
+        if (!scope_next(&joined, &pattern) || !slice_equal(pattern, patterns->items[i]))
+            return false;
+    return joined.len == 0;
+}
+
+/* Otherwise a rule by which everybody may ask two approvers would keep what a group had got without any. */
+static bool asks_no_other_approvals(const struct policy *policy, const struct policy_rule *rule,
+                                    const struct grant *grant)
+{
+    if (rule->automatic || (slice_equal(policy->name, grant->policy) && slice_equal(rule->name, grant->rule)))
+        return true;
+    if (grant->automatic || (grant->self_approval && !rule->self_approval))
+        return false;
+    if (rule->n_steps == 0) /* any one approver */
+        return true;
+    bool same = rule->n_steps == grant->n_steps;
+    for (uint32_t i = 0; same && i < rule->n_steps; i++)
+        same = rule->steps[i].count <= grant->steps[i].count &&
+               is_joined(grant->steps[i].approvers, &rule->steps[i].approvers);
+    return same;
+}
+
+bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
+                  const struct policy_lookups *lookups, bool approvals)
+{
+    const struct question question = question_of(request);
+    bool allowed = false;
+    for (uint32_t p = 0; p < n; p++)
+        for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
+            const struct requirement at = {.policy = policies[p], .rule = &policies[p]->rules[r]};
+            if (at.rule->deny && denies(at.rule, &question, false))
+                return false;
+            allowed = allowed || (!at.rule->deny && matches(at.rule, &question) &&
+                                  (!approvals || asks_no_other_approvals(at.policy, at.rule, request->terms)) &&
+                                  lapse_is_ok(require_all(&at, request, lookups)));
+        }
+    return allowed;
 }
 
 bool policy_still_allows(const struct policy *policy, const struct grant *grant, uint32_t level)

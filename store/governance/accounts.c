@@ -241,9 +241,26 @@ static struct object encode(struct store *store, const struct account *account)
     return (struct object){OBJECT_ACCOUNT, account->name, buf_slice(&store->scratch), account->until_ms};
 }
 
+/* An account has its person's groups. Another name decides, too, whose eligibility is their own doing. */
+static void tell_movers(struct apply *apply, const struct account *account)
+{
+    movers_lost(apply, account->person);
+    if (account_is_certificate(account))
+        movers_lost(apply, account->id);
+}
+
+static bool has_groups_of(const struct account *account, const struct login *login)
+{
+    uint32_t i = 0;
+    while (i < account->n_groups && i < login->n_groups && slice_equal(account->groups[i], login->groups[i]))
+        i++;
+    return account->confirmed_ms > 0 && i == account->n_groups && i == login->n_groups;
+}
+
 /* With an event: the account belongs to somebody else now, or is new. */
 static void bind(struct apply *apply, struct account *account)
 {
+    tell_movers(apply, account);
     account->since_ms = account->since_ms != 0 ? account->since_ms : apply->now_ms;
     account->revision = apply->store->revision + 1;
     const struct object object = encode(apply->store, account);
@@ -252,8 +269,11 @@ static void bind(struct apply *apply, struct account *account)
 
 static void forget(struct apply *apply, const struct object *object)
 {
-    if (object != NULL)
-        governance_remove(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
+    if (object == NULL)
+        return;
+    const struct account account = read_account(object);
+    tell_movers(apply, &account);
+    governance_remove(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
 }
 
 void accounts_confirm(struct apply *apply, const struct login *login, struct account *account)
@@ -262,6 +282,8 @@ void accounts_confirm(struct apply *apply, const struct login *login, struct acc
     char name[ACCOUNT_NAME_SIZE];
     const struct object *was =
         account->name.len > 0 ? object_find(&store->objects, OBJECT_ACCOUNT, account->name) : NULL;
+    if (!has_groups_of(account, login))
+        movers_lost(apply, account->person);
     account->name = account_name(login->issuer, login->issuer_subject, name);
     account->issuer = login->issuer;
     account->id = login->issuer_subject;

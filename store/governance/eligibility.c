@@ -156,6 +156,10 @@ static lapse_result put(struct apply *apply)
     result = check_put(apply, &eligibility);
     if (!apply_acts(apply, result))
         return result;
+    const struct object *was = object_find(&store->objects, OBJECT_ELIGIBILITY, eligibility.name);
+    if (was != NULL)
+        movers_lost(apply, eligibility_of(was).member);
+    movers_lost(apply, eligibility.member);
     eligibility.put_by = apply->command->principal;
     eligibility.put_ms = apply->now_ms;
     eligibility.revision = store->revision + 1;
@@ -195,6 +199,7 @@ static lapse_result certify(struct apply *apply)
                           "nobody certifies their own eligibility; ask an operator whom it doesn't take in");
     if (!apply_acts(apply, result))
         return result;
+    movers_lost(apply, eligibility.member);
     eligibility.expires_ms = expires_ms;
     eligibility.certified_by = command->principal;
     eligibility.certified_ms = apply->now_ms;
@@ -209,6 +214,7 @@ static lapse_result certify(struct apply *apply)
 void eligibility_end(struct apply *apply, const struct object *object, const char *ended, struct slice reason)
 {
     struct eligibility eligibility = eligibility_of(object);
+    movers_lost(apply, eligibility.member);
     eligibility.ended = slice_str(ended);
     if (reason.len > 0)
         eligibility.reason = reason;

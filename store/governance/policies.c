@@ -13,6 +13,7 @@
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "store/enforcement/bulk_revocations.h"
+#include "store/governance/basis.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
 #include "store/governance/policy_usage.h"
@@ -266,10 +267,30 @@ static struct store_filter filter_of(const struct policy *policy)
     return (struct store_filter){.policy = policy->name};
 }
 
-/* Revokes the grants under earlier versions that this one no longer allows. */
+/* Whether one command can tell that the policy's new version hits no more people than may lose access at once. */
+static bool hits_few(const struct apply *apply, const struct index_list *list)
+{
+    const struct store *store = apply->store;
+    string_id subjects[LIMIT_BULK_REVOCATION_JUDGED];
+    uint32_t n = 0;
+    if (list->count > ARRAY_LEN(subjects))
+        return false;
+    for (uint32_t slot = list->head; slot != 0; slot = index_next(store, INDEX_POLICY, list->string, slot)) {
+        uint32_t i = 0;
+        while (i < n && subjects[i] != store_record(store, slot)->subject)
+            i++;
+        if (i == n && !grant_state_is_ended(state_at(store, slot, apply->now_ms)) && policies_disallow(store, slot))
+            subjects[n++] = store_record(store, slot)->subject;
+    }
+    return n <= store_lifecycle(store).movers_max;
+}
+
+/* Revokes the grants under earlier versions that this one no longer allows. If those of many people may be among them,
+ * that is left to movers.c, which counts first. */
 static void end_disallowed(struct apply *apply, const struct policy *policy)
 {
-    if (!policy->end_disallowed || index_find(apply->store, INDEX_POLICY, policy->name) == NULL)
+    const struct index_list *list = index_find(apply->store, INDEX_POLICY, policy->name);
+    if (!policy->end_disallowed || list == NULL || (apply->store->level >= LEVEL_MOVERS && !hits_few(apply, list)))
         return;
     const struct bulk_revocation bulk_revocation = {.filter = filter_of(policy),
                                                     .by = apply->command->principal,
@@ -303,6 +324,7 @@ static lapse_result put(struct apply *apply, struct policy *policy)
         governance_put(apply, STORE_EVENT_POLICY_APPLIED,
                        &(struct object){.kind = OBJECT_POLICY, .name = policy->name, .value = buf_slice(&bytes)});
         end_disallowed(apply, policy);
+        movers_lost(apply, slice_str("*"));
     }
     buf_free(&bytes);
     return result;
@@ -346,6 +368,7 @@ static lapse_result remove_policy(struct apply *apply)
     CHECK(lapse_is_ok(result));
     governance_remove(apply, STORE_EVENT_POLICY_REMOVED, OBJECT_POLICY, command->name,
                       &(struct object){.kind = OBJECT_POLICY, .name = command->name, .value = buf_slice(&bytes)});
+    movers_lost(apply, slice_str("*"));
     buf_free(&bytes);
     return result;
 }
@@ -364,6 +387,27 @@ bool policies_disallow(const struct store *store, uint32_t slot)
     slot_read(store, slot, &grant);
     return grant.policy_version > 0 && grant.policy_version < policy->version &&
            !policy_still_allows(policy, &grant, store->level);
+}
+
+const struct policy *policies_replaced(const struct store *store, const struct grant *grant)
+{
+    const struct policy *policy = grant->policy_version == 0 ? NULL : find(store, grant->policy);
+    return policy != NULL && policy->end_disallowed && grant->policy_version < policy->version ? policy : NULL;
+}
+
+static bool is_eligible_today(void *arg, const struct policy_request *request)
+{
+    const struct store *const *store = arg;
+    const struct principal requester = {request->requester, request->groups};
+    return eligibility_find(*store, &requester, request->terms, (*store)->time_ms).len > 0;
+}
+
+bool policies_keep(const struct store *store, const struct policy_request *request)
+{
+    const struct policy_index *index = store->policies;
+    const struct policy_lookups lookups = {.arg = &store, .eligible = is_eligible_today};
+    return index != NULL &&
+           policy_keeps((const struct policy *const *)index->policies, index->n, request, &lookups, true);
 }
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
@@ -453,7 +497,7 @@ static void fill(struct apply *apply, const struct policy_decision *decision, co
 
 /* The built-in rule. A request that names a policy is refused: a grant never bears the name of a policy that didn't
  * decide it. */
-static lapse_result decide_without(struct apply *apply, const struct grant *terms)
+static lapse_result decide_without(struct apply *apply, struct grant *terms)
 {
     if (terms->policy.len > 0)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -463,7 +507,7 @@ static lapse_result decide_without(struct apply *apply, const struct grant *term
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "a role needs a policy with a rule that names %.*s; none is applied", SHOWN(terms->resource));
     if (!terms->break_glass)
-        return lapse_ok();
+        return basis_fill(apply, NULL, NULL, terms);
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "break-glass needs a policy with a break-glass rule; none is applied");
 }
@@ -503,7 +547,7 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
         return result;
     apply->eligibility = decision.rule->eligibility ? context.eligibility : (struct slice){0};
     fill(apply, &decision, &request, terms);
-    return lapse_ok();
+    return basis_fill(apply, decision.rule, &request, terms);
 }
 
 /* As the grant was requested then, but with the requester's groups of today. */

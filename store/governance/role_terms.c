@@ -263,6 +263,8 @@ static void bind(struct apply *apply, enum store_event_type type, struct slice n
     CHECK(slice_to_cstr(name, member_room, sizeof member_room) && slice_to_cstr(scope, scope_room, sizeof scope_room));
     const struct slice member = slice_str(member_room);
     const struct object *was = find_in_force(store, member);
+    if (((roles_bound(&store->roles, member) ^ roles) & ROLE_REQUESTER) != 0)
+        movers_lost(apply, member);
     roles_set(&store->roles, member, roles, slice_str(scope_room), &store->sum);
     if (store->level >= LEVEL_POWER && (roles & POWER_ROLES) != 0 && type != STORE_EVENT_INITIALIZED) {
         struct role_term term = next_term(apply, member, was);

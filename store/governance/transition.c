@@ -1,6 +1,7 @@
 #include "store/governance/transition.h"
 
 #include "base/check.h"
+#include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
@@ -169,6 +170,7 @@ void transition_drop(struct store *store, uint32_t slot)
     store->states[record->state]--;
     timers_disarm(store, slot);
     bulk_revocations_forget(store, slot);
+    movers_forget(store, slot);
     index_remove_all(store, slot);
     requesters_drop(store, slot);
     uint32_t parent = parent_index_leave(store, slot);
@@ -231,6 +233,22 @@ void transition_cascade(struct apply *apply, const uint32_t *below, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
         transition_end_below(apply, parent_index_parent(apply->store, below[i]), below[i]);
+}
+
+void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason,
+                           int64_t since_ms)
+{
+    struct store *store = apply->store;
+    uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
+    bool is_confirmed = n > 0 || transition->next == GRANT_REVOKED;
+    if (is_confirmed)
+        barrier_announce(apply, store->revision + 1 + n, store_string(store, store_record(store, slot)->resource),
+                         since_ms);
+    transition_end(apply, slot, transition, apply->command->principal, reason);
+    transition_cascade(apply, below, n);
+    apply->outcome->revision = store->revision;
+    if (is_confirmed)
+        barrier_open(apply, slot, 1 + n);
 }
 
 void transition_about_none(struct apply *apply, enum store_event_type type)

@@ -70,6 +70,11 @@ void transition_orphan(struct apply *apply, uint32_t slot, struct slice by);
 /* Ends the grants that parent_index_live_below() found below an ended one. If there are more, the timers of their
  * parents are due. */
 void transition_cascade(struct apply *apply, const uint32_t *below, uint32_t n);
+/* Ends the grant and those derived from it. Enforcement points confirm a revocation, and any end that takes access from
+ * others than the caller, since nobody else tells them. `since_ms`: when the access that ends here began. The outcome's
+ * revision is that of the last end, and so the barrier's id; later events are the barrier's own. */
+void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason,
+                           int64_t since_ms);
 
 /* Removes an ended grant without children. If it was the last child, its parent may leave next. No event. */
 void transition_drop(struct store *store, uint32_t slot);

@@ -72,25 +72,6 @@ static int64_t began_ms(const struct store *store, uint32_t slot)
     return activated_ms == 0 ? INT64_MAX : activated_ms;
 }
 
-/* Ends the grant and those derived from it. Enforcement points confirm a revocation, and any end that takes access from
- * others than the caller, since nobody else tells them. `since_ms`: when the access that ends here began. The outcome's
- * revision is that of the last end, and so the barrier's id; later events are the barrier's own. */
-static void end_family(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason,
-                       int64_t since_ms)
-{
-    struct store *store = apply->store;
-    uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
-    bool is_confirmed = n > 0 || apply->command->type == COMMAND_REVOKE;
-    if (is_confirmed)
-        barrier_announce(apply, store->revision + 1 + n, store_string(store, store_record(store, slot)->resource),
-                         since_ms);
-    transition_end(apply, slot, transition, apply->command->principal, reason);
-    transition_cascade(apply, below, n);
-    apply->outcome->revision = store->revision;
-    if (is_confirmed)
-        barrier_open(apply, slot, 1 + n);
-}
-
 /* Grants that extend one another are the same access: whoever ends one ends all. The others end before the grant that
  * the command names, so that the outcome's revision and its barrier are behind all of them. Returns when the first of
  * them began. */
@@ -105,7 +86,7 @@ static int64_t end_extensions(struct apply *apply, uint32_t slot)
         int64_t other_ms = began_ms(apply->store, others[i]);
         since_ms = min_i64(other_ms, since_ms);
         if (transition != NULL)
-            end_family(apply, others[i], transition, command->text, other_ms);
+            transition_end_family(apply, others[i], transition, command->text, other_ms);
         else /* undecided: it is withdrawn */
             transition_end(apply, others[i], transitions_find(TRANSITION_PARENT_ENDED, state), command->principal,
                            command->text);
@@ -124,7 +105,7 @@ static lapse_result apply_end(struct apply *apply)
     int64_t since_ms = began_ms(apply->store, slot);
     if (apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE)
         since_ms = end_extensions(apply, slot);
-    end_family(apply, slot, transition, apply->command->text, since_ms);
+    transition_end_family(apply, slot, transition, apply->command->text, since_ms);
     return lapse_ok();
 }
 
@@ -150,8 +131,8 @@ static lapse_result apply_use(struct apply *apply)
     transition_edit(apply, slot)->uses = uses;
     transition_move(apply, slot, transition);
     if (uses == max)
-        end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0},
-                   began_ms(apply->store, slot));
+        transition_end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0},
+                              began_ms(apply->store, slot));
     return lapse_ok();
 }
 
@@ -223,6 +204,7 @@ static lapse_result apply_advance(struct apply *apply)
     uint32_t bulk_revocations = store->bulk_revocations.n > 0 ? (count + 1) / 2 : 0;
     bulk_revocations_advance(apply, bulk_revocations +
                                         advance_timers(apply, governance_advance(apply, count - bulk_revocations)));
+    movers_advance(apply, count / 2 + 1);
     return lapse_ok();
 }
 

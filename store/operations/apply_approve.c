@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/policy/policy.h"
+#include "store/governance/basis.h"
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
@@ -235,6 +236,8 @@ lapse_result apply_approve(struct apply *apply)
         result = decision_check_locks(apply, slot, &grant);
     if (lapse_is_ok(result))
         result = check_extended(apply, slot);
+    if (lapse_is_ok(result))
+        result = basis_permit(apply, &grant);
     if (lapse_is_ok(result))
         result = check_turn(apply, &grant);
     if (lapse_is_ok(result))

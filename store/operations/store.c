@@ -204,7 +204,8 @@ int64_t store_next_due_ms(const struct store *store)
     const struct object *object = object_next_due(&store->objects);
     if (object != NULL && object->due_ms < timers)
         timers = object->due_ms;
-    return store->bulk_revocations.n > 0 && store->time_ms < timers ? store->time_ms : timers;
+    return (store->bulk_revocations.n > 0 || store->movers.at_work) && store->time_ms < timers ? store->time_ms
+                                                                                               : timers;
 }
 
 struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch, int64_t time_ms,

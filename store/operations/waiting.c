@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "store/governance/basis.h"
 #include "store/governance/governance.h"
 #include "store/operations/apply_grants.h"
 
@@ -75,6 +76,8 @@ static void go_on(struct apply *apply, uint32_t slot)
     lapse_result result = policies_confirm(apply, &grant);
     if (lapse_is_ok(result) && complete)
         result = decision_check_locks(apply, slot, &grant);
+    if (lapse_is_ok(result) && complete)
+        result = basis_permit(apply, &grant);
     if (lapse_is_ok(result) && complete)
         result = decision_check_review(apply, &grant, grant.requester);
     if (lapse_is_ok(result) && complete)

@@ -309,6 +309,7 @@ static lapse_result finish(struct store_restore *restore, struct lapse_error *er
         return damaged(restore, why, error);
     bulk_revocations_link(restore->store);
     role_grants_link(restore->store);
+    movers_link(restore->store);
     return lapse_ok();
 }
 

@@ -10,6 +10,7 @@
 #include "proto/command/command_internal.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "store/governance/governance.h"
 
 static bool is_past(const struct store *store, uint64_t time_ms)
 {
@@ -173,8 +174,8 @@ static bool has_room(const struct store *store, const struct disk_barrier *barri
     if (!has_track(barrier))
         return barriers->plain.n < store->ended_max;
     uint32_t weight = barrier->points == 0 ? 1 : barrier->points;
-    return barriers->places + weight <= LIMIT_RECEIPTS + LIMIT_BULK_REVOCATIONS &&
-           barriers->open.n < LIMIT_BARRIERS_OPEN + LIMIT_BULK_REVOCATIONS;
+    return barriers->places + weight <= LIMIT_RECEIPTS + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED &&
+           barriers->open.n < LIMIT_BARRIERS_OPEN + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED;
 }
 
 const char *restore_barrier(struct store *store, struct restored_points *read, struct slice bytes)
@@ -328,7 +329,7 @@ static bool is_at_work(const struct store *store, uint64_t id)
     for (uint32_t i = 0; i < store->bulk_revocations.n; i++)
         if (store->bulk_revocations.entries[i].id == id)
             return true;
-    return false;
+    return movers_confirmed(store, id) > 0;
 }
 
 static const char *check_track(const struct store *store, const struct barrier_item *barrier, uint32_t *at_work)
@@ -358,7 +359,7 @@ static const char *check_barriers(struct store *store, struct kept *kept, uint32
             kept[(*n_kept)++] = (struct kept){u48_get(track->done_revision), item};
         digest_add(&store->sum, barrier_digest(barrier, track, store->strings.chunks));
     }
-    return at_work == store->bulk_revocations.n ? NULL : "a sweep without its barrier";
+    return at_work == store->bulk_revocations.n + movers_confirmed(store, 0) ? NULL : "a sweep without its barrier";
 }
 
 static const char *check_points(const struct store *store)

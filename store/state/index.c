@@ -1,6 +1,8 @@
 /* Lists of grants that have the same string in the same role: intrusive, doubly linked, in the order of revisions. A
  * list exists while it has members; a hash table finds it by (kind, string). */
 
+#include <stdlib.h>
+
 #include "base/check.h"
 #include "proto/grant/hash.h"
 #include "store/state/internal.h"
@@ -39,6 +41,7 @@ void index_free(struct store *store)
 {
     table_free(&store->lists);
     item_pool_free(&store->list_pool);
+    free(store->policy_lists);
 }
 
 static uint32_t find_item(const struct store *store, uint32_t kind, string_id string)
@@ -60,6 +63,10 @@ static uint32_t find_or_make(struct store *store, uint32_t kind, string_id strin
         item = item_pool_take(&store->list_pool);
         *list_at(store, item) = (struct index_list){.string = string, .kind = kind};
         table_insert(&store->lists, item, hash_list(store, kind, string));
+        if (kind == INDEX_POLICY) {
+            ARRAY_GROW(store->policy_lists, store->n_policy_lists, store->policy_lists_capacity);
+            store->policy_lists[store->n_policy_lists++] = item;
+        }
     }
     return item;
 }
@@ -113,7 +120,7 @@ static uint32_t place_of(const struct store *store, enum index_kind kind, string
 static void append(struct store *store, uint32_t slot, uint32_t place)
 {
     string_id string = string_at_place(store, slot, place);
-    if (string == 0)
+    if (string == 0 && place != INDEX_POLICY)
         return;
     struct index_list *list = list_at(store, find_or_make(store, kind_of(place), string));
     *place_at(store, slot, place) = (struct list_place){.prev = list->tail};
@@ -139,7 +146,7 @@ void index_add_approval(struct store *store, uint32_t slot, uint32_t approval)
 static void remove_from(struct store *store, uint32_t slot, uint32_t place)
 {
     string_id string = string_at_place(store, slot, place);
-    if (string == 0)
+    if (string == 0 && place != INDEX_POLICY)
         return;
     enum index_kind kind = kind_of(place);
     uint32_t item = find_item(store, kind, string);
@@ -156,6 +163,9 @@ static void remove_from(struct store *store, uint32_t slot, uint32_t place)
         place_at(store, next, place_of(store, kind, string, next))->prev = prev;
     if (--list->count > 0)
         return;
+    for (uint32_t i = 0; kind == INDEX_POLICY && i < store->n_policy_lists; i++)
+        if (store->policy_lists[i] == item)
+            store->policy_lists[i] = store->policy_lists[--store->n_policy_lists];
     table_remove(&store->lists, item, hash_list(store, kind, string));
     item_pool_give(&store->list_pool, item);
 }
@@ -177,6 +187,19 @@ const struct index_list *index_find(const struct store *store, enum index_kind k
     string_id string = strings_find(&store->strings, text);
     uint32_t item = string == 0 ? 0 : find_item(store, kind, string);
     return item == 0 ? NULL : list_at(store, item);
+}
+
+const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind)
+{
+    const struct index_list *first = NULL;
+    for (uint32_t i = 0; i < store->n_policy_lists; i++) {
+        const struct index_list *list = list_at(store, store->policy_lists[i]);
+        const struct slice name = store_string(store, list->string);
+        if (slice_compare(name, policy) >= (behind ? 1 : 0) &&
+            (first == NULL || slice_compare(name, store_string(store, first->string)) < 0))
+            first = list;
+    }
+    return first;
 }
 
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)

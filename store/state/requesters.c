@@ -80,6 +80,7 @@ void requesters_add(struct store *store, uint32_t slot)
     *(ended ? &at(store, item)->ended_bytes : &at(store, item)->live_bytes) += bytes;
     *(ended ? &store->requesters.ended_bytes : &store->requesters.live_bytes) += bytes;
     at(store, item)->pending += record->state == GRANT_PENDING;
+    at(store, item)->for_others += !ended && record->subject != record->requester;
 }
 
 void requesters_decide(struct store *store, uint32_t slot)
@@ -95,6 +96,7 @@ void requesters_end(struct store *store, uint32_t slot)
     uint64_t bytes = weight(store, slot);
     CHECK(requester->live_bytes >= bytes && store->requesters.live_bytes >= bytes);
     requester->live_bytes -= bytes;
+    requester->for_others -= store_record(store, slot)->subject != requester->name;
     requester->ended_bytes += bytes;
     store->requesters.live_bytes -= bytes;
     store->requesters.ended_bytes += bytes;

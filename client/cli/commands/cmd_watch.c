@@ -92,6 +92,11 @@ static void print_object(FILE *out, const struct lapse_event *event)
         output_join(event->point.scope, event->point.n_scope, ",", words, sizeof words);
         output_text(out, event->point.id);
         fprintf(out, "  %s%s%s", words, *event->point.ended == '\0' ? "" : "  ", event->point.ended);
+    } else if (*event->hold.name != '\0') {
+        output_text(out, event->hold.name);
+        fprintf(out, "  %" PRIu32 " people  %s%s", event->hold.people, event->hold.ended,
+                *event->hold.ended == '\0' ? "" : "  ");
+        output_text(out, event->hold.reason);
     } else if (event->sweep.id != 0) {
         fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grants ended  ", event->sweep.id, event->sweep.grants);
         output_text(out, event->sweep.reason);

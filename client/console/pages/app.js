@@ -16,6 +16,7 @@ import { Button, Command, Failure, Icon, Loading, Notices, ignoreSecondClicks, u
 import { Cluster } from './cluster.js';
 import { Doors } from './doors.js';
 import { Evidence } from './evidence.js';
+import { useHoldCount } from './holds.js';
 import { MyAccess } from './my_access.js';
 import { Request } from './request.js';
 import { Revoke } from './revoke.js';
@@ -65,7 +66,7 @@ function toContent(event) {
 
 function Side({ me, at }) {
   const { waiting = [], reviews } = useWaiting();
-  const count = waiting.length + reviews.length;
+  const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me) };
   useEffect(() => live.listen(({ event }) => {
     if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.learn(); // a role begins or ends
   }), [me.name]);
@@ -78,7 +79,7 @@ function Side({ me, at }) {
         <li key=${page.path}>
           <a href=${link(page.path)} aria-current=${page.path === at ? 'page' : undefined}>
             <${Icon} name=${page.icon} /><span class="wide">${page.name}</span><span class="narrow">${page.short ?? page.name}</span>
-            ${page.path === 'waiting' && count > 0 && html`<span class="count">${count.toLocaleString('en')}</span>`}
+            ${counts[page.path] > 0 && html`<span class="count">${counts[page.path].toLocaleString('en')}</span>`}
           </a>
         </li>`)}</ul></nav>
       <${Me} me=${me} />

@@ -4,6 +4,7 @@
 import { html, useMemo, useState } from './preact.js';
 import { change } from './api.js';
 import { useAnswer, useGrant, useGrants } from './data.js';
+import { Holds } from './holds.js';
 import { Lock, Offboard } from './lock.js';
 import { useValue } from './observable.js';
 import { Sessions } from './preview.js';
@@ -16,7 +17,7 @@ import {
   Badge, Button, Countdown, Empty, Failure, Field, Loading, LongList, PageHead, Reason, Resource, Search, search, useAction, useSteady,
 } from './ui.js';
 
-const TABS = { '': ['Grants', Grants], lock: ['Lock', Lock], offboard: ['Offboard', Offboard] };
+const TABS = { '': ['Grants', Grants], lock: ['Lock', Lock], offboard: ['Offboard', Offboard], held: ['Held', Holds] };
 
 export function Revoke({ path }) {
   const [, what = '', which] = path;

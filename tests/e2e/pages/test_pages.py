@@ -172,6 +172,25 @@ class Access(Pages):
         operator.press("Cluster")
         operator.sees("until a revocation was confirmed everywhere, median of the last hour")
 
+    def test_an_operator_sees_whom_a_held_change_would_hit_and_confirms_it(self):
+        cluster = self.cluster_of(1, settings=LONG_LEASES)
+        self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
+        cluster.said("operator", "lifecycle", "set", "--movers", 1)
+        policy = cluster.dir / "held.yaml"
+        text = "policy: held\non_change: end\nrules:\n  - {name: r, requesters: ['*'], resources: [%s/*], approval: {automatic: true}}\n"
+        policy.write_text(text % "db")
+        cluster.said("operator", "policy", "apply", policy)
+        for name in "dev1", "dev2":
+            cluster.grants(name, "Request", subject=principal(name), resource="db/prod/orders", actions=["read"], justification="x", duration_ms=3600000)
+        operator = self.visitor(cluster, "operator")
+        operator.go("revoke/held")
+        operator.sees("Nothing is held")
+        policy.write_text(text % "dv")
+        cluster.said("operator", "policy", "apply", policy)
+        operator.sees("policy:held", "would hit 2 people", "dev2", "db/prod/orders")
+        operator.press("End their access")
+        operator.sees("Access has ended everywhere in", "edge-1")
+
     def test_a_name_that_nobody_has_needs_a_second_word(self):
         cluster = self.cluster_of(1)
         cluster.request_active()

@@ -346,6 +346,37 @@ static void role_term(struct story *story)
     tell_seed(story, "set-role-term", command);
 }
 
+/* Two people lose their role at once, which is more than may: confirmed, dismissed, and left open. */
+static void holds(struct story *story)
+{
+    static const uint8_t one_mover[] = {1 << 3, 1};
+    struct command set = by_ops(COMMAND_SET_LIFECYCLE, "", ""), bind = by_ops(COMMAND_SET_ROLES, "", "");
+    set.value = slice_of(one_mover, sizeof one_mover);
+    tell_seed(story, "set-lifecycle", set);
+    struct policy_rule rule = governed_rule("any", "*");
+    tell(story, governed_policy(&rule, 1));
+    bind.member = slice_str("user:mover*");
+    for (uint64_t round = 0; round < 3; round++) {
+        bind.roles = ROLE_REQUESTER;
+        tell(story, bind);
+        tell(story, fixture_advance(1000));
+        for (uint64_t i = 0; round < 2 && i < 2; i++) {
+            struct command request = fixture_request(900 + 2 * round + i);
+            request.principal = request.terms.subject = slice_str(i == 0 ? "user:mover1" : "user:mover2");
+            request.terms.resource = slice_str("moved/x");
+            tell(story, request);
+        }
+        bind.roles = 0;
+        tell(story, bind);
+        tell(story, fixture_advance(1000));
+        if (round == 0)
+            tell_seed(story, "confirm-hold", by_ops(COMMAND_CONFIRM_HOLD, "roles", "seen"));
+        if (round == 1)
+            tell_seed(story, "dismiss-hold", by_ops(COMMAND_DISMISS_HOLD, "roles", "seen"));
+        tell(story, fixture_advance(1000));
+    }
+}
+
 static void new_epoch(struct story *story)
 {
     const uint64_t epoch = epoch_after(store_epoch(story->store), 0, 1);
@@ -418,6 +449,7 @@ void seed_events(void)
     role_term(&story);
     standing(&story);
     used(&story);
+    holds(&story);
     new_epoch(&story);
     wrong_clocks(&story);
     seed_governed_snapshot(story.store);

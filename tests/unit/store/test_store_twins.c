@@ -299,7 +299,6 @@ Test(store_twins, one_that_is_restored_again_and_again_goes_on_as_one_that_never
         for (int type = COMMAND_REQUEST; type < KINDS; type++)
             fprintf(stderr, "command %d: %u\n", type, done[type]);
     for (int type = COMMAND_REQUEST; type < KINDS; type++)
-        expect(type == COMMAND_INIT || type == COMMAND_CONFIRM_HOLD || type == COMMAND_DISMISS_HOLD ||
-                   strcmp(command_name(type), "UNKNOWN") == 0 || done[type] > 0,
+        expect(type == COMMAND_INIT || strcmp(command_name(type), "UNKNOWN") == 0 || done[type] > 0,
                "the runs are worth something: no command %d took effect", type);
 }

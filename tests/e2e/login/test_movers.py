@@ -1,0 +1,142 @@
+#!/usr/bin/python3
+"""Movers: somebody leaves a group at the provider, and a real enforcement point closes their connection. When many do, an operator is asked first."""
+
+import json
+import signal
+import socket
+import ssl
+import sys
+import unittest
+
+from login_cluster import Issuer, LoginCluster, Person  # first: it finds the others
+
+import documents
+from harness import LAPSE, LONG_LEASES, PATIENCE_S, ROOT, eventually, free_ports, run
+from proxies import Process, fetch
+from test_programs import Programs, Target
+
+sys.path.append(str(ROOT / "tests/e2e/records"))
+import test_webhooks  # noqa: E402
+
+POLICY = """
+policy: teams
+rules:
+  - {name: dba, requesters: [group:dba], resources: [db/prod/*], approval: {automatic: true}}
+  - {name: logs, requesters: [group:dba], resources: [logs/*], approval: {automatic: true}, outlives_basis: true}
+"""
+echoes = Programs.echoes
+del Programs
+
+
+class Movers(unittest.TestCase):
+    def setUp(self):
+        self.issuer, self.chat = self.enterContext(Issuer()), test_webhooks.Receiver()
+        self.addCleanup(self.chat.server.shutdown)
+        cluster = self.cluster = LoginCluster(settings=LONG_LEASES | {"webhooks-file": lambda node: self.hooks()})
+        self.enterContext(cluster)
+        cluster.apply_issuer(self.issuer, certificate="4s")  # commands renew after two
+        cluster.said("operator", "cluster", "roles", "set", "user:*", "requester", "--yes")
+        (cluster.dir / "teams.yaml").write_text(POLICY)
+        cluster.said("operator", "policy", "apply", cluster.dir / "teams.yaml")
+        cluster.said("operator", "lifecycle", "set", "--movers", 1)
+
+        self.target = Target()
+        agent_port, self.port = free_ports(2)
+        certificate, key, ca = cluster.pki.files("proxy1")
+        (cluster.dir / "agent.conf").write_text(
+            f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {ca}\n"
+            f"[point]\nid = orders\nscope = db/*\nlease-ms = 60000\nends = sessions\nstate-directory = {cluster.dir}/agent\n"
+            f"[http]\nlisten = 127.0.0.1:{agent_port}\n")
+        self.addCleanup(Process("agent", cluster.dir, LAPSE, "agent", "--config", cluster.dir / "agent.conf").start().stop)
+        proxy = Process("proxy", cluster.dir, "env", f"LAPSE_AGENT=http://127.0.0.1:{agent_port}", sys.executable, ROOT / "docs/examples/tcp_proxy.py",
+                        self.port, "127.0.0.1", self.target.port, "db/prod/orders", *cluster.pki.files("node1")).start()
+        self.addCleanup(proxy.stop, signal.SIGKILL)
+        eventually("the agent decides", lambda: fetch(agent_port, "/readyz")[0] == 200)
+
+    def hooks(self):
+        path = self.cluster.dir / "webhooks.conf"
+        path.write_text(f"[chat]\nkind = slack\nurl = {self.chat.url}/chat\n")
+        path.chmod(0o600)
+        return path
+
+    def request(self, person, resource):
+        return person.lapse("request", "--resource", resource, "--action", "connect", "--duration", "1h", "--justification", "a slow query",
+                            "--output", "id").strip()
+
+    def at_work(self, name):
+        """A member of the group, with a grant and a connection under it."""
+        self.issuer.people[name], self.issuer.person = {"preferred_username": name, "groups": ["dba", "staff"]}, name
+        person = Person(self.cluster, name)
+        person.log_in()
+        person.grant = self.request(person, "db/prod/orders")
+        person.connection = eventually(f"{name} gets in", lambda: self.connect(person))
+        return person
+
+    def connect(self, person):
+        person.lapse("whoami")
+        login = next(person.home.rglob("certificate.pem")).parent
+        context = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem")
+        context.load_cert_chain(login / "certificate.pem", login / "key.pem")
+        try:
+            client = context.wrap_socket(socket.create_connection(("127.0.0.1", self.port), PATIENCE_S), server_hostname="localhost")
+        except OSError:
+            return None
+        self.addCleanup(client.close)
+        return client if echoes(client) else None
+
+    def move(self, groups, *people):
+        for person in people:
+            self.issuer.people[person.name]["groups"] = groups
+        for person in people:
+            eventually(f"{person.name} has renewed", lambda person=person: ("group:dba" in person.lapse("logins", "--output", "json")) == ("dba" in groups))
+
+    def held(self):
+        return {hold["name"]: hold["people"] for hold in map(json.loads, self.cluster.said("auditor", "lifecycle", "holds", "--output", "json").splitlines())}
+
+    def follow(self, block):
+        """That block of the document's commands."""
+        commands = documents.blocks("docs/lifecycle.md", "sh", heading="## Movers")
+        self.assertEqual(len(commands), 3)
+        return run("bash", "-euc", commands[block], env=self.cluster.environment("operator")).stdout
+
+    def test_who_leaves_a_group_is_cut_off_and_many_wait_for_an_operator(self):
+        said = self.cluster.said
+        first, *others = [self.at_work(f"dba{i}") for i in range(1, 5)]
+        logs = self.request(first, "logs/orders")
+        self.assertRegex(first.lapse("get", first.grant), r"basis +role requester\n +basis +group:dba\n")
+
+        self.move(["staff"], first)
+        eventually("the server has lost this connection alone", lambda: self.target.n == 3)
+        self.assertFalse(echoes(first.connection))
+        self.assertIsNone(self.connect(first))
+        self.assertRegex(first.lapse("get", first.grant), r"(?s)REVOKED.*reason +user:dba1 is no longer in group:dba")
+        self.assertIn("ACTIVE", first.lapse("get", logs))
+        eventually("its receipt is there", lambda: "1 enforced" in self.cluster.lapse("operator", "barrier", first.grant, code=None).stdout)
+        eventually("the audit log has the basis", lambda: '"group":"group:dba"' in said("auditor", "audit", "query", "--type", "REVOKED", "--output", "json"))
+        self.assertIn("no longer in group:dba", said("auditor", "evidence", first.grant))
+
+        self.move(["staff"], *others)
+        eventually("all three are held", lambda: self.held() == {"group:dba": 3})
+        self.assertTrue(all(echoes(person.connection) for person in others))
+        eventually("the metric tells", lambda: self.cluster.nodes[0].metric("lapse_holds") == 1)
+        eventually("the chat is told", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
+        self.cluster.lapse("oncall", "lifecycle", "holds", code=2)
+        self.cluster.lapse("operator", "lifecycle", "confirm", "group:dba", "--people", 2, "--reason", "two", code=5)
+
+        stays = others.pop()
+        self.move(["dba"], stays)
+        eventually("two are left", lambda: self.held() == {"group:dba": 2})
+        self.cluster.nodes[0].kill()
+        self.cluster.nodes[0].start()
+        eventually("the hold is there after a restart", lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "holds", code=None).stdout)
+        self.assertRegex(self.follow(0), rf"user:dba2 +1 +{others[0].grant} +db/prod/orders .*\nuser:dba3 ")
+        self.assertRegex(self.follow(1), r"ENFORCED\n +grants ended +2\n +points +1: 1 enforced")
+        self.assertEqual([echoes(person.connection) for person in (*others, stays)], [False, False, True])
+        self.assertEqual(self.held(), {})
+        self.assertIn("no longer in group:dba", said("auditor", "evidence", others[0].grant))
+        eventually("the chat is told", lambda: "confirmed the hold" in str(self.chat.events()))
+        self.assertRegex(self.follow(2), "movers +20 ")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

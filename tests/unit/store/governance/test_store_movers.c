@@ -1,0 +1,401 @@
+/* Movers: a grant ends with its basis, unless one cause hits too many. The rules: docs/decisions/0059-movers.md. */
+#include "proto/command/levels.h"
+#include "proto/model.h"
+#include "store/governance/holds.h"
+#include "tests/unit/store/governance/movers_fixture.h"
+#include "tests/unit/store/governance/store_policy_fixture.h"
+#include "tests/unit/store/points_fixture.h"
+#include "tests/unit/unit.h"
+
+#define MOST 2
+#define DAY_END (T0 + 24LL * HOUR_MS)
+
+static struct store *store;
+static int64_t now_ms = T0;
+
+static void teardown(void)
+{
+    points_finish(store);
+}
+
+TestSuite(movers, .fini = teardown);
+
+/* Applies the command, and then all that is due. */
+static struct store_outcome does(struct command command)
+{
+    struct store_outcome outcome = fixture_must(store, command, now_ms);
+    while (store_next_due_ms(store) <= now_ms)
+        fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), now_ms);
+    return outcome;
+}
+
+static void moves(uint32_t person, uint32_t groups)
+{
+    does(company_groups(COMMAND_RENEW_LOGIN, person, groups));
+}
+
+/* Each of the people has one grant, whose number is theirs plus one. */
+static void begin(uint32_t people, uint32_t groups, const char *resource)
+{
+    store = company(MOST, people, groups);
+    for (uint32_t person = 0; resource != NULL && person < people; person++)
+        does(company_request(person + 1, person, resource));
+}
+
+static uint64_t active(void)
+{
+    struct store_counts counts;
+    store_counts(store, &counts);
+    return counts.active;
+}
+
+static uint32_t held(const char *name)
+{
+    struct hold hold;
+    return holds_find(store, S(name), &hold) ? hold.people : 0;
+}
+
+static void expect_text(struct slice text, const char *expected)
+{
+    expect(slice_equal(text, S(expected)), "\"%.*s\" is not \"%s\"", (int)text.len, text.data, expected);
+}
+
+static void expect_revoked(uint64_t number, const char *reason)
+{
+    expect_eq(fixture_state(store, number), GRANT_REVOKED);
+    expect_text(fixture_get(store, number).reason, reason);
+}
+
+Test(movers, a_grant_remembers_its_group_eligibility_and_role)
+{
+    begin(1, DBA | ENG, "db/x");
+    does(give_roles("group:eng", ROLE_REQUESTER));
+    does(give_roles("user:p*", 0));
+    does(company_eligibility("shop", "user:p0", "web/*", DAY_END));
+    does(company_request(2, 0, "web/shop"));
+    const struct grant_basis first = fixture_get(store, 1).basis, second = fixture_get(store, 2).basis;
+    expect_text(first.role, "requester");
+    expect_text(first.role_group, "");
+    expect_text(first.group, "group:dba");
+    expect_text(second.role_group, "group:eng");
+    expect_text(second.group, "");
+    expect_text(second.eligibility, "shop");
+    struct command forged = company_request(3, 0, "db/x");
+    forged.terms.basis.outlives = true;
+    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "leave them out");
+}
+
+Test(movers, who_leaves_a_group_loses_what_it_gave_with_a_barrier)
+{
+    struct barrier barrier;
+    begin(2, DBA | ENG, "db/x");
+    struct command point = fixture_register("edge", 1, "db/*");
+    point.count = level_newest();
+    does(point);
+    moves(0, ENG);
+    expect_revoked(1, "user:p0 is no longer in group:dba");
+    expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
+    expect(store_barrier_get(store, fixture_get(store, 1).ended_revision, &barrier));
+    expect(barrier.points == 1 && !barrier.done);
+}
+
+Test(movers, another_group_eligibility_or_role_keeps_a_grant)
+{
+    begin(1, DBA, "db/x");
+    does(company_eligibility("a", "user:p0", "web/*", DAY_END));
+    does(company_eligibility("b", "group:ops", "web/*", DAY_END));
+    does(company_request(2, 0, "web/shop"));
+    does(give_roles("group:ops", ROLE_REQUESTER));
+    moves(0, OPS);
+    does(company_named(COMMAND_REMOVE_ELIGIBILITY, "a"));
+    does(give_roles("user:p*", 0));
+    expect_eq(active(), 2);
+    moves(0, ENG);
+    expect_eq(active(), 0);
+}
+
+Test(movers, a_rule_that_needs_an_approver_keeps_only_what_was_approved)
+{
+    begin(1, DBA, "db/x");
+    does(company_policy("db/*", "group:dba", true));
+    does(company_request(2, 0, "hr/x"));
+    does(fixture_about(COMMAND_APPROVE, 2, "user:app1"));
+    moves(0, ENG);
+    expect_eq(fixture_state(store, 1), GRANT_REVOKED);
+    expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
+}
+
+Test(movers, a_rule_may_say_that_its_grants_go_on)
+{
+    begin(1, OPS, "log/x");
+    moves(0, 0);
+    does(give_roles("user:p*", 0));
+    expect_eq(active(), 1);
+}
+
+Test(movers, a_role_that_is_narrowed_or_lost_with_a_group_ends_grants)
+{
+    begin(2, DBA | ENG, "db/x");
+    does(give_roles("user:p1", ROLE_REQUESTER));
+    does(give_roles("user:p*", ROLE_APPROVER));
+    expect_revoked(1, "user:p0 no longer has the role requester");
+    does(give_roles("group:eng", ROLE_REQUESTER));
+    does(company_request(3, 0, "db/x"));
+    moves(0, DBA);
+    expect_revoked(3, "user:p0 is no longer in group:eng");
+    expect_eq(active(), 1);
+}
+
+Test(movers, an_eligibility_that_is_removed_narrowed_expired_or_not_certified_ends_grants)
+{
+    static const char *const names[] = {"removed", "narrowed", "expired", "uncertified"};
+    struct buf value;
+    begin(4, ENG, NULL);
+    does(company_limit(4));
+    for (uint32_t person = 0; person < 4; person++) {
+        does(company_eligibility(names[person], company_person(person), "web/*", person == 2 ? T0 + 1000 : DAY_END));
+        does(company_request(person + 1, person, "web/shop"));
+    }
+    does(company_named(COMMAND_REMOVE_ELIGIBILITY, "removed"));
+    expect_revoked(1, "eligibility removed of user:p0 has ended");
+    does(company_eligibility("narrowed", "user:p1", "web/blog", DAY_END));
+    expect_revoked(2, "eligibility narrowed of user:p1 no longer covers this");
+    const struct campaign campaign = {
+        .name = S("q1"), .members = {S("user:p3")}, .n_members = 1, .due_ms = T0 + 2000, .reason = S("quarter")};
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(campaign_encode(&campaign, &value)));
+    does((struct command){.type = COMMAND_START_CAMPAIGN, .principal = S("user:ops"), .value = keep(&value)});
+    buf_free(&value);
+    for (uint64_t left = 2; left > 0; left--) {
+        expect_eq(active(), left);
+        now_ms += 1000;
+        does(fixture_advance(1));
+    }
+    expect_revoked(3, "eligibility expired of user:p2 has ended");
+    expect_revoked(4, "eligibility uncertified of user:p3 has ended");
+}
+
+Test(movers, groups_go_with_their_account_but_unknown_ones_are_not_left)
+{
+    begin(2, DBA, "db/x");
+    does(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p0"));
+    expect_revoked(1, "user:p0 is no longer in group:dba");
+    /* As `lapse account move` does it. */
+    does(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("new"), .person = S("user:p1")}));
+    does(company_named(COMMAND_REMOVE_ACCOUNT, "corp user:p1"));
+    expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
+    struct login login = login_of("user:p1", 200, "group:eng");
+    login.issuer_subject = S("new");
+    does(word_of_issuer(COMMAND_LOG_IN, login));
+    expect_revoked(2, "user:p1 is no longer in group:dba");
+}
+
+Test(movers, a_logout_takes_no_basis)
+{
+    begin(1, DBA, "db/x");
+    does(log_out("user:ops", "user:p0"));
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    expect_eq(active(), 1);
+}
+
+Test(movers, an_older_login_cannot_get_back_what_a_newer_one_has_ended)
+{
+    begin(1, DBA, "db/x");
+    does(log_in("user:p0", 200, "group:eng"));
+    expect_eq(active(), 0);
+    expect_refused(store, company_request(2, 0, "db/x"), LAPSE_PERMISSION_DENIED, "no longer in group:dba");
+}
+
+Test(movers, requests_extensions_and_derived_grants_end_too)
+{
+    begin(2, DBA, "db/x");
+    does(company_request(3, 0, "hr/x"));
+    struct command more = company_request(4, 0, "db/x"), child = company_request(5, 1, "db/x");
+    more.terms = (struct grant){.extends = fixture_id(1), .justification = S("not done"), .duration_ms = 1000};
+    does(more);
+    child.terms.subject = S("user:p0");
+    child.terms.parent = fixture_id(1);
+    does(child);
+    moves(0, ENG);
+    expect_eq(fixture_state(store, 3), GRANT_CANCELLED);
+    expect_revoked(4, "user:p0 is no longer in group:dba");
+    expect_revoked(5, "parent ended");
+    expect_eq(active(), 1);
+}
+
+Test(movers, a_grant_for_somebody_else_needs_the_basis_of_both)
+{
+    begin(4, DBA, NULL);
+    struct command by_dba = company_request(1, 0, "db/x"), for_dba = company_request(2, 2, "team/x");
+    by_dba.terms.subject = S("user:p1");
+    for_dba.terms.subject = S("user:p3");
+    does(by_dba);
+    does(for_dba);
+    moves(1, ENG);
+    moves(2, ENG);
+    expect_eq(active(), 2);
+    moves(0, ENG);
+    moves(3, ENG);
+    expect_revoked(1, "user:p0 is no longer in group:dba");
+    expect_revoked(2, "user:p3 is no longer in group:dba");
+}
+
+Test(movers, grants_from_before_the_feature_level_stay)
+{
+    store = store_of_people();
+    struct command own = fixture_request(1);
+    own.terms.subject = own.principal;
+    does(own);
+    does(fixture_about(COMMAND_APPROVE, 1, "user:app1"));
+    expect_text(fixture_get(store, 1).basis.role, "");
+    raise_level(store, LEVEL_MOVERS);
+    does(fixture_request(2));
+    does(give_roles("user:req*", 0));
+    expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
+    expect_eq(fixture_state(store, 2), GRANT_CANCELLED);
+}
+
+/* --- the brake ---------------------------------------------------------------------------------------------------- */
+
+Test(movers, a_mistyped_claim_ends_only_the_first_few_and_what_is_put_right_stays)
+{
+    begin(6, DBA, "db/x");
+    does(company_request(7, 5, "hr/x"));
+    for (uint32_t person = 0; person < 6; person++, now_ms += 60000)
+        moves(person, 0);
+    expect_eq(active(), 6 - MOST);
+    expect_eq(held("no-groups"), 6 - MOST);
+    expect_eq(holds_read_person(holds_find_person(store, S("no-groups"), S("user:p5"))).grants, 2);
+    expect_refused(store, fixture_about(COMMAND_APPROVE, 7, "user:app1"), LAPSE_FAILED_PRECONDITION, "group:dba");
+    for (uint32_t person = 0; person < 6; person++)
+        moves(person, DBA);
+    expect_refused(store, company_named(COMMAND_CONFIRM_HOLD, "no-groups"), LAPSE_NOT_FOUND, "resolved");
+    expect_eq(active(), 6 - MOST);
+    does(fixture_about(COMMAND_APPROVE, 7, "user:app1"));
+}
+
+Test(movers, the_count_is_of_one_hour)
+{
+    begin(4, DBA, "db/x");
+    moves(0, ENG);
+    moves(1, ENG);
+    now_ms += LIMIT_MOVERS_WINDOW_MS;
+    moves(2, ENG);
+    moves(3, ENG);
+    expect_eq(active(), 0);
+}
+
+Test(movers, a_mistyped_policy_ends_nothing_and_a_change_for_few_ends_at_once)
+{
+    begin(4, DBA, "db/x");
+    does(company_policy("dv/*", "group:dba", false));
+    expect(active() == 4 && held("policy:p") == 4);
+    does(company_policy("db/*", "group:dba", false));
+    expect(active() == 4 && held("policy:p") == 0);
+    does(company_policy("db/*", "group:dbs", false));
+    expect(active() == 4 && held("policy:p") == 4);
+    does(company_policy("db/*", "group:dba", false));
+    does(company_request(5, 0, "db/y"));
+    fixture_must(store, company_policy("db/x", "group:dba", false), now_ms);
+    expect(active() == 4 && fixture_state(store, 5) == GRANT_REVOKED);
+}
+
+Test(movers, a_confirmation_ends_what_is_still_lost_under_one_barrier)
+{
+    struct barrier barrier;
+    begin(4, DBA, "db/x");
+    does(give_roles("user:p*", 0));
+    expect(active() == 4 && held("roles") == 4);
+    struct command confirm = company_named(COMMAND_CONFIRM_HOLD, "roles");
+    confirm.count = 3;
+    expect_refused(store, confirm, LAPSE_FAILED_PRECONDITION, "4 people");
+    confirm.count = 4;
+    confirm.principal = S("user:app1");
+    expect_refused(store, confirm, LAPSE_PERMISSION_DENIED, "operator");
+    confirm.principal = S("user:ops");
+    fixture_must(store, give_roles("user:p3", ROLE_REQUESTER), now_ms); /* no round has seen it yet */
+    expect(store_barrier_get(store, does(confirm).revision, &barrier));
+    expect(barrier.done && barrier.grants == 3 && held("roles") == 0);
+    expect_revoked(1, "user:p0 no longer has the role requester");
+    expect_text(fixture_get(store, 1).ended_by, "user:ops");
+    expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
+}
+
+Test(movers, a_dismissal_spares_this_loss_and_not_the_next)
+{
+    begin(4, DBA, "db/x");
+    does(give_roles("user:p*", 0));
+    does(company_named(COMMAND_DISMISS_HOLD, "roles"));
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    expect(active() == 4 && held("roles") == 0);
+    does(give_roles("user:p0", ROLE_REQUESTER));
+    does(give_roles("user:p0", 0));
+    expect_eq(active(), 3);
+}
+
+Test(movers, a_hold_ends_with_the_last_of_its_grants)
+{
+    begin(4, DBA, "db/x");
+    does(give_roles("user:p*", 0));
+    now_ms += 2 * HOUR_MS;
+    does(fixture_advance(1));
+    expect_eq(held("roles"), 0);
+}
+
+Test(movers, neither_puppets_nor_a_hold_of_another_cause_keep_somebodys_access)
+{
+    begin(6, DBA | ENG, NULL);
+    does(company_eligibility("eng", "group:eng", "web/*", DAY_END));
+    for (uint32_t person = 1; person < 6; person++) {
+        struct command for_puppet = company_request(10 + person, 0, "db/x");
+        for_puppet.terms.subject = S(company_person(person));
+        does(for_puppet);
+        does(company_request(person, person, "web/shop"));
+        moves(person, DBA);
+    }
+    does(company_request(20, 0, "db/x"));
+    expect_eq(held("group:eng"), 5 - MOST);
+    moves(0, ENG);
+    expect_eq(active(), 5 - MOST);
+}
+
+/* A slice looks at LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store goes on in the middle. */
+Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
+{
+    enum { GRANTS = 2500 };
+    struct lapse_error error;
+    begin(2, DBA, NULL);
+    for (uint64_t number = 1; number <= GRANTS; number++)
+        fixture_must(store, company_request(number, number % 5 == 0, "db/x"), now_ms);
+    does(fixture_advance(1));
+    fixture_must(store, company_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
+    struct store *twin = NULL;
+    for (uint32_t slices = 0; store_next_due_ms(store) <= now_ms; slices++) {
+        if (slices == 1 || slices == 7) {
+            struct buf bytes = fixture_snapshot(store, 1 << 20);
+            store_free(twin);
+            twin = fixture_restore(buf_slice(&bytes), 1 << 20, NULL, &error);
+            expect_not_null(twin, "%s", error.message);
+            buf_free(&bytes);
+        }
+        uint32_t events = fixture_must(store, fixture_advance(LIMIT_ADVANCE_BATCH), now_ms).n_events;
+        expect(events <= (slices < 2 ? 0 : LIMIT_MOVERS_BARRIERS));
+        if (twin != NULL) {
+            fixture_must(twin, fixture_advance(LIMIT_ADVANCE_BATCH), now_ms);
+            expect(fixture_same_digest(store, twin));
+        }
+    }
+    expect(active() == GRANTS / 5 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
+    store_free(twin);
+}
+
+Test(movers, settings_have_defaults_and_bounds)
+{
+    store = store_of_people();
+    raise_level(store, LEVEL_MOVERS);
+    expect_eq(store_lifecycle(store).movers_max, LIMIT_MOVERS_DEFAULT);
+    does(company_limit(7));
+    expect(store_lifecycle(store).movers_max == 7 && store_lifecycle(store).leavers_max == LIMIT_LEAVERS_DEFAULT);
+    expect_refused(store, company_limit(LIMIT_MOVERS_MAX + 1), LAPSE_OUT_OF_RANGE, "at most");
+    expect_refused(store, company_limit(0), LAPSE_INVALID_ARGUMENT, "at least one");
+}
