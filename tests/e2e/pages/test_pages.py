@@ -219,6 +219,19 @@ class Access(Pages):
         dev.browser.refresh()
         dev.sees("You have no access", "Before", "db/prod/orders", "Done")
 
+    def test_a_role_by_a_grant_opens_its_pages_and_closes_them_again(self):
+        cluster = self.cluster_of(1)
+        cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": [{"name": "audit", "requesters": ["*"], "resources": ["lapse/roles/auditor"]}]})
+        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--owner", "user:dev2", "--for", "10d")
+        dev = self.visitor(cluster, "dev1")
+        dev.sees("You have no access")
+        grant = cluster.request_active(resource="lapse/roles/auditor", actions=["use"])
+        dev.press("Cluster")
+        dev.sees("Who has power over Lapse", "by a grant", "dev2", "soon")
+        self.nothing_serious(dev, "power")
+        cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="done")
+        eventually("the role is gone", lambda: not dev.browser.execute_script("return document.querySelector('nav').textContent.includes('Evidence')"))
+
     def test_doors_tell_first_where_access_goes_on(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")

@@ -40,7 +40,8 @@ Test(store_levels, a_level_is_raised_once_and_stays)
     expect_eq(fixture_apply(store, by_another, T0).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(fixture_apply(store, raise_to(NEXT_LEVEL + 1, ""), T0).error.code, LAPSE_OUT_OF_RANGE);
     points_told(store, raise_to(NEXT_LEVEL, ""), T0, &log);
-    expect(log.n == 1 && log.types[0] == STORE_EVENT_LEVEL_RAISED);
+    expect(log.n == 4 && log.types[0] == STORE_EVENT_LEVEL_RAISED && log.types[1] == STORE_EVENT_ROLES_CHANGED,
+           "the operator and two approvers get their terms");
     expect_eq(store_level(store), NEXT_LEVEL);
     expect_eq(fixture_apply(store, raise_to(NEXT_LEVEL, ""), T0).error.code, LAPSE_ALREADY_EXISTS);
     expect_eq(fixture_apply(store, raise_to(LEVEL_FIRST, ""), T0).error.code, LAPSE_OUT_OF_RANGE);
