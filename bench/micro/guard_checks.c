@@ -194,7 +194,11 @@ static void run(struct guard_checks *checks, struct worker *workers, uint32_t n)
         workers[i].random = 88172645463325252ULL + i * 977;
         CHECK(pthread_create(&workers[i].thread, NULL, worker_main, &workers[i]) == 0);
     }
-    nanosleep(&(struct timespec){checks->seconds, 0}, NULL);
+    for (uint32_t i = 0; i < checks->seconds * 2; i++) { /* uses are collected, as a guard has it done */
+        nanosleep(&(struct timespec){0, 500000000}, NULL);
+        if (i % 2 == 0 && !atomic_load(&checks->guard->tally->is_collecting))
+            guard_tally_collect(checks->guard->tally, checks->guard->reaper, 0);
+    }
     atomic_store(&checks->stop, true);
     for (uint32_t i = 0; i < n; i++)
         CHECK(pthread_join(workers[i].thread, NULL) == 0);

@@ -1,0 +1,255 @@
+#!/usr/bin/python3
+"""Use is recorded at every door: real nginx before the agent, checks that nodes answer, and points that speak the protocol badly. Reviews, reports and
+campaigns begin with what was never used, and say "never" only where it is known. PAM, proxy and provisioner have a case each in their own files."""
+
+import concurrent.futures
+import json
+import pathlib
+import signal
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+
+from console import Console
+from harness import CALM, LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
+from point import Point
+from proxies import Application, Process, fetch, shipped, user, write_nginx
+
+AGENT = """
+[cluster]
+endpoints = {endpoints}
+certificate = {certificate}
+key = {key}
+authorities = {authorities}
+[point]
+id = {id}
+scope = {id}/*
+lease-ms = 5000
+[http]
+listen = 127.0.0.1:{port}
+[map tokens]
+match.path = /api/*
+token = ${{header:Authorization}}
+resource = {id}/api
+action = read
+[map all]
+subject = user:${{header:X-Forwarded-User}}
+resource = {id}/${{path}}
+action = read
+"""
+POLICY = """\
+policy: all
+rules:
+  - name: shop
+    requesters: ["*"]
+    subjects: ["*"]
+    resources: ["shop/*"]
+    eligibility: required
+  - name: others
+    requesters: ["*"]
+    subjects: ["*"]
+    resources: ["web/*", "killed/*", "node/*", "batch/*", "old/*"]
+"""
+
+
+class Reporter(Point):
+    """Keeps the answers to its batches."""
+
+    def __init__(self, *args, **kwargs):
+        self.results = []
+        super().__init__(*args, **kwargs)
+
+    def take(self, message):
+        if message.HasField("use_result"):
+            self.results.append(message.use_result)
+        super().take(message)
+
+    def report(self, sequence, grant, count):
+        """Returns the answer's code."""
+        self.results.clear()
+        self.send(use_batch=messages("objects").UseBatch(sequence=sequence, uses=[{"grant_id": grant, "count": count}]))
+        return eventually("the batch is answered", lambda: self.results)[0].code
+
+
+class Use(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(settings={"http-evaluation": "on", **CALM, **LONG_LEASES}))
+        cls.dir = cls.cluster.dir
+        cls.dir.chmod(0o755)
+        (cls.dir / "users").write_text("dev1:{PLAIN}pw\ndev2:{PLAIN}pw\n")
+        (cls.dir / "users").chmod(0o644)
+        (cls.dir / "policy.yaml").write_text(POLICY)
+        cls.cluster.lapse("operator", "policy", "apply", cls.dir / "policy.yaml")
+        cls.application = Application()
+        cls.addClassCleanup(cls.application.shutdown)
+
+    def agent(self, name):
+        """An agent that guards NAME/*, with nginx before it. Its `port` and `site` are where they listen."""
+        port, site_port = free_ports(2)
+        certificate, key, ca = self.cluster.pki.files("proxy1")
+        config = self.dir / f"{name}.conf"
+        config.write_text(AGENT.format(endpoints=",".join(node.endpoint for node in self.cluster.nodes), certificate=certificate, key=key, authorities=ca,
+                                       id=name, port=port))
+        site = shipped("dist/nginx/lapse.conf", {"unix:/run/lapse-agent/http.sock": f"127.0.0.1:{port}", "127.0.0.1:8080": f"127.0.0.1:{site_port}",
+                                                 "127.0.0.1:8081": f"127.0.0.1:{self.application.server_port}", "/etc/nginx/users": str(self.dir / "users")})
+        agent = Process(name, self.dir, LAPSE, "agent", "--config", config).start()
+        self.addCleanup(agent.stop)
+        nginx = write_nginx(self.dir, site, f"nginx-{name}")
+        self.addCleanup(Process(nginx.stem, self.dir, "nginx", "-p", self.dir, "-e", self.dir / "nginx-error.log", "-c", nginx).start().stop)
+        agent.port, agent.site = port, site_port
+        eventually("both listen, and the agent decides", lambda: fetch(port, "/readyz")[0] == 200 and fetch(site_port, "/")[0] != 0)
+        return agent
+
+    def grant(self, resource, **fields):
+        return self.cluster.request_active(subject="user:dev1", resource=resource, actions=["read"], **fields).id
+
+    def visit(self, agent, path, n):
+        """So many requests are let in; one that is refused, since the agent hasn't heard of the grant yet or has no lease, is made again."""
+        def once(_):
+            eventually("nginx lets dev1 in", lambda: fetch(agent.site, path, user("dev1"))[0] == 200)
+
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            list(pool.map(once, range(n)))
+
+    def times_used(self, grant):
+        return self.cluster.grants("auditor", "Get", self.cluster.leader(), grant_id=grant).grant.times_used
+
+    def use(self, grant, who="auditor", *flags):
+        return json.loads(self.cluster.lapse(who, "evidence", grant, "--format", "json", *flags, code=None).stdout)["use"]
+
+    def review(self, below):
+        return [found for found in map(json.loads, self.cluster.said("auditor", "review", "--output", "json").splitlines()) if found["what"].startswith(below)]
+
+    def verdicts(self, below):
+        return [(found["finding"], found["grant"] or found["eligibility"]) for found in self.review(below) if "grant" in found]
+
+    def test_n_requests_through_nginx_are_n_uses_also_before_a_revocation_a_new_leader_and_a_stop(self):
+        agent = self.agent("web")
+        first, revoked, last = self.grant("web/first"), self.grant("web/revoked"), self.grant("web/last")
+        self.visit(agent, "/first", 300)
+        self.assertEqual(fetch(agent.site, "/first", user("dev2"))[0], 403)
+        eventually("they are on record while the grant goes on", lambda: self.times_used(first) >= 300)
+        self.visit(agent, "/first", 50)  # a busy grant by now: in each thread's own cell
+
+        self.visit(agent, "/revoked", 7)
+        self.cluster.grants("operator", "Revoke", grant_id=revoked, reason="enough", wait=1)
+        eventually("the last uses follow the end", lambda: self.times_used(revoked) >= 7)
+
+        leader = self.cluster.leader()
+        self.visit(agent, "/last", 5)
+        leader.kill()
+        self.visit(agent, "/last", 5)
+        leader.start()
+        self.cluster.wait_ready()
+        self.visit(agent, "/last", 3)
+        agent.stop()
+
+        self.assertEqual([self.times_used(grant) for grant in (first, revoked, last)], [350, 7, 13])
+        use = self.use(first)
+        self.assertEqual((use["count"], list(use["points"])), (350, ["web"]))
+        self.assertLess(use["first_ms"], use["last_ms"])
+        self.assertRegex(self.cluster.said("auditor", "get", first), r"times used +350\n +first use .*\n +last use ")
+        self.assertIn("7 times at web, from", self.cluster.lapse("dev1", "evidence", revoked, code=None).stdout)
+        self.assertIn("7 times at web, from", self.cluster.said("auditor", "audit", "who", "web/revoked", "--from", "-1h"))
+        self.assertIn(revoked, self.cluster.said("auditor", "audit", "query", "--type", "USE_RECORDED", "--resource", "web/revoked", "--output", "json"))
+        self.cluster.assert_one_history()
+
+    def test_review_report_and_campaign_begin_with_what_was_never_used(self):
+        for name in ("a-used", "b-unasked", "c-unused"):
+            self.cluster.lapse("operator", "eligibility", "put", name, "--member", principal("dev1"), "--resource", f"shop/{name}", "--expires", "+90d",
+                               "--reason", "on call")
+        self.cluster.lapse("operator", "campaign", "start", "2026-q1", "--due", "+14d", "--resource", "shop/*", "--reason", "each quarter")
+        agent = self.agent("shop")
+        used, planted = self.grant("shop/a-used"), self.grant("shop/c-unused")
+        self.assertIn("shop has not said that it reports all use", self.use(planted)["summary"], "it may have been used a moment ago")
+        expected = [("NEVER_USED", planted), ("NEVER_USED", "c-unused"), ("NEVER_ASKED", "b-unasked")]
+        eventually("the agent has reported", lambda: self.visit(agent, "/a-used", 1) or self.verdicts("shop/") == expected, pause_s=0.5)
+        self.assertEqual(self.review("shop/")[0]["grant"], planted)
+        self.assertIn("NEVER_USED", self.cluster.said("auditor", "review").splitlines()[1])
+        self.assertTrue(self.use(planted)["never_used"])
+        self.assertFalse(self.use(planted, "dev1")["never_used"], "who doesn't see the points can't know")
+        self.assertIn("no use on record", self.cluster.said("auditor", "get", planted))
+
+        text = self.cluster.lapse("auditor", "report", code=None).stdout
+        section = text[text.index("What was not used"):text.index("What happened")]
+        self.assertIn(f"active grant {planted}: never used, up to", section)
+        self.assertNotIn(used, section)
+
+        items = [("NEVER_USED", "c-unused"), ("NEVER_ASKED", "b-unasked"), ("USED", "a-used")]
+        with Console(self.dir, self.cluster.environment("auditor")) as console:
+            console.log_in()
+            self.assertEqual([(item["finding"], item["eligibility"]) for item in console.ask("/console/campaign/2026-q1?format=json").json["items"]], items)
+            self.assertRegex(console.ask("/console/campaign/2026-q1").body, "(?s)c-unused.*b-unasked.*a-used")
+            self.assertIn("How it was used", console.ask(f"/console/evidence/{used}").body)
+        self.cluster.lapse("operator", "eligibility", "certify", "a-used", "--expires", "+90d")
+        self.assertNotIn("a-used", self.cluster.said("auditor", "campaign", "show", "2026-q1"))
+        self.assertIn("no campaign", self.cluster.lapse("auditor", "campaign", "show", "2026", code=None).stderr)
+
+        # When the point has left in order, the chain alone proves it.
+        self.cluster.grants("dev1", "Complete", grant_id=planted)
+        agent.stop()
+        export, keys = self.dir / "audit.jsonl", self.dir / "keys.json"
+
+        def is_proven():
+            self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "requester")  # a later record
+            keys.write_text(self.cluster.said("auditor", "audit", "keys"))
+            export.write_text(self.cluster.said("auditor", "audit", "export"))
+            return self.use(planted, "auditor", "--export", export, "--keys", keys)["summary"] == "never used"
+
+        eventually("an export says so", is_proven, pause_s=0.5)
+
+    def test_a_point_that_was_killed_leaves_no_use_on_record_and_never_never_used(self):
+        agent = self.agent("killed")
+        self.grant("killed/used")
+        unused = self.grant("killed/unused")
+        eventually("it is known", lambda: self.visit(agent, "/used", 1) or self.verdicts("killed/") == [("NEVER_USED", unused)], pause_s=0.5)
+        agent.stop(signal.SIGKILL)
+        self.cluster.grants("operator", "Revoke", grant_id=unused, reason="enough", wait=1)
+        eventually("it was waited out", lambda: "killed ended without its last report" in self.use(unused)["summary"], pause_s=0.5)
+        self.assertEqual(self.verdicts("killed/"), [("NO_USE_ON_RECORD", unused)])
+
+    def test_tokens_authzen_and_counted_grants_are_uses_and_a_second_look_is_not(self):
+        agent = self.agent("old")
+        by_token, counted = self.grant("old/api"), self.grant("old/counted", max_uses=2)
+        token = self.cluster.said("dev1", "token", by_token).strip()
+        asked = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
+        self.assertTrue(self.evaluate(agent.port, "old/asked", revision=asked.revision))
+        self.assertTrue(self.evaluate(agent.port, "old/asked", revision=asked.revision))
+        self.assertEqual(fetch(agent.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {token}"})[0], 200)
+        self.visit(agent, "/counted", 2)
+        agent.stop()
+        self.assertEqual([self.times_used(grant) for grant in (by_token, asked.id, counted)], [1, 2, 2])
+
+    def evaluate(self, port, resource, **context):
+        question = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "page", "id": resource}, "action": {"name": "read"}, "context": context}
+        return json.loads(fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(question))[2])["decision"]
+
+    def test_a_node_records_the_checks_of_doors_and_not_those_of_people_who_ask(self):
+        grant, node = self.grant("node/x"), self.cluster.followers()[0]
+        for who in ("operator", "auditor", "proxy1", "proxy1"):
+            self.assertTrue(self.cluster.grants(who, "Check", node, subject="user:dev1", resource="node/x", action="read").allowed)
+        self.cluster.lapse("auditor", "why", "user:dev1", "node/x", "read", code=None)
+        eventually("the first ones are on record", lambda: self.times_used(grant) > 0)
+        self.assertTrue(self.evaluate(node.http_port, "node/x"))
+        node.kill(signal.SIGTERM)  # before that one is due
+        node.start()
+        self.cluster.wait_ready()
+        self.assertEqual({point: there["count"] for point, there in self.use(grant)["points"].items()}, {f"node {node.id}": 3})
+
+    def test_a_batch_counts_once_at_any_node_and_only_in_its_points_scope(self):
+        own, foreign = self.grant("batch/own/x"), self.grant("batch/foreign")
+        with Reporter(self.cluster, "batch", scope=["batch/own/*"]) as point:
+            self.assertEqual(point.report(1, own, 5), 0)
+            point.silence()
+            point.node, point.to_send, point.registered, point.error, point.pings = self.cluster.nodes[1], type(point.to_send)(), None, None, True
+            point.open()
+            eventually("it is back", lambda: point.registered)
+            self.assertEqual([point.report(1, own, 5), point.report(2, own, 1)], [0, 0])
+            self.assertEqual(point.report(3, foreign, 1), grpc.StatusCode.PERMISSION_DENIED.value[0])
+        self.assertEqual([self.times_used(own), self.times_used(foreign)], [6, 0])
+
+
+if __name__ == "__main__":
+    unittest.main()
