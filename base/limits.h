@@ -159,7 +159,7 @@
 #define LIMIT_SESSION_RECORD 512
 /* Open sessions in one process, including those that the cluster isn't told of: about 500 bytes each. */
 #define LIMIT_GUARD_SESSIONS 1048576u
-/* The size of a guard's cache, unless its application sets another bound: about 350 bytes each. */
+/* The size of a guard's cache, unless its application sets another bound: about 400 bytes each. */
 #define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
 /* Calls of lapse_guard_use that wait for the cluster at once in one process. */
 #define LIMIT_GUARD_USES 1024u

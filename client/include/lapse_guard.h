@@ -144,7 +144,7 @@ struct lapse_guard_callbacks {
  * STARTING until its cache is complete: lapse_guard_wait_ready. */
 lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                               void *arg, struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
-/* Denies from now on, says goodbye (so that no revocation has to wait for this guard; waits a second at most for the
+/* Reports the last uses (waits three seconds at most for that), denies from then on, says goodbye (so that no revocation has to wait for this guard; waits a second at most for the
  * answer), and frees. No other call may be under way or follow. End the sessions before: those that are still open go
  * on without anybody who would end them, so that later revocations name this point; their handles are gone. Accepts
  * NULL. Not from a callback. */
@@ -194,7 +194,8 @@ struct lapse_guard_decision {
                              end; 0 for a denial */
 };
 
-/* Any thread, any number of them: no allocation, and a permission is lock-free and without a system call. A refusal is
+/* Any thread, any number of them: no allocation, and a permission is lock-free and without a system call. It is recorded
+ * as a use of its grant, in batches. A refusal is
  * counted for `lapse why`, under a lock that is held for some nanoseconds. Returns decision->permit. */
 bool lapse_guard_check(struct lapse_guard *guard, const struct lapse_guard_query *query,
                        struct lapse_guard_decision *decision);

@@ -24,18 +24,18 @@ e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarante
 e2e_tests = e2e_long + [
   'main_job', 'backup', 'reload', 'run', 'connect', 'proxy_attacks', 'proxy_proof', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'barrier', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
   'nobody', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
-  'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'who', 'governance_calls', 'words', 'provisioner', 'why',
+  'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'provisioner', 'why',
   'movers', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'probe_databases', 'standing']
 e2e_folders = {
   'governance': ['agents', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'nobody',
     'offboard', 'policies', 'power', 'provenance', 'review', 'tokens'],
   'databases': ['connect', 'probe_databases', 'provisioner', 'proxy', 'proxy_attacks', 'proxy_proof', 'standing', 'tutorial'],
   'login': ['after_backup', 'console_company', 'login', 'login_renewal', 'login_tutorial', 'movers'],
-  'records': ['audit', 'doors', 'evidence', 'report', 'verify', 'webhooks', 'who'],
+  'records': ['audit', 'doors', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
 }
 # What runs in these runs in others, too: sanitizers would see nothing new in minutes. Who may do what is decided by the store, which the
 # simulator and its unit tests run with them. faketime must be loaded before all else, and so must they.
-e2e_once = ['bench', 'bench_links', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'json', 'login_tutorial', 'patience', 'profiles', 'programs', 'report', 'tutorial', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'bench_links', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'json', 'login_tutorial', 'patience', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
 foreach name : e2e_tests
   folder = ''
   foreach where, names : e2e_folders

@@ -288,6 +288,13 @@ Defaults:sys pam_service=lapse-test-account
         for user in ("dev2", "dev1/x", "../dev1", "dev1 ", "*", "host:dev1"):
             self.assertNotEqual(self.pamtester(TOOL, user, "acct_mgmt")[0], 0, user)
 
+    def test_a_login_is_one_use_of_its_grant(self):
+        grant = self.grant("dev1", f"host/{socket.gethostname().lower()}", "login")
+        self.assertEqual(self.pamtester(TOOL, "dev1", "acct_mgmt", "open_session", "close_session")[0], 0)
+        self.agent.stop()
+        self.agent.start()
+        self.assertEqual(self.cluster.grants("auditor", "Get", grant_id=grant.id).grant.times_used, 1)
+
     def logged(self, *command):
         """What the command prints, and what it says to the system's log: it gets a /dev of its own, with a log that is ours."""
         directory = pathlib.Path(tempfile.mkdtemp(dir=self.cluster.dir))

@@ -95,6 +95,17 @@ role.write = orders_write
             self.assertEqual(others.ask("SELECT 'still here'"), "still here")
         self.assertEqual(self.server.started_at(), began)
 
+    def test_use_is_what_the_server_shows_and_otherwise_not_known(self):
+        def use():
+            return json.loads(self.cluster.lapse("auditor", "evidence", grant.id, "--format", "json", code=None).stdout)["use"]
+
+        grant = self.grant()
+        self.assertEqual((use()["count"], use()["never_used"]), (0, False), "to be given the role is not to use it")
+        with self.server.session("dev1", "orders") as session:
+            session.ask("SELECT 1")
+            self.assertEqual(list(eventually("the connection is seen", lambda: use()["points"], pause_s=0.5)), ["orders"])
+        self.assertEqual([point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points], [0])
+
     def test_the_second_of_two_grants_keeps_the_role(self):
         first, second = self.grant(), self.grant()
         self.revoke(first)

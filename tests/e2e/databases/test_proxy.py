@@ -140,6 +140,14 @@ class ProxyTest(ProxyCase):
             self.assertRegex(page, rf"\nlapse_agent_{re.escape(counted)} [1-9]")
         assert_conventional(self, page)
 
+    def test_each_connection_is_one_use_of_its_grant(self):
+        grant = self.grant()
+        for _ in range(2):
+            self.assertEqual(self.session().ask("select 1"), "1")
+        self.revoke(grant)
+        used = eventually("both are on record", lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n)
+        self.assertEqual(used, 2)
+
     def test_each_other_kind_of_end_ends_psql(self):
         ends = {
             "COMPLETED": lambda grant: self.cluster.grants("dev1", "Complete", grant_id=grant),

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/model.h"
 #include "tests/next/next.h"
 #include "tests/sim/node.h"
 #include "tests/sim/node_lease.h"
@@ -93,9 +94,10 @@ static enum command_type draw_type(struct workload *workload)
     static const struct {
         enum command_type type;
         uint32_t weight;
-    } kinds[] = {{COMMAND_REQUEST, 30}, {COMMAND_APPROVE, 30}, {COMMAND_DENY, 2},    {COMMAND_CANCEL, 3},
-                 {COMMAND_USE, 10},     {COMMAND_COMPLETE, 4}, {COMMAND_REVOKE, 10}, {COMMAND_REVOKE_MATCHING, 2}};
-    uint64_t ball = sim_below(workload->sim, 91);
+    } kinds[] = {{COMMAND_REQUEST, 30},  {COMMAND_APPROVE, 30}, {COMMAND_DENY, 2},    {COMMAND_CANCEL, 3},
+                 {COMMAND_USE, 10},      {COMMAND_COMPLETE, 4}, {COMMAND_REVOKE, 10}, {COMMAND_REVOKE_MATCHING, 2},
+                 {COMMAND_RECORD_USE, 4}};
+    uint64_t ball = sim_below(workload->sim, 95);
     size_t i = 0;
     while (ball >= kinds[i].weight) {
         ball -= kinds[i].weight;
@@ -218,6 +220,21 @@ static void govern(struct workload *workload, struct workload_op *op)
     governance_next(&workload->governance, op, known == NULL ? NULL : &grant);
 }
 
+/* A node's batch, with one use of that grant. */
+static void record_use(struct workload *workload, struct workload_op *op, struct grant_id grant)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    struct buf bytes;
+    buf_init(&bytes, sizeof(op->value));
+    struct wire_writer writer = wire_writer(&bytes);
+    grant_id_format(grant, id);
+    use_batch_write(&writer, &(struct use_batch){.sequence = 1});
+    grant_use_put(&writer, FIELD_USE_BATCH_USES,
+                  &(struct grant_use){.grant_id = slice_str(id), .count = 1 + sim_below(workload->sim, 100)});
+    op->command.value = slice_of(memcpy(op->value, bytes.data, bytes.len), bytes.len);
+    buf_free(&bytes);
+}
+
 static void act_on(struct workload *workload, struct workload_op *op, enum command_type type)
 {
     struct sim *sim = workload->sim;
@@ -232,6 +249,9 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
     case COMMAND_USE:
         act_as(op, "user:ep", 1);
         op->command.count = 1 + (uint32_t)sim_below(sim, 2);
+        break;
+    case COMMAND_RECORD_USE:
+        record_use(workload, op, known->id);
         break;
     case COMMAND_REVOKE:
         act_as_operator(op);

@@ -3,12 +3,12 @@ unit_programs += {
   'client': [files(
     'fake_enforcement.c', 'fake_node.c', 'test_cli_parse.c', 'test_client.c', 'test_client_watch.c', 'test_console_methods.c', 'test_guard.c',
     'test_guard_cache.c', 'test_guard_fork.c', 'test_guard_history.c', 'test_guard_locks.c', 'test_guard_moves.c', 'test_guard_refusals.c',
-    'test_guard_sessions.c', 'test_guard_state.c', 'test_issuer_yaml.c', 'test_policy_yaml.c', 'test_profile.c', 'test_review_analysis.c'), [client_dep, cli_dep]],
+    'test_guard_sessions.c', 'test_guard_state.c', 'test_guard_tally.c', 'test_issuer_yaml.c', 'test_policy_yaml.c', 'test_profile.c', 'test_review_analysis.c'), [client_dep, cli_dep]],
   # The test is the name server.
   'login-nodes': [files('test_login_nodes.c', '../../../client/login/login_call.c'), [http_client_dep, jansson_dep]],
   # Records offline: verified, told, counted. Their events are a real store's. Of single records that a node signs the test is the node.
   'records': [files(
-    'export_fixture.c', 'test_audit_archive.c', 'test_audit_verify.c', 'test_evidence.c', 'test_report.c', 'test_report_doors.c', 'test_signed_records.c', 'test_undo.c', 'test_who.c',
+    'export_fixture.c', 'test_audit_archive.c', 'test_audit_verify.c', 'test_evidence.c', 'test_report.c', 'test_report_doors.c', 'test_signed_records.c', 'test_undo.c', 'test_use_gaps.c', 'test_who.c',
     '../../../client/records/signed_records.c') + store_fixture,
     [audit_dep, store_dep]],
 }

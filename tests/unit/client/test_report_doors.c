@@ -204,6 +204,8 @@ Test(report_doors, hides_no_break_glass_behind_a_probe)
                                 .justification = "the database is down",
                                 .ticket = "",
                                 .policy = "",
+                                .parent = "",
+                                .basis.eligibility = "",
                                 .requested_ms = T0,
                                 .activated_ms = T0,
                                 .deadline_ms = T0 + MINUTE_MS,

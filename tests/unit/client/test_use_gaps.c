@@ -1,0 +1,98 @@
+/* When it is known that a grant without a record was never used, and when it is not. */
+#include <string.h>
+
+#include "client/reports/unused.h"
+#include "proto/command/levels.h"
+#include "tests/unit/unit.h"
+
+#define HOUR 3600000LL
+#define NOW (1000 * HOUR)
+
+/* It guards db/prod and below, since the first hour. */
+static struct lapse_point point(int64_t through_ms)
+{
+    static const char *const scope[] = {"db/prod/*"};
+    static const uint8_t instance[16] = {1};
+    return (struct lapse_point){.id = "edge-1",
+                                .instance = {instance, sizeof instance},
+                                .scope = scope,
+                                .n_scope = 1,
+                                .lease_ms = 3000,
+                                .registered_ms = HOUR,
+                                .use_through_ms = through_ms};
+}
+
+/* `ended_ms` 0: the point is registered. */
+static struct use_gaps *gaps_with(struct lapse_point point, int64_t ended_ms)
+{
+    struct use_gaps *gaps = use_gaps_new();
+    if (ended_ms == 0)
+        use_gaps_add_point(gaps, &point);
+    use_gaps_listed(gaps, LEVEL_USE, 0, NOW);
+    if (ended_ms != 0)
+        use_gaps_add_event(gaps,
+                           &(struct lapse_event){.type = LAPSE_EVENT_POINT_ENDED, .time_ms = ended_ms, .point = point});
+    return gaps;
+}
+
+/* Of a grant that ran out in hour 20, after ten. */
+static const struct use_span expired = {"db/prod/orders", 10 * HOUR, 20 * HOUR, 20 * HOUR};
+static const struct use_span active = {"db/prod/orders", 10 * HOUR, NOW + HOUR, 0};
+
+/* Frees `gaps`. */
+static void expect_says(struct use_gaps *gaps, struct use_span span, const char *words)
+{
+    char detail[UNUSED_DETAIL_SIZE];
+    bool is_never = unused_is_never(gaps, &span, detail);
+    expect_not_null(strstr(detail, words), "\"%s\" lacks \"%s\"", detail, words);
+    expect_eq(is_never, strncmp(words, "never used", 10) == 0, "%s", detail);
+    use_gaps_free(gaps);
+}
+
+Test(use_gaps, never_used_takes_the_word_of_each_point_in_scope_up_to_the_grants_end)
+{
+    struct use_span revoked = expired, elsewhere = expired;
+    revoked.ended_ms = 15 * HOUR;
+    elsewhere.resource = "web/shop";
+    expect_says(gaps_with(point(20 * HOUR), 0), expired, "never used");
+    expect_says(gaps_with(point(20 * HOUR - 1), 0), expired, "edge-1 has not reported since");
+    expect_says(gaps_with(point(15 * HOUR + 2999), 0), revoked, "edge-1 has not reported since");
+    expect_says(gaps_with(point(15 * HOUR + 3000), 0), revoked, "never used");
+    expect_says(gaps_with(point(0), 0), elsewhere, "never used");
+    expect_says(gaps_with(point(NOW - 60000), 0), active, "never used, up to");
+    expect_says(gaps_with(point(NOW - HOUR), 0), active, "edge-1 has not reported since");
+}
+
+Test(use_gaps, an_old_point_or_a_provisioner_knows_nothing)
+{
+    expect_says(gaps_with(point(0), 0), expired, "edge-1 has not said that it reports all use");
+    expect_says(gaps_with(point(0), 12 * HOUR), active, "edge-1 has not said that it reports all use");
+    expect_says(gaps_with(point(0), 9 * HOUR), expired, "never used");
+}
+
+Test(use_gaps, a_point_that_lapsed_or_dropped_uses_leaves_a_gap_and_one_that_left_in_order_none)
+{
+    struct lapse_point left = point(12 * HOUR), dropped = point(NOW);
+    left.use_complete = true;
+    dropped.use_lost_ms = 11 * HOUR;
+    expect_says(gaps_with(point(12 * HOUR), 13 * HOUR), expired, "edge-1 ended without its last report");
+    expect_says(gaps_with(point(21 * HOUR), 22 * HOUR), expired, "never used");
+    expect_says(gaps_with(left, 13 * HOUR), expired, "never used");
+    expect_says(gaps_with(dropped, 0), expired, "edge-1 has dropped uses");
+}
+
+Test(use_gaps, nothing_is_known_of_the_time_before_the_feature_a_restore_or_the_oldest_record)
+{
+    static const enum lapse_event_type cuts[] = {LAPSE_EVENT_LEVEL_RAISED, LAPSE_EVENT_EPOCH_BEGAN};
+    for (int i = 0; i < 2; i++) {
+        struct use_gaps *gaps = gaps_with(point(NOW), 0);
+        use_gaps_add_event(gaps, &(struct lapse_event){.type = cuts[i], .time_ms = 11 * HOUR, .level = LEVEL_USE});
+        expect_says(gaps, expired, i == 0 ? "upgrade" : "restored");
+    }
+    struct use_gaps *below = use_gaps_new(), *forgetful = use_gaps_new();
+    use_gaps_listed(below, LEVEL_USE - 1, 0, NOW);
+    use_gaps_listed(forgetful, LEVEL_USE, 11 * HOUR, NOW);
+    expect_says(below, expired, "feature level");
+    expect_says(forgetful, expired, "oldest record");
+    expect_says(use_gaps_new(), expired, "not all known");
+}
