@@ -8,6 +8,7 @@
 #include "client/lib/schema.h"
 #include "proto/command/levels.h"
 #include "proto/policy/eligibility.h"
+#include "proto/policy/power.h"
 
 enum verdict { NEVER_USED, NEVER_ASKED, NO_USE_ON_RECORD, USED };
 
@@ -91,7 +92,9 @@ void unused_add_grant(void *arg, const struct lapse_grant *grant)
     if (*grant->parent != '\0' && grant->activated_ms != 0)
         grant_of(unused, grant->parent)->is_used = true;
     struct known_grant *known = grant_of(unused, grant->id);
-    known->is_used = known->is_used || grant->times_used > 0 || grant->uses > 0;
+    /* A role at Lapse itself passes no door, so it is never called unused. */
+    bool is_role = grant->activated_ms != 0 && power_role_of(slice_str(grant->resource)) != 0;
+    known->is_used = known->is_used || grant->times_used > 0 || grant->uses > 0 || is_role;
     if (known->subject == NULL) {
         known->subject = mem_strdup(grant->subject);
         known->resource = mem_strdup(grant->resource);

@@ -9,6 +9,7 @@
 #include "client/auditor/audit_event.h"
 #include "proto/command/levels.h"
 #include "proto/grant/grant.h"
+#include "proto/policy/power.h"
 
 /* A point that has said nothing for so long has missed its word that there is nothing to say. */
 #define SILENT_MS (3LL * LIMIT_USE_QUIET_MS)
@@ -167,7 +168,8 @@ static const char *lack_of(const struct place *place, int64_t from_ms, int64_t t
 int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char why[USE_WHY_SIZE])
 {
     char clock[AUDIT_CLOCK_SIZE];
-    const char *lack = !gaps->has_all                        ? "the enforcement points are not all known here"
+    const char *lack = power_role_of(slice_str(span->resource)) != 0 ? "a role at Lapse itself passes no door"
+                       : !gaps->has_all                              ? "the enforcement points are not all known here"
                        : gaps->level < LEVEL_USE             ? "the cluster doesn't record use below feature level 4"
                        : span->activated_ms < gaps->since_ms ? gaps->before
                                                              : NULL;

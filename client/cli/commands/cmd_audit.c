@@ -21,17 +21,21 @@
 /* Prints what the event is about. */
 static void print_about(FILE *out, const json_t *event)
 {
-    static const char *const paths[] = {"grant.id",          "grant.subject",   "grant.resource", "roles.member",
-                                        "point.id",          "lock.name",       "policy.name",    "eligibility.name",
-                                        "campaign.name",     "review.name",     "session.point",  "session.description",
-                                        "sweep.reason",      "grant.reason",    "door.door",      "door.finding",
-                                        "standing.resource", "standing.problem"};
+    static const char *const paths[] = {
+        "grant.id",     "grant.subject",     "grant.resource",  "roles.member", "point.id",      "lock.name",
+        "policy.name",  "eligibility.name",  "campaign.name",   "review.name",  "session.point", "session.description",
+        "sweep.reason", "grant.reason",      "door.door",       "door.finding", "use.grant_id",  "use.subject",
+        "use.resource", "standing.resource", "standing.problem"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         const char *text = audit_text(event, paths[i]);
         if (*text == '\0')
             continue;
         fputs("  ", out);
         output_text(out, text);
+    }
+    if (audit_member(event, "use") != NULL) {
+        fprintf(out, "  %" PRId64 " at ", audit_number(event, "use.count"));
+        output_text(out, audit_text(event, "use.point"));
     }
 }
 

@@ -5,12 +5,14 @@ campaigns begin with what was never used, and say "never" only where it is known
 import concurrent.futures
 import json
 import pathlib
+import shlex
 import signal
 import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
+import documents
 from console import Console
 from harness import CALM, LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
 from point import Point
@@ -119,6 +121,11 @@ class Use(unittest.TestCase):
     def use(self, grant, who="auditor", *flags):
         return json.loads(self.cluster.lapse(who, "evidence", grant, "--format", "json", *flags, code=None).stdout)["use"]
 
+    def documented(self, words, grant=""):
+        """What the block of the guide with these words prints."""
+        commands = documents.commands(documents.block("docs/lifecycle.md", words))
+        return "".join(self.cluster.said("auditor", *shlex.split(command.replace("$GRANT", grant))[1:]) for command in commands)
+
     def review(self, below):
         return [found for found in map(json.loads, self.cluster.said("auditor", "review", "--output", "json").splitlines()) if found["what"].startswith(below)]
 
@@ -150,7 +157,7 @@ class Use(unittest.TestCase):
         use = self.use(first)
         self.assertEqual((use["count"], list(use["points"])), (350, ["web"]))
         self.assertLess(use["first_ms"], use["last_ms"])
-        self.assertRegex(self.cluster.said("auditor", "get", first), r"times used +350\n +first use .*\n +last use ")
+        self.assertRegex(self.documented("USE_RECORDED", first), r"(?s)times used +350\n +first use .*\n +last use .*USE_RECORDED.* at web")
         self.assertIn("7 times at web, from", self.cluster.lapse("dev1", "evidence", revoked, code=None).stdout)
         self.assertIn("7 times at web, from", self.cluster.said("auditor", "audit", "who", "web/revoked", "--from", "-1h"))
         self.assertIn(revoked, self.cluster.said("auditor", "audit", "query", "--type", "USE_RECORDED", "--resource", "web/revoked", "--output", "json"))
@@ -167,7 +174,7 @@ class Use(unittest.TestCase):
         expected = [("NEVER_USED", planted), ("NEVER_USED", "c-unused"), ("NEVER_ASKED", "b-unasked")]
         eventually("the agent has reported", lambda: self.visit(agent, "/a-used", 1) or self.verdicts("shop/") == expected, pause_s=0.5)
         self.assertEqual(self.review("shop/")[0]["grant"], planted)
-        self.assertIn("NEVER_USED", self.cluster.said("auditor", "review").splitlines()[1])
+        self.assertIn("NEVER_USED", self.documented("lapse review --since 7d").splitlines()[1])
         self.assertTrue(self.use(planted)["never_used"])
         self.assertFalse(self.use(planted, "dev1")["never_used"], "who doesn't see the points can't know")
         self.assertIn("no use on record", self.cluster.said("auditor", "get", planted))
@@ -184,7 +191,7 @@ class Use(unittest.TestCase):
             self.assertRegex(console.ask("/console/campaign/2026-q1").body, "(?s)c-unused.*b-unasked.*a-used")
             self.assertIn("How it was used", console.ask(f"/console/evidence/{used}").body)
         self.cluster.lapse("operator", "eligibility", "certify", "a-used", "--expires", "+90d")
-        self.assertNotIn("a-used", self.cluster.said("auditor", "campaign", "show", "2026-q1"))
+        self.assertNotIn("a-used", self.documented("lapse campaign show 2026-q1"))
         self.assertIn("no campaign", self.cluster.lapse("auditor", "campaign", "show", "2026", code=None).stderr)
 
         # When the point has left in order, the chain alone proves it.

@@ -14,6 +14,7 @@
 #include "proto/api/encode.h"
 #include "proto/model.h"
 #include "proto/lapse/v1/enforcement.pb.h"
+#include "proto/model.h"
 #include "tests/unit/client/watch_event.h"
 #include "tests/unit/net/tls_fixture.h"
 
@@ -224,6 +225,7 @@ static void send_registered(struct fake_edge *edge, struct grpc_call *call, uint
     wire_put_uint(&writer, 3, lease_ms);
     wire_put_bytes(&writer, 7, slice_of(edge->epoch_start, edge->epoch_start_len));
     wire_put_bytes(&writer, 8, slice_of(edge->recovery_key, sizeof edge->recovery_key));
+    wire_put_uint(&writer, 9, edge->takes_use);
     wire_end(&writer, mark);
     send_buf(call, &bytes);
 }
@@ -355,7 +357,7 @@ static void on_use(struct fake_edge_node *node, struct grpc_call *call, const la
         return;
     enum lapse_code code = edge->refuses_uses;
     edge->refuses_uses = LAPSE_OK;
-    if (code == LAPSE_OK)
+    if (code == LAPSE_OK && use->count > 0)
         code = spend(edge, use);
     push(edge, grpc_call_data(call)); /* the event comes before the answer */
     buf_init(&bytes, 4096);
@@ -431,13 +433,36 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
     }
 }
 
+/* It is answered like a use. */
+static void on_batch(struct fake_edge_node *node, struct grpc_call *call, struct slice message)
+{
+    struct fake_messages *messages = &node->edge->messages;
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    struct use_batch batch;
+    struct grant_use use;
+    lapse_v1_UseReport answered = {0};
+    CHECK(node->edge->takes_use && wire_next(&reader, &field) &&
+          lapse_is_ok(use_batch_decode(field.bytes, &batch, NULL)));
+    messages->n_batches++;
+    messages->batch_sequence = batch.sequence;
+    messages->batch_is_last = batch.last;
+    for (messages->batch_count = 0; grant_use_next(&batch.uses, &use);)
+        messages->batch_count += use.count;
+    (void)snprintf(answered.request_id, sizeof answered.request_id, USE_BATCH_ID, (unsigned long long)batch.sequence);
+    on_use(node, call, &answered);
+}
+
 static void on_message(struct grpc_call *call, struct slice message)
 {
     static __thread lapse_v1_SubscribeRequest request;
     struct fake_edge_node *node = node_of(call);
     CHECK(lapse_is_ok(proto_decode(lapse_v1_SubscribeRequest_fields, message, &request, NULL)));
     pthread_mutex_lock(&node->edge->lock);
-    on_word(node, call, &request);
+    if (request.which_kind == lapse_v1_SubscribeRequest_use_batch_tag)
+        on_batch(node, call, message);
+    else
+        on_word(node, call, &request);
     pthread_mutex_unlock(&node->edge->lock);
 }
 

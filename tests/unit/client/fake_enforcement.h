@@ -54,6 +54,9 @@ struct fake_messages {
     uint64_t enforced_at_failure;
     char failure[257];
     uint64_t failure_revision;
+    uint32_t n_batches; /* of use; the rest is of the last one */
+    uint64_t batch_sequence, batch_count;
+    bool batch_is_last;
     uint32_t n_failures, n_began, n_ended;
     int64_t began_ms, ended_ms; /* as said of the last session that began, or ended */
     uint32_t n_false;           /* acks and failures of what the stream had not brought: it was ended for that */
@@ -84,6 +87,7 @@ struct fake_edge {
     bool no_time;                 /* pongs don't know the time */
     bool holds_registrations;     /* takes them and says nothing */
     bool holds_uses;              /* likewise */
+    bool takes_use;               /* batches of it, which `holds_uses` and `refuses_uses` are about, too */
     bool holds_snapshots;         /* sends grants, never their end */
     enum lapse_code refuses;      /* registrations; OK: none */
     enum lapse_code refuses_uses; /* once */

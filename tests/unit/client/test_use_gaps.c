@@ -68,6 +68,8 @@ Test(use_gaps, an_old_point_or_a_provisioner_knows_nothing)
     expect_says(gaps_with(point(0), 0), expired, "edge-1 has not said that it reports all use");
     expect_says(gaps_with(point(0), 12 * HOUR), active, "edge-1 has not said that it reports all use");
     expect_says(gaps_with(point(0), 9 * HOUR), expired, "never used");
+    expect_says(gaps_with(point(NOW), 0), (struct use_span){"lapse/roles/auditor", HOUR, 2 * HOUR, 2 * HOUR},
+                "no door");
 }
 
 Test(use_gaps, a_point_that_lapsed_or_dropped_uses_leaves_a_gap_and_one_that_left_in_order_none)

@@ -1,0 +1,79 @@
+/* Batches of use against a node that doesn't answer, refuses, or goes away (guard_fixture.h). Each other test of the guard
+ * has a node of an older release, which is sent none. */
+#include "tests/unit/client/guard_fixture.h"
+
+static void begin_with_batches(struct fixture *f)
+{
+    prepare(f);
+    SET(f->edge, takes_use, true);
+    open_guard(f);
+    ready(f);
+}
+
+static void use(struct fixture *f)
+{
+    WAIT_UNTIL(permits(f));
+}
+
+Test(guard_batches, one_that_is_not_answered_holds_up_no_confirmation_and_comes_again_unchanged)
+{
+    struct fixture f;
+    const struct fake_messages *said;
+    begin_with_batches(&f);
+    said = &f.edge->messages;
+    SET(f.edge, holds_uses, true);
+    use(&f);
+    WAIT_FOR(f.edge, said->n_batches > 0);
+    use(&f);
+    use(&f);
+    const uint32_t pings = said->n_pings;
+    const uint64_t revoked = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(f.edge, said->enforced >= revoked && said->n_pings > pings);
+    const uint32_t batches = said->n_batches;
+    fake_edge_cut(f.node);
+    WAIT_FOR(f.edge, said->n_batches > batches);
+    expect(said->batch_sequence == 1 && said->batch_count == 1);
+    SET(f.edge, holds_uses, false);
+    fake_edge_cut(f.node);
+    WAIT_FOR(f.edge, said->batch_sequence == 2);
+    expect_eq(said->batch_count, 2, "the uses just before the revocation");
+    end(&f);
+}
+
+Test(guard_batches, a_cluster_below_the_level_refuses_it_and_gets_it_later)
+{
+    struct fixture f;
+    begin_with_batches(&f);
+    const struct fake_messages *said = &f.edge->messages;
+    SET(f.edge, refuses_uses, LAPSE_FAILED_PRECONDITION);
+    use(&f);
+    WAIT_FOR(f.edge, said->n_batches >= 2);
+    expect(said->batch_sequence == 1 && said->batch_count == 1);
+    end(&f);
+}
+
+Test(guard_batches, a_question_is_no_use_a_session_that_moves_is_one_and_the_last_batch_comes_before_the_goodbye)
+{
+    const struct lapse_guard_query query = {
+        .subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read", .only_asks = true};
+    struct lapse_guard_decision decision;
+    struct fixture f;
+    begin_with_batches(&f);
+    const struct fake_messages *said = &f.edge->messages;
+    WAIT_UNTIL(lapse_guard_check(f.guard, &query, &decision));
+    expect_not(ask(&f, "drop").permit);
+    struct lapse_guard_session *session;
+    WAIT_UNTIL((session = begin_session(&f, "db/prod/orders", "read", &decision)) != NULL);
+    WAIT_FOR(f.edge, said->n_batches > 0);
+    expect_eq(said->batch_count, 1);
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE});
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_COMPLETED});
+    WAIT_FOR(f.edge, said->batch_sequence == 2);
+    expect_eq(said->batch_count, 1);
+    lapse_guard_session_ended(session, NULL);
+    use(&f);
+    lapse_guard_close(f.guard);
+    WAIT_FOR(f.edge, true);
+    expect(said->batch_is_last && said->n_goodbyes == 1);
+    fake_edge_free(f.edge);
+}
