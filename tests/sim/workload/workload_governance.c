@@ -40,7 +40,9 @@ static enum command_type draw_kind(struct sim *sim)
                  {COMMAND_START_CAMPAIGN, 4}, {COMMAND_CLOSE_CAMPAIGN, 1},
                  {COMMAND_CLOSE_REVIEW, 25},  {COMMAND_SET_TOKEN, 12},
                  {COMMAND_SET_ROLES, 4},      {COMMAND_SET_ROLE_TERM, 3},
-                 {COMMAND_SET_DOMAIN, 1},     {COMMAND_REPORT_STANDING, 4}};
+                 {COMMAND_SET_DOMAIN, 1},     {COMMAND_REPORT_STANDING, 4},
+                 {COMMAND_SET_LIFECYCLE, 4},  {COMMAND_CONFIRM_HOLD, 8},
+                 {COMMAND_DISMISS_HOLD, 2}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;
@@ -170,6 +172,15 @@ static void name_what(struct governance *governance, struct workload_op *op)
         break;
     case COMMAND_CLOSE_CAMPAIGN:
         command->name = name_object(op, "c", sim_below(sim, CAMPAIGNS));
+        break;
+    case COMMAND_SET_LIFECYCLE:
+        command->value = slice_str("\x08\x01"); /* one mover: so that holds open among so few */
+        command->text = (struct slice){0};
+        break;
+    case COMMAND_CONFIRM_HOLD:
+    case COMMAND_DISMISS_HOLD:
+        command->name = sim_chance(sim, 600000) ? name_object(op, "policy:p", sim_below(sim, POLICIES))
+                                                : slice_str(sim_chance(sim, 500000) ? "eligibility" : "roles");
         break;
     case COMMAND_SET_DOMAIN:
         command->name = sim_chance(sim, 500000) ? slice_str("corp.example") : slice_str("other.example");

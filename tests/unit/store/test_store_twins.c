@@ -82,7 +82,7 @@ static void compare(const struct world *world, const struct command *command, co
 static bool is_a_callers(enum command_type type)
 {
     return type != COMMAND_ADVANCE && type != COMMAND_RECEIPTS && type != COMMAND_END_POINT &&
-           type != COMMAND_HOOK_DONE && type != COMMAND_ALLOW_FAR_NODES;
+           type != COMMAND_HOOK_DONE && type != COMMAND_ALLOW_FAR_NODES && type != COMMAND_RECORD_USE;
 }
 
 /* The effect that a command would have, asked before it is applied. Asking must change nothing. */
@@ -228,6 +228,27 @@ static void burst(struct world *world)
     }
 }
 
+/* More people than may lose their role at once: a hold opens, for the random commands to decide. */
+static void move_many(struct world *world)
+{
+    struct command roles = {.type = COMMAND_SET_ROLES,
+                            .principal = slice_str("user:ops"),
+                            .member = slice_str("spiffe://m/*"),
+                            .roles = ROLE_REQUESTER,
+                            .names = store_own_domains(world->store)->revision};
+    (void)apply(world, &roles);
+    for (uint32_t i = 0; i <= LIMIT_MOVERS_DEFAULT; i++) {
+        char name[16];
+        struct command command = fixture_request(++world->commands.n_grants);
+        (void)snprintf(name, sizeof name, "spiffe://m/%u", i);
+        command.principal = command.terms.subject = slice_str(name);
+        command.names = roles.names;
+        (void)apply(world, &command);
+    }
+    roles.roles = 0;
+    (void)apply(world, &roles);
+}
+
 static void step(struct world *world)
 {
     struct command command = random_command(&world->commands);
@@ -236,6 +257,8 @@ static void step(struct world *world)
     (void)apply(world, &command);
     if (random_pick(&world->commands, 700) == 0 && world->view == NULL)
         burst(world);
+    if (random_pick(&world->commands, 200) == 0 && world->view == NULL)
+        move_many(world);
     if (random_chance(&world->commands, 2))
         freeze(world);
     if (world->n_missed >= MISSED_MAX - 1)
