@@ -312,7 +312,6 @@ bool role_term_end(struct apply *apply, const struct object *object, const char 
     struct store *store = apply->store;
     struct role_term term = term_of(object);
     if (!is_kept(store, term.member, apply->now_ms)) {
-        movers_lost(apply, term.member);
         bind(apply, STORE_EVENT_ROLES_CHANGED, term.member, roles_bound(&store->roles, term.member) & ~POWER_ROLES,
              roles_scope(&store->roles, term.member), ended);
         return true;
