@@ -50,7 +50,7 @@ text_lib = static_library('lapse-text',
 text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep])
 
 # What stands in front of PostgreSQL must know of its protocol.
-postgres_lib = static_library('lapse-postgres', files('postgres/pg_elsewhere.c', 'postgres/pg_frames.c', 'postgres/pg_message.c', 'postgres/pg_passwords.c', 'postgres/pg_trace.c'), dependencies: base_dep)
+postgres_lib = static_library('lapse-postgres', files('postgres/pg_elsewhere.c', 'postgres/pg_frames.c', 'postgres/pg_locks.c', 'postgres/pg_message.c', 'postgres/pg_passwords.c', 'postgres/pg_trace.c'), dependencies: base_dep)
 postgres_dep = declare_dependency(link_with: postgres_lib, dependencies: base_dep)
 
 # The agent, a subcommand, without the guard that it asks: its tests bring one of their own.

@@ -431,6 +431,15 @@ static bool reconcile_if_due(struct database *database, enum lapse_guard_state s
     return give_all(database);
 }
 
+static bool has_given(const struct database *database)
+{
+    const struct access *access;
+    TAILQ_FOREACH(access, &database->accesses, entry)
+    if (access->phase != REFUSED && access->phase != FOREIGN)
+        return true;
+    return false;
+}
+
 /* What is over ends first. Returns whether all is done: otherwise there is a next time soon. */
 static bool work_through(struct database *database)
 {
@@ -461,6 +470,11 @@ static bool work_through(struct database *database)
     database->n_grants = 0;
     done = database_drive_ends(database, LATE) && done;
     look_at_use(database);
+    database->stand_by_ms = 0;
+    for (uint32_t i = 0; i < database->servers.n && database->servers.kind->stand_by != NULL; i++)
+        if (servers_silence(&database->servers, i) == NULL)
+            database->stand_by_ms =
+                database->servers.kind->stand_by(database->servers.all[i].server, has_given(database));
     if (!database->is_settled && database->reconcile_us != 0)
         settle(database);
     return done;
@@ -485,6 +499,7 @@ static uint32_t pause_after(const struct database *database, bool had_news, bool
 {
     int64_t due_us = database->use_us == 0 ? database->reconcile_us : min_i64(database->use_us, database->reconcile_us);
     int64_t left_ms = (due_us - clock_boot_us()) / 1000;
+    left_ms = database->stand_by_ms == 0 ? left_ms : min_i64(left_ms, database->stand_by_ms);
     return had_news || !done || left_ms < RETRY_MS ? RETRY_MS : (uint32_t)left_ms;
 }
 

@@ -59,6 +59,7 @@ struct database {
     struct active_grant *grants; /* of this round */
     size_t n_grants;
     int64_t started_us, reconcile_us, use_us;
+    uint32_t stand_by_ms; /* within which the servers want the next round; 0: they don't care */
     bool is_settled;
     bool sees_lock; /* which keeps a grant from counting: nobody is told when it is lifted */
     bool is_away;   /* the server, as the log has been told */

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/postgres/pg_elsewhere.h"
+#include "client/postgres/pg_locks.h"
 #include "client/postgres/pg_message.h"
 #include "client/postgres/pg_receive.h"
 #include "client/provisioner/connect.h"
@@ -18,7 +19,9 @@
 #define STATEMENTS_MAX (256u * 1024)
 #define UNDEFINED_OBJECT "42704"   /* there is no such role */
 #define LOCK_NOT_AVAILABLE "55P03" /* not within LOCK_MS */
+#define OUT_OF_MEMORY "53200"      /* also of the room for locks */
 #define LOCK_MS 300u
+#define RESERVE_AGAIN_MS 30000 /* to connect takes time, in which nothing is ended */
 
 struct faults {
     server_fault_cb each;
@@ -30,7 +33,9 @@ struct server {
     const char *follows; /* its address, if it has the roles from another server; otherwise NULL */
     PGconn *connection;  /* NULL: none */
     char identity[SERVER_IDENTITY_SIZE];
-    char state[6]; /* SQLSTATE of the last refusal */
+    char state[6];          /* SQLSTATE of the last refusal */
+    struct server *reserve; /* a second connection, while anybody has a role: see stand_by(); NULL: none */
+    int64_t reserve_due_ms;
 };
 
 static struct server *open_server(const struct provisioner_database *database, const char *address)
@@ -51,6 +56,7 @@ static void close_server(struct server *server)
 {
     if (server == NULL)
         return;
+    close_server(server->reserve);
     disconnect(server);
     free(server);
 }
@@ -166,6 +172,37 @@ static lapse_result tell(struct server *server, PGresult **rows, struct lapse_er
     return finish(server, PQsendQuery(server->connection, sql), rows, error);
 }
 
+/* ---- A connection that works when the server has no room for locks: client/postgres/pg_locks.h */
+
+/* It can't be the one for REVOKE, which has to commit. Without it access ends as well, unless somebody takes all locks. */
+static uint32_t stand_by(struct server *server, bool is_needed)
+{
+    struct lapse_error ignored;
+    PGresult *rows = NULL;
+    if (!is_needed) {
+        close_server(server->reserve);
+        server->reserve = NULL;
+        return 0;
+    }
+    if (server->reserve == NULL)
+        server->reserve = open_server(server->database, server->follows);
+    else if (clock_boot_ms() < server->reserve_due_ms)
+        return PG_LOCKS_GIVE_WAY_MS;
+    struct server *reserve = server->reserve;
+    const bool has_locks = PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS &&
+                           lapse_is_ok(tell(reserve, &rows, &ignored, "%s", pg_locks_in_the_way)) &&
+                           PQntuples(rows) == 0;
+    PQclear(rows);
+    server->reserve_due_ms = clock_boot_ms() + PG_LOCKS_GIVE_WAY_MS / 2;
+    if (!has_locks &&
+        !(lapse_is_ok(connect_server(reserve, &ignored)) &&
+          lapse_is_ok(tell(reserve, NULL, &ignored, "%s%s; COMMIT; BEGIN ISOLATION LEVEL READ COMMITTED; %s",
+                           PQtransactionStatus(reserve->connection) == PQTRANS_IDLE ? "BEGIN; " : "",
+                           pg_locks_no_timeout, pg_locks_take))))
+        server->reserve_due_ms = clock_boot_ms() + RESERVE_AGAIN_MS;
+    return PG_LOCKS_GIVE_WAY_MS;
+}
+
 /* ---- Beginning */
 
 /* A role that somebody has for other reasons would not end with the grant. By the roles that we give they may well have
@@ -235,6 +272,7 @@ static lapse_result begin(struct server *server, const struct server_access *acc
 {
     struct quoted q;
     char until[32];
+    (void)stand_by(server, true); /* before anybody can take locks */
     if (server->follows != NULL)
         return lapse_ok();
     lapse_result result = quote(server, access, &q, error);
@@ -336,6 +374,19 @@ static lapse_result tell_ends(struct server *server, const struct server_end *en
     return result;
 }
 
+/* Their locks go with their sessions, and the next attempt has room. */
+static void end_by_reserve(struct server *reserve, const struct server_end *ends, uint32_t n)
+{
+    struct lapse_error ignored;
+    for (uint32_t i = 0; i < n && PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS; i++) {
+        struct quoted q;
+        if (!lapse_is_ok(quote(reserve, ends[i].access, &q, &ignored)))
+            continue;
+        (void)tell(reserve, NULL, &ignored, "SELECT pg_stat_clear_snapshot(); " END_SESSIONS "= %s", q.name);
+        free_quoted(&q);
+    }
+}
+
 static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
                         struct lapse_error *error)
 {
@@ -345,6 +396,9 @@ static lapse_result end(struct server *server, const struct server_end *ends, ui
         result = tell_ends(server, ends, n, false, &rows, error);
     if (!lapse_is_ok(result) && strcmp(server->state, LOCK_NOT_AVAILABLE) == 0)
         result = tell_ends(server, ends, n, true, &rows, error);
+    /* Without room for locks a statement is refused, and so is a new connection. */
+    if (server->reserve != NULL && (result.code == LAPSE_UNAVAILABLE || strcmp(server->state, OUT_OF_MEMORY) == 0))
+        end_by_reserve(server->reserve, ends, n);
     /* When the role was dropped there is nothing to take away, but there may be connections. */
     if (!lapse_is_ok(result) && n == 1 && strcmp(server->state, UNDEFINED_OBJECT) == 0)
         result = ask(server, END_SESSIONS "= $1", ends->access->account, NULL, &rows, error);
@@ -600,4 +654,4 @@ static lapse_result others(struct server *server, server_fault_cb each, void *ar
 }
 
 const struct server_kind server_postgresql = {open_server, admit, begin, end,    SERVER_ENDS_MAX, connections,
-                                              elsewhere,   list,  check, others, close_server};
+                                              elsewhere,   list,  check, others, close_server,    stand_by};

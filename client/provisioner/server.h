@@ -72,6 +72,9 @@ struct server_kind {
      * never refuses for that. */
     lapse_result (*others)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
     void (*close)(struct server *server); /* accepts NULL */
+    /* Keeps ready what it takes to end an access while `is_needed`, and lets it go afterwards. Returns within how many
+     * milliseconds it must be called again; 0: never. NULL: it takes nothing. */
+    uint32_t (*stand_by)(struct server *server, bool is_needed);
 };
 
 extern const struct server_kind server_postgresql, server_mariadb, server_exec;

@@ -8,10 +8,10 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/postgres/pg_elsewhere.h"
+#include "client/postgres/pg_locks.h"
 
 /* So long an attempt to reach a lost server again may take. */
 #define TRY_MS 5000
-#define GIVE_WAY_MS 1000
 
 static void lose(struct place *place)
 {
@@ -21,14 +21,10 @@ static void lose(struct place *place)
     place->connection = NULL;
 }
 
-/* A person can take so many locks that the server has room for nobody else's, and nobody can log in. So this connection
- * keeps those that it needs to end a session, on the tables of roles and databases, in a transaction that stays open.
- * It holds nothing else: between statements it has no snapshot. */
+/* Why: client/postgres/pg_locks.h. */
 static bool keep_locks(struct place *place, struct lapse_error *error)
 {
-    static const char *const steps[] = {
-        "select set_config(name, '0', false) from pg_settings where name = 'transaction_timeout'", "begin",
-        "select from pg_roles, pg_auth_members, pg_database limit 0"};
+    static const char *const steps[] = {pg_locks_no_timeout, "begin", pg_locks_take};
     place->keeps_locks = true;
     for (size_t i = 0; i < ARRAY_LEN(steps) && place->keeps_locks; i++)
         place->keeps_locks = lapse_is_ok(server_ask(place->connection, steps[i], NULL, 0, NULL, 0, error));
@@ -65,20 +61,17 @@ bool place_ask(struct place *place, const char *sql, const char *const *paramete
     return false;
 }
 
-/* VACUUM FULL and REINDEX want these tables for themselves, and whoever logs in would wait behind them. People can do
- * neither. */
 void places_give_way(struct places *places)
 {
-    static const char blocked[] = "select pid from pg_locks where not granted and database = 0"
-                                  " and pg_backend_pid() = any(pg_blocking_pids(pid)) limit 1";
     char pid[16];
     struct lapse_error error;
     if (clock_boot_ms() < places->give_way_ms)
         return;
-    places->give_way_ms = clock_boot_ms() + GIVE_WAY_MS;
+    places->give_way_ms = clock_boot_ms() + PG_LOCKS_GIVE_WAY_MS;
     for (int i = 0; i < PLACES_MAX; i++) {
         struct place *place = &places->items[i];
-        if (place_ask(place, blocked, NULL, 0, pid, sizeof pid, &error) && (pid[0] != '\0' || !place->keeps_locks))
+        if (place_ask(place, pg_locks_in_the_way, NULL, 0, pid, sizeof pid, &error) &&
+            (pid[0] != '\0' || !place->keeps_locks))
             renew_locks(place);
     }
 }

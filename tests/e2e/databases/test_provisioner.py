@@ -106,6 +106,28 @@ role.write = orders_write
             self.assertEqual(list(eventually("the connection is seen", lambda: use()["points"], pause_s=0.5)), ["orders"])
         self.assertEqual([point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points], [0])
 
+    def test_G5_who_leaves_the_server_no_memory_for_locks_is_ended(self):
+        """Nobody can log in then, and whoever is logged in can't read again what has changed of a role."""
+        grant = self.grant()
+        fill = "select count(pg_advisory_lock(n)) from generate_series({0}, {0} + 1000000) n"
+        with self.server.session("dev1", "orders") as session, self.server.session("dev1", "orders") as other:
+            session.ask("begin; alter role current_user password null")
+            other.ask(fill.format(0))
+            session.ask("commit")
+            other.ask(fill.format(2_000_000))
+            self.assertIn("out of shared memory", self.server.psql("app", "select 1", "orders").stderr)
+            self.revoke(grant)
+            self.assertEqual(self.server.backends("dev1"), [])
+            self.assertFalse(self.gets_in("dev1"))
+
+    def test_the_connection_that_keeps_locks_holds_up_nobody_and_goes_with_the_last_role(self):
+        keeps = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'lapse provisioner' AND state = 'idle in transaction' AND backend_xmin IS NULL"
+        grant = self.grant()
+        eventually("it keeps them, without a snapshot", lambda: self.server.sql(keeps) == "1")
+        self.server.sql("vacuum full pg_authid")
+        self.revoke(grant)
+        eventually("it has gone", lambda: self.server.sql(keeps) == "0")
+
     def test_the_second_of_two_grants_keeps_the_role(self):
         first, second = self.grant(), self.grant()
         self.revoke(first)

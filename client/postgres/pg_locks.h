@@ -1,0 +1,16 @@
+/* A person can take so many locks that PostgreSQL has room for nobody else's. Then nobody can log in, and no statement can
+ * look up a role. So whoever must end sessions keeps the locks for that, on the tables of roles and databases, in a
+ * transaction that stays open. Each is a statement in SQL. */
+#ifndef LAPSE_CLIENT_POSTGRES_PG_LOCKS_H
+#define LAPSE_CLIENT_POSTGRES_PG_LOCKS_H
+
+/* Before the transaction: no time limit ends it. */
+extern const char pg_locks_no_timeout[];
+/* In it: takes them. It holds nothing else: between statements it has no snapshot. */
+extern const char pg_locks_take[];
+/* A row when somebody waits for them. VACUUM FULL and REINDEX want these tables for themselves, and whoever logs in would
+ * wait behind them: ask every PG_LOCKS_GIVE_WAY_MS, and let go for a moment. People can do neither. */
+extern const char pg_locks_in_the_way[];
+#define PG_LOCKS_GIVE_WAY_MS 1000
+
+#endif
