@@ -42,10 +42,11 @@ function Database({ scan }) {
   return html`
     <li class="card standing">
       <div class="access-head">
-        <div><h3>${shown(scan.resource)}</h3><span class="soft">${shown(scan.database)}, by the ${shown(scan.program)} ${person(scan.reported_by)}, ${ago(scan.reported_ms)}</span></div>
+        <div><h3>${shown(scan.resource)}</h3></div>
         ${(answer || error || doubt) && html`<${Badge} tone=${isKnown && found.length === 0 ? 'good' : 'open'}>${words}<//>`}
       </div>
-      ${doubt && html`<p class="failure">${shown(doubt)} <b>Last complete: ${scan.complete_ms ? moment(scan.complete_ms) : 'never'}.</b></p>`}
+      <p class="small soft">${shown(scan.database)}, by the ${shown(scan.program)} ${person(scan.reported_by)}, ${ago(scan.reported_ms)}</p>
+      ${doubt && html`<p class="failure">${shown(doubt)}<br /><b>Last complete: ${scan.complete_ms ? moment(scan.complete_ms) : 'never'}.</b></p>`}
       <${Failure} error=${error} />
       ${found.length > 0 && html`<${Findings} findings=${found} />`}
       ${expected.length > 0 && html`<details><summary>${count(expected.length, 'expected finding')}</summary><${Findings} findings=${expected} /></details>`}
@@ -59,7 +60,7 @@ function Findings({ findings }) {
       <thead><tr><th scope="col">Account</th><th scope="col">Kind</th><th scope="col">What it has</th><th scope="col">First seen</th></tr></thead>
       <tbody>${rows.map(finding => html`
         <tr>
-          <th scope="row">${shown(finding.account)}</th>
+          <td class="account">${shown(finding.account)}</td>
           <td><${Badge} tone=${rankOf(finding) < 2 && !finding.expected ? 'open' : 'plain'}>${KINDS[finding.kind] ?? shown(finding.kind)}<//></td>
           <td class="detail">${shown(finding.detail ?? '')}</td>
           <td title=${moment(finding.first_seen_ms)}>${date(finding.first_seen_ms)}</td>

@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """Standing access beside Lapse, at real servers: what proxy and provisioner list, what they don't, and what they say when they can't look."""
 
+import contextlib
 import json
+import os
 import pathlib
 import signal
 import sys
@@ -85,7 +87,7 @@ class WithAPoint(unittest.TestCase):
 
 PLANTED = """
 CREATE ROLE boss SUPERUSER; CREATE ROLE maker CREATEROLE; CREATE ROLE copier LOGIN REPLICATION;
-CREATE ROLE analysts; GRANT pg_read_all_data TO analysts; GRANT CONNECT ON DATABASE {db} TO analysts;
+CREATE ROLE analysts; GRANT pg_read_all_data TO analysts; GRANT CONNECT ON DATABASE orders TO analysts;
 CREATE ROLE analyst LOGIN; GRANT analysts TO analyst;
 CREATE ROLE by_hand; GRANT orders_read TO by_hand; GRANT UPDATE (state) ON orders TO by_hand; GRANT CREATE ON SCHEMA public TO by_hand;
 GRANT SELECT ON pg_authid TO by_hand; GRANT SELECT, DELETE ON orders TO dev1; GRANT SELECT ON orders TO PUBLIC;
@@ -140,7 +142,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.assertEqual(lines(self.resource, expected=True), {"superuser postgres is a superuser", "login app may log in", "right app SELECT on table public.orders"})
         self.assertIn("0 found, and 3 expected", reported(self.resource)["summary"])
 
-        self.sql(PLANTED.format(db="orders"))
+        self.sql(PLANTED)
         before = self.sql(CATALOGS)
         self.lists(FOUND)  # dev1 gets in by Lapse's role alone, so that is no login
         said, code = self.point.check(standing=True)
@@ -203,15 +205,20 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         with self.server.session("dev1", "orders"), self.server.session("postgres", "orders") as holder:
             holder.ask("BEGIN; LOCK pg_largeobject_metadata")
             self.has_problem("could not look: PostgreSQL")
-            self.point.send(signal.SIGHUP)
-            waits = "SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'"
-            pid = int(eventually("a scan waits", lambda: self.sql(waits) or self.point.send(signal.SIGHUP)))
-            harness.run("kill", "-STOP", str(pid))
+            def freeze_a_scan():
+                """So that the server's own time limits don't end it."""
+                for pid in self.sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'lapse provisioner: scan' AND wait_event_type = 'Lock'").split():
+                    with contextlib.suppress(ProcessLookupError):
+                        os.kill(int(pid), signal.SIGSTOP)
+                        return int(pid)
+                self.point.send(signal.SIGHUP)
+            pid = eventually("a scan hangs", freeze_a_scan)
             try:
                 cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "enforced")
                 self.assertEqual(self.server.backends("dev1"), [])
             finally:
-                harness.run("kill", "-CONT", str(pid))
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGCONT)
             self.assertEqual(lines(self.resource), {"superuser boss is a superuser"})
             self.assertRegex(reported(self.resource)["summary"], "^NOT KNOWN: could not look")
             self.assertIn('lapse_agent_standing_complete{database="orders"} 0', self.metrics())
@@ -240,7 +247,7 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", file))
         eventually("it decides", lambda: "deciding" in self.point.log())
         self.lists([])
-        self.sql(PLANTED.format(db="orders") + "CREATE ROLE quit LOGIN")
+        self.sql(PLANTED + "CREATE ROLE quit LOGIN")
         cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
         self.lists(FOUND | {"left quit is the account of user:quit, who is offboarded"})
         eventually("the metric has them", lambda: 'kind="left",expected="no"} 1' in self.metrics())
