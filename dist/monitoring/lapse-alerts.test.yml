@@ -195,6 +195,28 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'lapse_agent_standing_findings{instance="db1",database="orders",kind="left",expected="no"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseLeaverHasAccount",alertstate="firing"})'
+        eval_time: 39m
+        exp_samples: []
+      - expr: 'count(ALERTS{alertname="LapseLeaverHasAccount",alertstate="firing"})'
+        eval_time: 40m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_agent_standing_complete{instance="db1",database="orders"}', values: 1x9 0x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseStandingUnknown",alertstate="firing"})'
+        eval_time: 39m
+        exp_samples: []
+      - expr: 'count(ALERTS{alertname="LapseStandingUnknown",alertstate="firing"})'
+        eval_time: 40m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'lapse_probe_bypasses_total{instance="probe1",door="orders"}', values: 0x9 1x60}
     promql_expr_test:
       - expr: 'count(ALERTS{alertname="LapseDoorOpen",alertstate="firing"})'

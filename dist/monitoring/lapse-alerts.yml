@@ -182,6 +182,25 @@ groups:
           summary: This door has not been tested for 15 minutes
           runbook: docs/OPERATIONS.md#lapseprobesilent
 
+  # Standing access beside Lapse
+  - name: lapse-standing
+    rules:
+      - alert: LapseLeaverHasAccount
+        expr: lapse_agent_standing_findings{kind="left"} >= 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Somebody who is shut out of Lapse still has an account at this database
+          runbook: docs/OPERATIONS.md#lapseleaverhasaccount
+
+      - alert: LapseStandingUnknown
+        expr: lapse_agent_standing_complete < 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Nobody knows who has access to this database without Lapse
+          runbook: docs/OPERATIONS.md#lapsestandingunknown
+
   # Disk, memory and clocks
   - name: lapse-machines
     rules:
