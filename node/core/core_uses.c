@@ -62,7 +62,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
 {
     struct core *core = write->owner;
     core->uses->is_writing = false;
-    if (outcome->error.code == LAPSE_OK)
+    if (outcome->error.code == LAPSE_OK || outcome->error.code == LAPSE_NOT_FOUND)
         buf_clear(&core->uses->batch);
     else
         core->uses->again_ms = clock_boot_ms() + AGAIN_MS;

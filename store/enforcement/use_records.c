@@ -102,17 +102,28 @@ static void take_batch(struct apply *apply, uint32_t item, struct use_batch *bat
     digest_add(&store->sum, point_digest(point, store->strings.chunks));
 }
 
+/* Only a command with an event is remembered by its key, so one that would have none is refused. */
+static lapse_result take_nodes_batch(struct apply *apply, struct use_batch *batch)
+{
+    struct grant_use use;
+    bool is_known = false;
+    for (struct slice uses = batch->uses; !is_known && grant_use_next(&uses, &use);)
+        is_known = slot_of(apply->store, &use) != 0;
+    if (!is_known)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "none of these grants is kept any more; drop the batch");
+    if (apply_acts(apply, lapse_ok()))
+        record_all(apply, batch, apply->command->text);
+    return lapse_ok();
+}
+
 lapse_result apply_record_use(struct apply *apply)
 {
     const struct command *command = apply->command;
     struct use_batch batch;
     uint32_t item = 0;
     CHECK(lapse_is_ok(use_batch_decode(command->value, &batch, NULL)));
-    if (command->principal.len == 0) { /* a node's own checks */
-        if (apply_acts(apply, lapse_ok()))
-            record_all(apply, &batch, command->text);
-        return lapse_ok();
-    }
+    if (command->principal.len == 0)
+        return take_nodes_batch(apply, &batch);
     lapse_result result = points_find_reporter(apply, &item);
     if (!lapse_is_ok(result))
         return result;

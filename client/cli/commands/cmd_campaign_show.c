@@ -11,6 +11,7 @@
 #include "client/reports/html_page.h"
 
 #define ITEMS "Eligibility that ends unless it is certified"
+#define ROLES "Standing roles that it waits for: `lapse cluster roles terms`."
 
 static void title_of(const json_t *document, char *title, size_t size)
 {
@@ -26,6 +27,7 @@ static void print_text(FILE *out, const json_t *document)
     output_text(out, title);
     fputc('\n', out);
     unused_print_text(out, ITEMS, audit_member(document, "items"), 0);
+    fputs("\n" ROLES "\n", out);
 }
 
 static void print_html(FILE *out, const json_t *document)
@@ -34,6 +36,7 @@ static void print_html(FILE *out, const json_t *document)
     title_of(document, title, sizeof title);
     html_begin(out, title);
     unused_print_html(out, ITEMS, audit_member(document, "items"), 0);
+    html_paragraph(out, ROLES);
     html_end(out, "`lapse eligibility certify NAME` keeps one. Times are the cluster's, in UTC.");
 }
 

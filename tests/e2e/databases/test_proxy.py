@@ -142,8 +142,7 @@ class ProxyTest(ProxyCase):
 
     def test_each_connection_is_one_use_of_its_grant(self):
         grant = self.grant()
-        for _ in range(2):
-            self.assertEqual(self.session().ask("select 1"), "1")
+        self.assertEqual(self.session().ask("select 1"), "1")  # the second connection: one has tried the way before
         self.revoke(grant)
         used = eventually("both are on record", lambda: (n := self.cluster.grants("auditor", "Get", grant_id=grant).grant.times_used) >= 2 and n)
         self.assertEqual(used, 2)
