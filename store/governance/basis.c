@@ -103,7 +103,7 @@ static lapse_result check_login(struct apply *apply, const struct grant *terms, 
     grant.requester = known.name;
     grant.requested_ms = apply->now_ms;
     grant.basis.outlives = false;
-    if (!basis_is_lost(apply->store, &grant, apply->now_ms, &loss))
+    if (!basis_is_lost(apply->store, &grant, apply->now_ms, BASIS_ROLE, &loss))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "this login's groups are out of date: %.150s; log in again (lapse login)", loss.reason);
@@ -202,7 +202,8 @@ static bool lacks_eligibility(const struct store *store, const struct grant *gra
     return true;
 }
 
-bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, struct basis_loss *loss)
+bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, enum basis_part from,
+                   struct basis_loss *loss)
 {
     const struct grant_basis *basis = &grant->basis;
     const struct policy *replaced = store->level < LEVEL_MOVERS ? NULL : policies_replaced(store, grant);
@@ -222,7 +223,8 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
                                            .groups = requester.groups,
                                            .subject_groups = subject.groups,
                                            .granted = true};
-    if (!exempt && lacks_role(store, grant, &requester, loss))
+    loss->part = BASIS_ROLE;
+    if (from <= BASIS_ROLE && !exempt && lacks_role(store, grant, &requester, loss))
         return true;
     bool intact = false;
     if (has_left(&subject, basis->subject_group))
@@ -231,13 +233,15 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
         lose_group(loss, &requester, basis->group);
     else
         intact = !lacks_eligibility(store, grant, &requester, now_ms, loss);
-    if (!exempt && !intact && !policies_keep(store, &request))
+    loss->part = BASIS_RULE;
+    if (from <= BASIS_RULE && !exempt && !intact && !policies_keep(store, &request))
         return true;
 
     /* Groups count here only if the grant still stands on its own: a policy that mistypes one takes it away. */
     if (replaced == NULL || (exempt || !intact ? policy_still_allows(replaced, grant, store->level)
                                                : policy_keeps(&replaced, 1, &request, NULL, false)))
         return false;
+    loss->part = BASIS_POLICY;
     loss->person = grant->subject;
     name_cause(loss, "policy:", grant->policy);
     (void)snprintf(loss->reason, sizeof loss->reason, "a newer version of its policy %.*s doesn't allow it",
@@ -248,7 +252,7 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
 lapse_result basis_permit(struct apply *apply, const struct grant *grant)
 {
     struct basis_loss loss;
-    if (!basis_is_lost(apply->store, grant, apply->now_ms, &loss))
+    if (!basis_is_lost(apply->store, grant, apply->now_ms, BASIS_ROLE, &loss))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                       "nothing allows this request any more: %.150s; deny it, or put that right first", loss.reason);

@@ -11,13 +11,19 @@
 lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, const struct policy_request *request,
                         struct grant *terms) LAPSE_MUST_USE;
 
+/* In the order in which they are asked about. */
+enum basis_part { BASIS_ROLE, BASIS_RULE, BASIS_POLICY };
+
 struct basis_loss {
+    enum basis_part part;
     struct slice person; /* who has lost something; of a policy's change, the subject. It lies in the grant */
     char cause[LIMIT_HOLD_NAME + 1]; /* equal for all who are hit by one change; the name of their hold */
     char reason[LIMIT_REASON];
 };
-/* Whether nothing allows this live grant any more. If so, `loss` says why. */
-bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, struct basis_loss *loss);
+/* Whether nothing allows this live grant any more. If so, `loss` says why. There may be several reasons: only the
+ * parts from `from` on are asked about. */
+bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, enum basis_part from,
+                   struct basis_loss *loss);
 /* FAILED_PRECONDITION for a request that has lost its basis, and waits in a hold: nobody can approve it meanwhile. */
 lapse_result basis_permit(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
 

@@ -205,33 +205,54 @@ static bool is_spared(struct run *run, const struct grant *grant, const struct b
     return true;
 }
 
-/* Returns whether the grant was live, and so had to be judged. */
-static bool look_at(struct run *run, uint32_t slot)
+/* Ends the grant if this loss's hold was confirmed, or its person admitted. Returns whether it did. */
+static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss)
 {
     struct apply *apply = run->apply;
-    struct store *store = apply->store;
-    struct grant grant;
-    struct basis_loss loss;
     struct movers_work value;
     struct name room;
-    if (grant_state_is_ended(state_at(store, slot, apply->now_ms)))
+    const struct slice cause = slice_str(loss->cause), reason = slice_str(loss->reason);
+    const struct slice confirmed = name_of(&room, CONFIRMED, cause, (struct slice){0});
+    if (get(apply->store, confirmed, &value)) {
+        end_confirmed(apply, slot, grant, reason, &value);
+        put(apply->store, confirmed, &value, 0);
+        return true;
+    }
+    if (!get(apply->store, name_of(&room, ADMITTED, cause, loss->person), &value))
+        return false;
+    transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), reason,
+                          grant->activated_ms == 0 ? INT64_MAX : grant->activated_ms);
+    run->barriers++;
+    return true;
+}
+
+/* Each loss counts by itself: one that is held or dismissed hides no other. Returns whether the grant was live, and so had to be judged. */
+static bool look_at(struct run *run, uint32_t slot)
+{
+    const struct store *store = run->apply->store;
+    struct grant grant;
+    struct basis_loss losses[BASIS_POLICY + 1];
+    uint32_t n = 0;
+    bool of_others = false;
+    if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)))
         return false;
     slot_read(store, slot, &grant);
-    if (!basis_is_lost(store, &grant, apply->now_ms, &loss) ||
-        (run->person.len > 0 && !slice_equal(loss.person, run->person)) || is_spared(run, &grant, &loss))
-        return true;
-    const struct slice cause = slice_str(loss.cause), reason = slice_str(loss.reason);
-    const struct slice confirmed = name_of(&room, CONFIRMED, cause, (struct slice){0});
-    if (get(store, confirmed, &value)) {
-        end_confirmed(apply, slot, &grant, reason, &value);
-        put(store, confirmed, &value, 0);
-    } else if (get(store, name_of(&room, ADMITTED, cause, loss.person), &value)) {
-        transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant.state), reason,
-                              grant.activated_ms == 0 ? INT64_MAX : grant.activated_ms);
-        run->barriers++;
-    } else {
-        list(run, &grant, &loss);
+    for (enum basis_part from = BASIS_ROLE;
+         from <= BASIS_POLICY && basis_is_lost(store, &grant, run->apply->now_ms, from, &losses[n]);) {
+        const struct basis_loss *loss = &losses[n];
+        bool is_ours = run->person.len == 0 || slice_equal(loss->person, run->person);
+        bool is_new = n == 0 || strcmp(loss->cause, loss[-1].cause) != 0 || !slice_equal(loss->person, loss[-1].person);
+        of_others = of_others || !is_ours;
+        from = loss->part + 1;
+        n += is_ours && is_new && !is_spared(run, &grant, loss);
     }
+    for (uint32_t i = 0; i < n; i++)
+        if (end_for(run, slot, &grant, &losses[i])) {
+            run->work.wanted = run->work.wanted || of_others; /* a hold may list them for this grant */
+            return true;
+        }
+    for (uint32_t i = 0; i < n; i++)
+        list(run, &grant, &losses[i]);
     return true;
 }
 

@@ -333,6 +333,18 @@ Test(movers, a_dismissal_spares_this_loss_and_not_the_next)
     expect_eq(active(), 3);
 }
 
+Test(movers, a_loss_that_is_held_or_dismissed_hides_no_other)
+{
+    begin(4, DBA, "db/x");
+    does(give_roles("user:p*", 0));
+    moves(0, ENG);
+    expect_revoked(1, "user:p0 is no longer in group:dba");
+    expect_eq(held("roles"), 3);
+    does(company_named(COMMAND_DISMISS_HOLD, "roles"));
+    moves(1, ENG);
+    expect_eq(active(), 2);
+}
+
 Test(movers, a_hold_ends_with_the_last_of_its_grants)
 {
     begin(4, DBA, "db/x");
