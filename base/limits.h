@@ -282,6 +282,37 @@
 #define LIMIT_ACCOUNTS_PER_PERSON 32u
 /* Within this time the holder of a certificate has to log in to add the account. */
 #define LIMIT_ACCOUNT_EXPECTED_MS (15LL * 60 * 1000)
+/* SCIM (docs/decisions/0060-scim.md). Senders, a name of one, and for how long one's old token may stay good beside the new one. */
+#define LIMIT_SCIM_SENDERS 16u
+#define LIMIT_SCIM_SENDER_NAME 48
+#define LIMIT_SCIM_OVERLAP_MS_MAX (30LL * 24 * 3600 * 1000)
+/* Users and groups of all senders, and their memberships. A sender gets no more than it leaves free: half, if it is
+ * alone. Groups of one sender: a user who is deleted is looked for in each. */
+#define LIMIT_SCIM_RESOURCES 262144u
+#define LIMIT_SCIM_MEMBERS 524288u
+#define LIMIT_SCIM_GROUPS 4096u
+/* A userName or displayName; the other attributes of a user, in JSON; and users or groups of one sender with the same
+ * externalId. */
+#define LIMIT_SCIM_NAME 256
+#define LIMIT_SCIM_ATTRIBUTES 4096u
+#define LIMIT_SCIM_NAMESAKES 16u
+/* Members that join or leave a group in one command. */
+#define LIMIT_SCIM_MEMBERS_PER_COMMAND 128u
+/* Disabled accounts. Those that have never logged in get half of the places at most. */
+#define LIMIT_LEAVERS 262144u
+/* The SCIM port: connections that have asked for nothing; requests of one sender at once, and the bytes of their bodies;
+ * one body about a group (80,000 members as Okta lists them), and about a user; the resources of one answer. */
+#define LIMIT_SCIM_CONNECTIONS 256u
+#define LIMIT_SCIM_REQUESTS 16u
+#define LIMIT_SCIM_BODIES (16u * 1024 * 1024)
+#define LIMIT_SCIM_GROUP_BODY (8u * 1024 * 1024)
+#define LIMIT_SCIM_USER_BODY (64u * 1024)
+#define LIMIT_SCIM_PAGE 200u
+/* A filter or a path: its bytes, its comparisons and operators, and how deep it nests. The operations of one PATCH. */
+#define LIMIT_SCIM_FILTER 1024u
+#define LIMIT_SCIM_FILTER_NODES 64u
+#define LIMIT_SCIM_FILTER_DEPTH 8u
+#define LIMIT_SCIM_OPERATIONS 10000u
 #define LIMIT_ELIGIBILITIES 65536u
 #define LIMIT_ELIGIBILITY_MS_MAX (366LL * 24 * 3600 * 1000)
 /* The members of a campaign, and the resources of a campaign or an eligibility. A campaign compares each with each. */

@@ -150,6 +150,7 @@ cli_sources = [
   'cli/nobody.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
   'cli/profile.c', 'cli/run.c'),
   files(
+  'cli/commands/cmd_scim.c',
   'cli/commands/cmd_account.c', 'cli/commands/cmd_archive.c', 'cli/commands/cmd_audit.c', 'cli/commands/cmd_backup.c', 'cli/commands/cmd_break_glass.c',
   'cli/commands/cmd_campaign_show.c', 'cli/commands/cmd_change.c', 'cli/commands/cmd_cluster.c', 'cli/commands/cmd_role_terms.c', 'cli/commands/cmd_connect.c', 'cli/commands/cmd_console.c', 'cli/commands/cmd_point.c',
   'cli/commands/cmd_eligibility.c',

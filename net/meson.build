@@ -23,3 +23,6 @@ net_dep = declare_dependency(link_with: net_lib, dependencies: net_deps)
 # Servers of HTTP/1.1 need libmicrohttpd; liblapse does not.
 http1_lib = static_library('lapse-http1', 'http1/http1_server.c', implicit_include_directories: false, dependencies: [net_dep, mhd_dep])
 http1_dep = declare_dependency(link_with: http1_lib, dependencies: [net_dep, mhd_dep])
+# With TLS they need GnuTLS, too.
+https_lib = static_library('lapse-https', 'http1/https_server.c', implicit_include_directories: false, dependencies: [http1_dep, gnutls_dep])
+https_dep = declare_dependency(link_with: https_lib, dependencies: [http1_dep, gnutls_dep])

@@ -2,6 +2,7 @@
 #include "node/certificates.h"
 #include "node/lapsed.h"
 #include "node/login_port/login_port.h"
+#include "node/scim_port/scim_port.h"
 #include "node/webhooks/hook_config.h"
 #include "raft/peers/peers.h"
 
@@ -33,5 +34,7 @@ lapse_result lapsed_check(const struct config *config, struct lapse_error *error
         result = check_certificates(config, error);
     if (lapse_is_ok(result))
         result = check_webhooks(config, error);
+    if (lapse_is_ok(result) && config->scim.host[0] != '\0')
+        result = scim_port_check(config, error);
     return lapse_is_ok(result) && config->login.host[0] != '\0' ? login_port_check(config, error) : result;
 }

@@ -24,6 +24,8 @@ static void raise_descriptors(struct config *config)
      * loops' own. */
     rlim_t spare = (rlim_t)(2 + config->edge_threads) * LIMIT_STRANGERS + LIMIT_HTTP_CONNECTIONS +
                    LIMIT_LOGIN_CONNECTIONS + LIMIT_LOGIN_VISITS + 192;
+    if (config->scim.host[0] != '\0')
+        spare += LIMIT_SCIM_CONNECTIONS + LIMIT_SCIM_SENDERS * LIMIT_SCIM_REQUESTS;
     rlim_t wanted = config->connections_max + spare;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
         return;
@@ -52,7 +54,8 @@ static lapse_result serve(const struct lapsed_service *service, struct node *nod
     node_ports(node, &ports);
     log_info("serving", LOG_U64("node", service->config->node_id), LOG_STR("client_host", service->config->client.host),
              LOG_U64("client_port", ports.client), LOG_STR("peer_host", service->config->peer.host),
-             LOG_U64("peer_port", ports.peer), LOG_U64("http_port", ports.http), LOG_U64("login_port", ports.login));
+             LOG_U64("peer_port", ports.peer), LOG_U64("http_port", ports.http), LOG_U64("login_port", ports.login),
+             LOG_U64("scim_port", ports.scim));
     if (service->config->http.host[0] != '\0' && !host_is_loopback(service->config->http.host))
         log_warn("metrics and health are served in clear text beyond this machine",
                  LOG_STR("host", service->config->http.host));

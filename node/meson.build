@@ -20,7 +20,7 @@ lease_sources = [lease_frame_sources, files(
   'leases/lease_index.c', 'leases/lease_leader.c', 'leases/lease_node.c',
   'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c')]
 
-node_deps = [proto_dep, json_dep, authzen_dep, raft_room_dep, http1_dep, gnutls_dep, systemd_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
+node_deps = [proto_dep, json_dep, authzen_dep, raft_room_dep, https_dep, systemd_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
 node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   files(
     'shared/call_metrics.c', 'shared/expiry.c', 'shared/forced_exit.c', 'shared/heap.c', 'shared/mailbox.c', 'shared/memory.c', 'shared/metrics.c', 'shared/notify.c', 'shared/ring.c',
@@ -46,6 +46,8 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'core/core_cluster.c', 'core/core_directory.c', 'core/core_disk.c', 'core/core_find.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_locks.c', 'core/core_logins.c', 'core/core_memory.c', 'core/core_objects.c',
     'core/core_point.c', 'core/core_points.c', 'core/core_question.c', 'core/core_refusals.c', 'core/core_removal.c', 'core/core_sessions.c', 'core/core_upgrade.c', 'core/core_uses.c', 'core/housekeeping.c', 'core/run_queue.c',
     'core/visibility.c'),
+  files('scim/scim_filter.c', 'scim/scim_patch.c', 'scim/scim_schema.c'),
+  files('scim_port/scim_asking.c', 'scim_port/scim_port.c', 'scim_port/scim_reading.c', 'scim_port/scim_writing.c'),
   files('login_port/login_files.c', 'login_port/login_port.c', 'login_port/login_steps.c'),
   files(
     'edge/admission.c', 'edge/edge.c', 'edge/edge_places.c', 'edge/subscription.c',

@@ -23,6 +23,7 @@
 #include "node/http.h"
 #include "node/http_evaluation.h"
 #include "node/login_port/login_port.h"
+#include "node/scim_port/scim_port.h"
 #include "node/shared/forced_exit.h"
 #include "node/shared/metrics.h"
 #include "node/shared/notify.h"
@@ -59,6 +60,7 @@ struct node {
     uint32_t n_edges;
     struct http_server *http;
     struct login_port *login;
+    struct scim_port *scim;
     pthread_mutex_t lock; /* guards the next two */
     bool over;            /* `stop` and `reload` are closed */
     struct config fresh;  /* for the next reload */
@@ -98,6 +100,7 @@ static void on_drained(void *arg)
         return;
     http_close_evaluations(node->http);
     login_port_close(node->login);
+    scim_port_close(node->scim);
     if (core_disk_hangs(node->core))
         forced_exit("the disk hangs");
     core_close(node->core, on_core_closed, node);
@@ -213,6 +216,7 @@ static void take_over(struct node *node, const struct config *fresh)
     admission_set_limits(node->admission, &limits);
     core_reload(node->core, fresh);
     login_port_reload(node->login);
+    scim_port_reload(node->scim);
     log_info("configuration reloaded",
              LOG_SLICE("changed", changed.len > 0 ? slice_of(changed.data, changed.len) : slice_str("nothing")));
     if (held.len > 0)
@@ -322,6 +326,8 @@ lapse_result node_start(const struct config *config, struct node **out, struct l
     if (lapse_is_ok(result) && config->login.host[0] != '\0')
         result = login_port_start(&node->loop, &node->config, node->core,
                                   tls_identity_domain(node->certificates.identity), &node->login, error);
+    if (lapse_is_ok(result) && config->scim.host[0] != '\0')
+        result = scim_port_start(&node->loop, &node->config, node->core, &node->scim, error);
     if (!lapse_is_ok(result))
         return result;
     if (config->http_evaluation)
@@ -342,6 +348,7 @@ void node_ports(const struct node *node, struct node_ports *ports)
     ports->peer = core_peer_port(node->core);
     ports->http = node->http != NULL ? http_port(node->http) : 0;
     ports->login = node->login != NULL ? login_port_number(node->login) : 0;
+    ports->scim = node->scim != NULL ? scim_port_number(node->scim) : 0;
 }
 
 static void wake_unless_over(struct node *node, uv_async_t *handle)
@@ -375,6 +382,8 @@ lapse_result node_wait(struct node *node, struct lapse_error *error)
     node->http = NULL;
     login_port_free(node->login);
     node->login = NULL;
+    scim_port_free(node->scim);
+    node->scim = NULL;
     if (node->end.code == LAPSE_OK)
         return lapse_ok();
     *error = node->end;

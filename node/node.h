@@ -10,7 +10,7 @@ struct node;
  * chosen; see node_ports. */
 lapse_result node_start(const struct config *config, struct node **node, struct lapse_error *error) LAPSE_MUST_USE;
 struct node_ports {
-    uint16_t client, peer, http, login; /* 0: not served */
+    uint16_t client, peer, http, login, scim; /* 0: not served */
 };
 void node_ports(const struct node *node, struct node_ports *ports);
 /* Asks for a clean stop: leadership handed over, calls finished or refused, files closed. Any thread, also after the

@@ -134,3 +134,18 @@ configure() {
 configure_and_build() {
   configure "$@" && ninja -C "$1"
 }
+
+# npm_fetch BUILD NAME PACKAGE@VERSION...: for a test of the Lapse in BUILD, installs packages into BUILD/NAME, once. Ends the script
+# with 77 (skipped) without a network.
+npm_fetch() {
+  local build=$1 modules=$1/$2
+  shift 2
+  [ -x "$build/client/lapse" ] && [ -x "$build/node/lapsed" ] || die "$build has no Lapse; build it: scripts/build"
+  command -v npm >/dev/null || die "npm is missing; install what tests need: scripts/setup --tests"
+  [ ! -d "$modules/node_modules/${1%@*}" ] || return 0
+  mkdir -p "$modules"
+  npm install --silent --no-audit --no-fund --prefix "$modules" "$@" && return 0
+  rm -rf "$modules"
+  say "skipped: npm could not fetch $*"
+  exit 77
+}

@@ -8,6 +8,8 @@ store_lib = static_library('lapse-store',
     'state/sessions.c', 'state/slots.c', 'state/timers.c'),
   files(
     'governance/accounts.c', 'governance/accounts_index.c', 'governance/campaigns.c', 'governance/certificates.c', 'governance/cluster.c', 'governance/cluster_time.c', 'governance/domains.c', 'governance/doors.c', 'governance/eligibility.c', 'governance/eligibility_index.c', 'governance/epochs.c', 'governance/extensions.c', 'governance/feature_level.c', 'governance/governance.c',
+    'governance/leavers.c', 'governance/scim_resources.c', 'governance/scim_senders.c'),
+  files(
     'governance/groups.c', 'governance/hooks.c', 'governance/issuers.c', 'governance/locks.c', 'governance/login_shares.c', 'governance/logins.c', 'governance/policies.c', 'governance/policy_usage.c',
     'governance/reviews.c', 'governance/role_grants.c', 'governance/role_terms.c', 'governance/rules.c', 'governance/standing.c', 'governance/tokens.c', 'governance/transition.c'),
   files(

@@ -79,7 +79,14 @@ enum store_event_type {
     STORE_EVENT_HOLD_OPENED = 55,
     STORE_EVENT_HOLD_ENDED = 56,
     STORE_EVENT_USE_RECORDED = 57,
-    STORE_EVENT_LAST = STORE_EVENT_USE_RECORDED
+    STORE_EVENT_SCIM_SENDER_CHANGED = 58,
+    STORE_EVENT_SCIM_CHANGED = 59,
+    STORE_EVENT_GROUP_LEFT = 60,
+    STORE_EVENT_DISABLED = 61,
+    STORE_EVENT_NOT_DISABLED = 62,
+    STORE_EVENT_ENABLED = 63,
+    STORE_EVENT_RETIRED = 64,
+    STORE_EVENT_LAST = STORE_EVENT_RETIRED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -218,6 +225,8 @@ const struct object *store_object_at(const struct store *store, enum object_kind
 uint32_t store_object_from(const struct store *store, enum object_kind kind, struct slice name);
 /* How somebody is shut out: "offboarded", "locked" or "disabled". NULL: they are not. */
 const char *store_leaver_state(const struct store *store, struct slice principal, int64_t now_ms);
+/* How many have a name that begins with `start`, which ends with a blank. */
+uint32_t store_objects_count(const struct store *store, enum object_kind kind, struct slice start);
 /* Whether a lock denies the query. */
 bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms);
 
@@ -270,6 +279,11 @@ bool store_account_of(const struct store *store, struct slice person, struct acc
 /* The account that `login` was made with; false: it belongs to nobody here. Its slices are valid until the next
  * apply. */
 bool store_account_by(const struct store *store, const struct login *login, struct account *account);
+/* How many accounts a SCIM sender has disabled that still get in, since they are the last operator's. */
+uint32_t store_operators_spared(const struct store *store);
+/* Why a principal gets in nowhere, if a SCIM sender has disabled them: PERMISSION_DENIED. OK for everybody else. */
+lapse_result store_is_enabled(const struct store *store, struct slice principal,
+                              struct lapse_error *error) LAPSE_MUST_USE;
 bool store_login_lives(const struct store *store, struct slice principal, struct slice key);
 /* Sets `named[i]` for each group that a role, a policy's rule or an eligibility names. Of the groups that match one
  * prefix, one is enough. */

@@ -69,6 +69,22 @@ static bool ends_grant(const char *type, const json_t *event)
     return strcmp(type, "EVENT_USED") == 0 && audit_number(event, "grant.max_uses") > 0;
 }
 
+/* Only its sender can disable an account, and it won't say so twice. So the person is locked instead. */
+static void note_leaver(struct since *since, const char *type, const json_t *event)
+{
+    const char *person = audit_text(event, "leaver.person");
+    char name[LIMIT_PRINCIPAL + 32];
+    (void)snprintf(name, sizeof name, "subject:%s (was disabled)", person);
+    if (strcmp(type, "EVENT_ENABLED") == 0)
+        json_object_del(since->known[LOCKS], name);
+    else if (person[0] == '\0')
+        note_by_hand(since, "DISABLED", audit_text(event, "leaver.name"));
+    else
+        json_object_set_new(since->known[LOCKS], name,
+                            json_pack("{s:s, s:s, s:s}", "kind", "LOCK_SUBJECT", "target", person, "reason",
+                                      "disabled by a SCIM sender after the backup"));
+}
+
 static void note_object(struct since *since, const char *type, const json_t *event)
 {
     const char *word = audit_word(event, "type"), *sweep = audit_text(event, "sweep.id");
@@ -88,6 +104,10 @@ static void note_object(struct since *since, const char *type, const json_t *eve
         note_by_hand(since, word, audit_text(event, "policy.name"));
     else if (strcmp(type, "EVENT_ACCOUNT_BOUND") == 0)
         note_by_hand(since, word, audit_text(event, "account.name"));
+    else if (strcmp(type, "EVENT_SCIM_SENDER_CHANGED") == 0)
+        note_by_hand(since, word, audit_text(event, "scim_sender.name"));
+    else if (strcmp(type, "EVENT_DISABLED") == 0 || strcmp(type, "EVENT_ENABLED") == 0)
+        note_leaver(since, type, event);
     else if (strcmp(type, "EVENT_DOMAINS_CHANGED") == 0)
         note_by_hand(since, word, audit_text(event, "domains"));
     else if (strcmp(type, "EVENT_SWEEP_BEGAN") == 0)

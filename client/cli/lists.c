@@ -25,12 +25,15 @@ LIST(grants, lapse_list, grant, id, false);
 LIST(held, lapse_list_held, held_person, person, false);
 LIST(holds, lapse_list_holds, hold, name, false);
 LIST(issuers, lapse_list_issuers, issuer, name, false);
+LIST(leavers, lapse_list_leavers, leaver, name, false);
 LIST(locks, lapse_list_locks, lock, name, false);
 LIST(logins, lapse_list_logins, login, name, false);
 LIST(points, lapse_list_points, point, id, false);
 LIST(policies, lapse_list_policies, policy, name, false);
 LIST(reviews, lapse_list_reviews, review, name, false);
 LIST(role_terms, lapse_list_role_terms, role_term, member, false);
+LIST(scim_resources, lapse_list_scim_resources, scim_resource, name, false);
+LIST(scim_senders, lapse_list_scim_senders, scim_sender, name, false);
 LIST(sessions, lapse_list_sessions, session, id, true);
 
 /* A page has one array (its items), one text (the next page's token) and, mostly, the cluster's time. */

@@ -149,6 +149,93 @@ lapse_result lapse_list_issuers_async(struct lapse_client *client, const struct 
                                       uint32_t timeout_ms, lapse_list_issuers_cb callback, void *arg,
                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* ---- SCIM: docs/lifecycle.md */
+
+struct lapse_put_scim_sender_args {
+    const char *request_id;
+    /* Name, issuer, and the SHA-256 of a token of at least 128 random bits; with `rotate` no issuer. */
+    struct lapse_scim_sender sender;
+    bool rotate;        /* the sender is there, and gets a new token */
+    int64_t overlap_ms; /* for so long the old token is still good: 0 to 30 days */
+};
+/* By an operator. ALREADY_EXISTS; NOT_FOUND: no such issuer, or no sender to rotate. */
+lapse_result lapse_put_scim_sender(struct lapse_client *client, const struct lapse_put_scim_sender_args *args,
+                                   uint32_t timeout_ms, struct lapse_change *result,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_put_scim_sender_async(struct lapse_client *client, const struct lapse_put_scim_sender_args *args,
+                                         uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                         struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+/* Whom it has disabled stays disabled. By an operator. NOT_FOUND; FAILED_PRECONDITION while it has a hold. */
+lapse_result lapse_remove_scim_sender(struct lapse_client *client, const struct lapse_remove_args *args,
+                                      uint32_t timeout_ms, struct lapse_change *result,
+                                      struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_remove_scim_sender_async(struct lapse_client *client, const struct lapse_remove_args *args,
+                                            uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                            struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+/* Enables a leaver, by its name ("ISSUER ID"), whatever its sender has said. By an operator. NOT_FOUND. */
+lapse_result lapse_enable(struct lapse_client *client, const struct lapse_remove_args *args, uint32_t timeout_ms,
+                          struct lapse_change *result, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_enable_async(struct lapse_client *client, const struct lapse_remove_args *args, uint32_t timeout_ms,
+                                lapse_change_cb callback, void *arg, struct lapse_call **call,
+                                struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_scim_sender_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_scim_sender *senders;
+    size_t n_senders;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_scim_sender_list_free(struct lapse_scim_sender_list *list);
+typedef void (*lapse_list_scim_senders_cb)(void *arg, const struct lapse_scim_sender_list *result,
+                                           const struct lapse_error *error);
+/* In the order of their names. By operators and auditors. */
+lapse_result lapse_list_scim_senders(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                     uint32_t timeout_ms, struct lapse_scim_sender_list *result,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_scim_senders_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                           uint32_t timeout_ms, lapse_list_scim_senders_cb callback, void *arg,
+                                           struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_scim_resource_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_scim_resource *resources;
+    size_t n_resources;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_scim_resource_list_free(struct lapse_scim_resource_list *list);
+typedef void (*lapse_list_scim_resources_cb)(void *arg, const struct lapse_scim_resource_list *result,
+                                             const struct lapse_error *error);
+/* In the order of their names. By operators and auditors. */
+lapse_result lapse_list_scim_resources(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                       uint32_t timeout_ms, struct lapse_scim_resource_list *result,
+                                       struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_scim_resources_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                             uint32_t timeout_ms, lapse_list_scim_resources_cb callback, void *arg,
+                                             struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_leaver_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_leaver *leavers;
+    size_t n_leavers;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_leaver_list_free(struct lapse_leaver_list *list);
+typedef void (*lapse_list_leavers_cb)(void *arg, const struct lapse_leaver_list *result,
+                                      const struct lapse_error *error);
+/* In the order of their names. By operators and auditors. */
+lapse_result lapse_list_leavers(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                uint32_t timeout_ms, struct lapse_leaver_list *result,
+                                struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_leavers_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                      uint32_t timeout_ms, lapse_list_leavers_cb callback, void *arg,
+                                      struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
 #ifdef __cplusplus
 }
 #endif

@@ -465,7 +465,58 @@ struct lapse_account {
     int64_t confirmed_ms;   /* 0: it has never logged in */
     struct lapse_bytes key; /* not empty: whoever logs in with this key before `until_ms` */
     int64_t until_ms;
-    const char *had_names; /* TAKEN_OVER: others with which it had logged in */
+    const char *had_names;          /* TAKEN_OVER: others with which it had logged in */
+    const char *const *left_groups; /* left by a SCIM sender's word, since the last login */
+    size_t n_left_groups;
+};
+
+/* Who may tell the cluster by SCIM that people of one issuer have left: docs/lifecycle.md. */
+struct lapse_scim_sender {
+    const char *name, *issuer;
+    struct lapse_bytes token_sha256;
+    struct lapse_bytes old_token_sha256; /* the token before, which is good until `old_until_ms` */
+    int64_t old_until_ms;
+    const char *put_by;
+    int64_t put_ms;
+    uint64_t revision;
+    bool removed;
+};
+
+/* A user or a group, as its sender has described it. */
+struct lapse_scim_resource {
+    const char *name;        /* "SENDER Users ID" or "SENDER Groups ID" */
+    const char *called;      /* userName, or a group's displayName */
+    const char *external_id; /* of a user: the id of their account */
+    bool inactive;
+    const char *attributes; /* the others, in JSON; not in events */
+    int64_t created_ms, modified_ms;
+    uint64_t revision;
+    bool deleted;          /* in events, as the next two */
+    uint32_t joined, left; /* how many members */
+};
+
+enum lapse_leaver_state {
+    LAPSE_LEAVER_STATE_UNSPECIFIED = 0,
+    LAPSE_LEAVER_HELD = 1,          /* still gets in, until an operator confirms */
+    LAPSE_LEAVER_LAST_OPERATOR = 2, /* still gets in, until there is another operator */
+    LAPSE_LEAVER_DISABLED = 3,
+    LAPSE_LEAVER_RETIRED = 4,  /* disabled, and roles and eligibility are gone */
+    LAPSE_LEAVER_RETURNING = 5 /* enabled by the sender: disabled until they log in */
+};
+
+/* An account that a SCIM sender has disabled. */
+struct lapse_leaver {
+    const char *name; /* as the account's */
+    const char *issuer, *id;
+    const char *person; /* "": the account has never logged in */
+    const char *sender, *called;
+    enum lapse_leaver_state state;
+    int64_t since_ms;
+    int64_t retires_ms; /* when roles and eligibility go; 0: they don't */
+    bool ending;        /* the revocation of their grants waits for its turn */
+    uint64_t barrier;   /* of that revocation */
+    uint64_t revision;
+    const char *reason; /* ENABLED */
 };
 
 /* Whom a person's name belongs to. */
@@ -643,7 +694,14 @@ enum lapse_event_type {
     LAPSE_EVENT_LIFECYCLE_SET = 54,
     LAPSE_EVENT_HOLD_OPENED = 55, /* a change would hit too many people, and waits for an operator */
     LAPSE_EVENT_HOLD_ENDED = 56,
-    LAPSE_EVENT_USE_RECORDED = 57 /* a grant was used; it may follow the grant's end */
+    LAPSE_EVENT_USE_RECORDED = 57, /* a grant was used; it may follow the grant's end */
+    LAPSE_EVENT_SCIM_SENDER_CHANGED = 58,
+    LAPSE_EVENT_SCIM_CHANGED = 59,
+    LAPSE_EVENT_GROUP_LEFT = 60,
+    LAPSE_EVENT_DISABLED = 61,
+    LAPSE_EVENT_NOT_DISABLED = 62,
+    LAPSE_EVENT_ENABLED = 63,
+    LAPSE_EVENT_RETIRED = 64
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -687,6 +745,9 @@ struct lapse_event {
     struct lapse_lifecycle_settings lifecycle;
     struct lapse_grant_use use;
     struct lapse_role_term role_term; /* beside `roles` */
+    struct lapse_scim_sender scim_sender;
+    struct lapse_scim_resource scim_resource;
+    struct lapse_leaver leaver;
 };
 
 #ifdef __cplusplus

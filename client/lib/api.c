@@ -220,6 +220,7 @@ void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE])
 #define LIFECYCLE "/lapse.v1.Lifecycle/"
 #define STANDING "/lapse.v1.Standing/"
 #define LOGINS "/lapse.v1.Logins/"
+#define SCIM "/lapse.v1.Scim/"
 #define CHANGE(name, path, args)                                                                                       \
     CALL(name, path, schema_##args, lapse_##args, schema_change, lapse_change, lapse_change_cb,                        \
          offsetof(struct lapse_##args, request_id))
@@ -285,6 +286,15 @@ FREE(login_list)
 FREE(issuer_list)
 FREE(issuer_trial)
 FREE(account_list)
+CHANGE(put_scim_sender, SCIM "PutSender", put_scim_sender_args)
+CHANGE(remove_scim_sender, SCIM "RemoveSender", remove_args)
+CHANGE(enable, SCIM "Enable", remove_args)
+READ(list_scim_senders, SCIM "ListSenders", list_objects_args, scim_sender_list, lapse_list_scim_senders_cb)
+FREE(scim_sender_list)
+READ(list_scim_resources, SCIM "ListResources", list_objects_args, scim_resource_list, lapse_list_scim_resources_cb)
+FREE(scim_resource_list)
+READ(list_leavers, SCIM "ListLeavers", list_objects_args, leaver_list, lapse_list_leavers_cb)
+FREE(leaver_list)
 /* clang-format on */
 
 /* ---- Tokens */

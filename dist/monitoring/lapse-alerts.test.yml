@@ -8,6 +8,16 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
+      - {series: 'lapse_scim_last_operator{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorLeft",alertstate="firing"})'
+        eval_time: 10m
+      - expr: 'count(ALERTS{alertname="LapseLastOperatorLeft",alertstate="firing"})'
+        eval_time: 11m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - {series: 'up{job="lapse-nodes",instance="node1"}', values: 1x9 0x60}
       - {series: 'lapse_ready{instance="node1"}', values: 1x9 stale}
     promql_expr_test:

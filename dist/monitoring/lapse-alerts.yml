@@ -288,6 +288,14 @@ groups:
           summary: An enforcement point's certificate ends in less than 30 days
           runbook: docs/OPERATIONS.md#lapsepointcertificateends
 
+      - alert: LapseLastOperatorLeft
+        expr: max by (cluster) (lapse_scim_last_operator) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The identity provider has disabled the last operator, who still gets in
+          runbook: docs/OPERATIONS.md#lapselastoperatorleft
+
       - alert: LapseAuthorityEnds
         expr: min by (cluster) (lapse_certificate_authority_left_seconds) < 2592000
         for: 5m

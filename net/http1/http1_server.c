@@ -30,7 +30,8 @@ lapse_result http1_start(struct http1_server *server, int fd, const struct http1
     visitors_init(&server->visitors, options->connections, options->working);
     /* The daemon owns the socket from here on, but for a failed start. */
     server->daemon = MHD_start_daemon(
-        flags | MHD_ALLOW_SUSPEND_RESUME, 0, options->may_connect, options->arg, options->on_request, options->arg,
+        flags | MHD_ALLOW_SUSPEND_RESUME, 0, options->may_connect,
+        options->may_connect_arg != NULL ? options->may_connect_arg : options->arg, options->on_request, options->arg,
         MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_NOTIFY_CONNECTION, on_connection, server, MHD_OPTION_NOTIFY_COMPLETED,
         options->on_completed, options->arg, MHD_OPTION_CONNECTION_LIMIT,
         options->connections + options->working + VISITORS_LEAVING, MHD_OPTION_CONNECTION_TIMEOUT, options->idle_s,

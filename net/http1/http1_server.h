@@ -15,6 +15,7 @@ struct http1_options {
     MHD_RequestCompletedCallback on_completed;
     MHD_AcceptPolicyCallback may_connect;
     void *arg;
+    void *may_connect_arg;         /* NULL: `arg` */
     uint32_t connections, working; /* at once: see visitors_init */
     unsigned idle_s;               /* a silent connection is closed after that */
     size_t connection_bytes;

@@ -15,7 +15,7 @@
 #include "store/operations/command_validate.h"
 
 /* Of ApplyPolicyRequest, PutIssuerRequest, TryIssuerRequest and AddAccountRequest; generated code leaves them out. */
-enum { APPLY_POLICY = 2, PUT_ISSUER = 2, TRY_ISSUER = 1, ADD_ACCOUNT = 2 };
+enum { APPLY_POLICY = 2, PUT_ISSUER = 2, TRY_ISSUER = 1, ADD_ACCOUNT = 2, PUT_SCIM_SENDER = 2 };
 
 /* --- changes ------------------------------------------------------------------------------------------------------ */
 
@@ -291,6 +291,25 @@ static lapse_result prepare_confirm_hold(const struct unary_request *request, st
     return result;
 }
 
+static lapse_result prepare_put_scim_sender(const struct unary_request *request, struct core_call *call,
+                                            struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_PUT_SCIM_SENDER};
+    DECODE(lapse_v1_PutScimSenderRequest, message, request->bytes, error);
+    if (lapse_is_ok(result) && (message->overlap_ms < 0 || message->overlap_ms > LIMIT_SCIM_OVERLAP_MS_MAX))
+        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "overlap_ms: from 0 to %lld days",
+                            LIMIT_SCIM_OVERLAP_MS_MAX / 86400000);
+    if (lapse_is_ok(result)) {
+        command.count = message->rotate;
+        command.until_ms = -message->overlap_ms;
+        result = parse_nested(request->bytes, PUT_SCIM_SENDER, "sender", &command.value, error);
+    }
+    if (lapse_is_ok(result))
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    free(message);
+    return result;
+}
+
 /* --- lists -------------------------------------------------------------------------------------------------------- */
 
 /* A page ends with a name of its list: one of another prefix would begin a page that is empty, or not the next one. */
@@ -366,6 +385,12 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Logins/AddAccount", CORE_CHANGE, prepare_add_account),
     UNARY_METHOD("/lapse.v1.Logins/RemoveAccount", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_ACCOUNT),
     UNARY_METHOD("/lapse.v1.Logins/ListAccounts", CORE_OBJECTS, prepare_list, .list = OBJECT_ACCOUNT),
+    UNARY_METHOD("/lapse.v1.Scim/PutSender", CORE_CHANGE, prepare_put_scim_sender),
+    UNARY_METHOD("/lapse.v1.Scim/RemoveSender", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_SCIM_SENDER),
+    UNARY_METHOD("/lapse.v1.Scim/ListSenders", CORE_OBJECTS, prepare_list, .list = OBJECT_SCIM_SENDER),
+    UNARY_METHOD("/lapse.v1.Scim/ListResources", CORE_OBJECTS, prepare_list, .list = OBJECT_SCIM_RESOURCE),
+    UNARY_METHOD("/lapse.v1.Scim/ListLeavers", CORE_OBJECTS, prepare_list, .list = OBJECT_LEAVER),
+    UNARY_METHOD("/lapse.v1.Scim/Enable", CORE_CHANGE, prepare_remove, .command = COMMAND_ENABLE),
 };
 
 const struct grpc_method *service_governance_methods(size_t *n)

@@ -21,6 +21,7 @@
 #include "base/limits.h"
 #include "node/audit/db/audit_catalog.h"
 #include "node/shared/mailbox.h"
+#include "proto/command/event_types.h"
 #include "proto/grant/chain.h"
 
 #define AUDIT_SIGNATURE_BYTES 64
@@ -119,7 +120,7 @@ struct audit_filter {
     uint8_t grant[16]; /* all zero: any */
     struct slice subject, resource, actor;
     bool covering;          /* `resource`: also what covers it */
-    uint64_t types;         /* bits 1 << type; 0: all */
+    event_types types;      /* 0: all */
     int64_t from_ms, to_ms; /* to: exclusive; 0: none */
 };
 

@@ -40,6 +40,8 @@ const struct setting settings[] = {
 
     {"listen", "login", .fallback = "off", ADDRESS_OR_OFF(login),
      .help = "Where people and workloads log in (HTTPS), or off"},
+    {"listen", "scim", .fallback = "off", ADDRESS_OR_OFF(scim),
+     .help = "Where identity providers say who has left (SCIM 2.0 over HTTPS), or off"},
 
     {"http", "evaluation", .fallback = "no", .parse = setting_switch, MEMBER(http_evaluation),
      .help = "Whether listen.http answers POST /access/v1/evaluation (AuthZEN), to whoever connects; on loopback only"},
@@ -103,6 +105,10 @@ const struct setting settings[] = {
      .help = "The nodes' addresses as clients reach them, with commas between: `lapse login` takes them from here"},
     {"login", "issuers", .fallback = "", PATH(login_issuers),
      .help = "What the nodes know of issuers beside the cluster's own documents: secrets, authorities, keys"},
+
+    {"scim", "certificate", .fallback = "", PATH(scim_certificate),
+     .help = "PEM file of the certificate that listen.scim shows; empty: the one that listen.login would show"},
+    {"scim", "key", .fallback = "", PATH(scim_key), .help = "PEM file of its private key, readable by no others"},
 
     {"audit", "reserve-bytes", .fallback = "16MiB", SIZE(0, 64 * GIB, audit_reserve_bytes),
      .help = "Space that the audit database keeps for a full disk; once it is used, the disk counts as full"},

@@ -23,6 +23,7 @@ struct config {
     struct host_port peer;   /* default 127.0.0.1:7401 */
     struct host_port http;   /* metrics and health, default 127.0.0.1:7402; without a host: off */
     struct host_port login;  /* default off, as http */
+    struct host_port scim;   /* likewise */
     /* [http] */
     bool http_evaluation;                   /* evaluation: no */
     char http_hosts[LOCAL_HTTP_HOSTS_SIZE]; /* hosts: names for it beside loopback's; may be empty */
@@ -57,6 +58,9 @@ struct config {
     char login_signer_key[CONFIG_PATH_SIZE];
     char login_issuers[CONFIG_PATH_SIZE];   /* file: node/login/oidc_config.h; may be empty */
     char login_endpoints[CONFIG_PATH_SIZE]; /* "host:port,..." of the nodes, as clients reach them */
+    /* [scim] as in [login] */
+    char scim_certificate[CONFIG_PATH_SIZE];
+    char scim_key[CONFIG_PATH_SIZE];
     /* [audit] */
     uint64_t audit_reserve_bytes; /* "16MiB": given up when the disk is full; 0: none */
     uint32_t audit_keep_days;     /* "0": all records are kept */

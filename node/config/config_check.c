@@ -62,6 +62,8 @@ static lapse_result check_ports(const struct config *config, struct lapse_error 
         {"listen.client", config->client.host, config->client.port},
         {"listen.peer", config->peer.host, config->peer.port},
         {"listen.http", config->http.host, config->http.port},
+        {"listen.login", config->login.host, config->login.port},
+        {"listen.scim", config->scim.host, config->scim.port},
     };
     for (size_t i = 0; i < ARRAY_LEN(listeners); i++)
         for (size_t j = 0; j < i; j++)

@@ -18,6 +18,7 @@
 #include "node/shared/notify.h"
 #include "proto/api/encode.h"
 #include "proto/command/levels.h"
+#include "proto/model.h"
 
 #define STEP_DOWN_POLL_MS 10
 #define FLUSH_ROUNDS 4
@@ -104,6 +105,28 @@ void core_own_domains(struct core *core, struct own_domains *copy)
     CHECK(pthread_mutex_unlock(&core->domains.lock) == 0);
 }
 
+static void publish_senders(const struct core *core)
+{
+    if (core->on_senders != NULL)
+        core->on_senders(core->on_senders_arg, replica_store(core->replica));
+}
+
+void core_on_senders(struct core *core, core_senders_cb changed, void *arg)
+{
+    core->on_senders = changed;
+    core->on_senders_arg = arg;
+    publish_senders(core);
+}
+
+static void warn_of_leaver(const struct store_event *event)
+{
+    struct leaver leaver = {0};
+    CHECK(leaver_read(event->object->value, &leaver));
+    if (leaver.state == LEAVER_LAST_OPERATOR)
+        log_error("a SCIM sender has disabled the last operator, who still gets in: bind another operator",
+                  LOG_SLICE("principal", leaver.person), LOG_SLICE("sender", leaver.sender));
+}
+
 static void on_event(void *arg, const struct store_event *event)
 {
     struct core *core = arg;
@@ -114,6 +137,10 @@ static void on_event(void *arg, const struct store_event *event)
         ring_reset(core->ring, epoch, event->revision - 1, NULL);
     if (event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_DOMAINS_CHANGED)
         publish_domains(core, replica_store(core->replica));
+    if (event->type == STORE_EVENT_SCIM_SENDER_CHANGED)
+        publish_senders(core);
+    if (event->type == STORE_EVENT_NOT_DISABLED)
+        warn_of_leaver(event);
     buf_clear(&core->told);
     CHECK(lapse_is_ok(proto_encode_watch_event(epoch, event->encoded,
                                                slice_of(event->head->hash, sizeof event->head->hash), &core->told)));
@@ -134,6 +161,7 @@ static void on_store_replaced(void *arg)
     const struct store *store = replica_store(core->replica);
     ring_reset(core->ring, store_epoch(store), store_revision(store), store_chain_head(store));
     publish_domains(core, store);
+    publish_senders(core);
     core->events_waiting = true;
     core_audit_replaced(core);
     core_lease_on_store_replaced(core);

@@ -54,6 +54,10 @@ void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg);
 /* `fault`: why nobody could log in by it; empty: they could. */
 void core_issuer_tried(struct core_call *call, const char *fault);
 void core_set_login_certificates(struct core *core, struct validity signer, struct validity shown);
+void core_set_scim_certificate(struct core *core, struct validity shown);
+/* Calls back on the core loop, now and whenever the store's SCIM senders may have changed; NULL: no longer. */
+typedef void (*core_senders_cb)(void *arg, const struct store *store);
+void core_on_senders(struct core *core, core_senders_cb changed, void *arg);
 /* What a running node can change (config_take_live). */
 void core_reload(struct core *core, const struct config *fresh);
 /* The end begins: calls that wait for a barrier go to other nodes, and so does leadership if this node has it; `done`

@@ -243,6 +243,22 @@ static void begin_seed(struct core_call *call)
     core_call_write_as(call, first);
 }
 
+static void run_look(struct core_call *call)
+{
+    call->look(call, core_call_store(call));
+    core_call_answer(call);
+}
+
+static void begin_own_write(struct core_call *call)
+{
+    if (!core_has_quorum(call->core)) {
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "no quorum answers this node: ask another one");
+        return;
+    }
+    call->write_begun_us = clock_boot_us();
+    core_call_write_as(call, (struct slice){0});
+}
+
 /* --- the way through ---------------------------------------------------------------------------------------------- */
 
 static const struct {
@@ -286,6 +302,8 @@ static const struct {
     [CORE_LOGIN] = {core_login_find, .quorum = true, .unasked = true},
     [CORE_LOG_IN] = {core_login_begin, .unasked = true},
     [CORE_TRY_ISSUER] = {core_issuer_try},
+    [CORE_LOOK] = {run_look, .quorum = true, .unasked = true, .is_long = true},
+    [CORE_OWN_WRITE] = {begin_own_write, .unasked = true},
     [CORE_AUDIT_OPEN] = {core_audit_opened, .quorum = true, .stale = true},
     [CORE_BACKUP] = {core_backup_begin, .quorum = true},
     [CORE_BACKUP_READ] = {core_backup_read},
@@ -309,6 +327,10 @@ static bool may_write(const struct core_call *call)
 
 static void refuse_caller(struct core_call *call)
 {
+    if (!lapse_is_ok(store_is_enabled(core_call_store(call), slice_str(call->principal), &call->error))) {
+        core_call_answer(call);
+        return;
+    }
     if (!store_login_lives(core_call_store(call), slice_str(call->principal), core_call_login(call))) {
         core_call_refuse(call, LAPSE_UNAUTHENTICATED, LOGIN_HAS_ENDED);
         return;
@@ -379,6 +401,8 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         core_session_wait(call, outcome->grant);
     else if (call->op == CORE_LOG_IN)
         core_login_answer(call);
+    else if (call->op == CORE_OWN_WRITE)
+        core_call_answer(call);
     else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES)
         core_call_finish(call, proto_encode(lapse_v1_SetRolesResponse_fields, &message, &call->response));
     else

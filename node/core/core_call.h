@@ -46,6 +46,8 @@ enum core_op {
     CORE_LOGIN,       /* `scan.prefix` -> the lapse.v1.Login of that name, while it lives; likewise */
     CORE_LOG_IN,      /* `command` of an issuer's word -> the lapse.v1.Login that came of it; likewise */
     CORE_TRY_ISSUER,  /* `issuer` -> TryIssuerResponse, when its provider has been asked from here */
+    CORE_LOOK,        /* calls `look` with the store; linearizable. For the SCIM port, whose senders have no role */
+    CORE_OWN_WRITE,   /* `command`, in the cluster's own name -> `revision`; likewise */
     CORE_AUDIT_OPEN,  /* -> `revision`, `epoch`, `time_ms`; linearizable; `roles` say what may be read */
     CORE_BACKUP,      /* -> BackupChunk: a backup has begun; linearizable */
     CORE_BACKUP_READ, /* `backup` -> BackupChunk with data, or without any yet */
@@ -145,6 +147,8 @@ struct core_call {
         int64_t kept_ms;                 /* BACKUP_KEPT: the cluster's time in it */
         struct core_word word;           /* LOG_IN */
         struct slice issuer;             /* TRY_ISSUER: encoded */
+        /* LOOK: runs on the core loop, for a millisecond at most, and may set `error`. */
+        void (*look)(struct core_call *call, const struct store *store);
     };
     struct slice groups; /* LOG_IN: more than a login has room for, with a space between each; else empty */
     struct buf command;  /* encoded; the request key is always set */

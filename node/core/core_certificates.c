@@ -19,14 +19,20 @@ void core_set_login_certificates(struct core *core, struct validity signer, stru
     core->login_shown = shown;
 }
 
-/* Of this node's certificate and those of its login port, if it has one, that which ends first. */
+void core_set_scim_certificate(struct core *core, struct validity shown)
+{
+    core->scim_shown = shown;
+}
+
+/* Of this node's certificate and those of its login and SCIM ports, if it has them, that which ends first. */
 static int64_t soonest_left_s(const struct core *core, struct validity own)
 {
     const struct validity more[] = {core->login_signer, core->login_shown};
     int64_t soonest_s = left_s(own);
     for (size_t i = 0; i < ARRAY_LEN(more) && core->config.login.host[0] != '\0'; i++)
         soonest_s = left_s(more[i]) < soonest_s ? left_s(more[i]) : soonest_s;
-    return soonest_s;
+    return core->config.scim.host[0] != '\0' && left_s(core->scim_shown) < soonest_s ? left_s(core->scim_shown)
+                                                                                     : soonest_s;
 }
 
 static void look_at_logins(const struct core *core)
@@ -68,6 +74,8 @@ void core_certificates_look(struct core *core)
     metric_set(METRIC_AUTHORITY_LEFT_S, left_s(authority));
     expiry_look(EXPIRY_OWN, core->config.certificate, own);
     look_at_logins(core);
+    if (core->config.scim.host[0] != '\0' && core->config.scim_certificate[0] != '\0')
+        expiry_look(EXPIRY_OWN, core->config.scim_certificate, core->scim_shown);
     expiry_look(EXPIRY_AUTHORITY, core->config.authorities, authority);
     look_at_nodes(core);
     metric_set(METRIC_CLIENTS_LEFT_S, expiry_clients_left_s());

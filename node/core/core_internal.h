@@ -29,7 +29,10 @@ struct core {
     struct replica *replica;
     struct peers *peers;
     struct validity login_signer, login_shown; /* core_set_login_certificates */
-    core_issuer_trial try_issuer;              /* core_on_try_issuer */
+    struct validity scim_shown;
+    core_senders_cb on_senders; /* NULL: there is no SCIM port */
+    void *on_senders_arg;
+    core_issuer_trial try_issuer; /* core_on_try_issuer */
     void *try_issuer_arg;
     struct directory_ids directory_ids;
     struct {

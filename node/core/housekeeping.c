@@ -105,6 +105,7 @@ static void set_gauges(struct core *core)
     metric_set(METRIC_SNAPSHOTS_TAKEN, (int64_t)status.snapshots_taken);
     metric_set(METRIC_SNAPSHOTS_INSTALLED, (int64_t)status.snapshots_installed);
     metric_set(METRIC_REVISION, (int64_t)store_revision(replica_store(core->replica)));
+    metric_set(METRIC_LAST_OPERATOR, store_operators_spared(replica_store(core->replica)));
     metric_set(METRIC_LIVE_GRANTS, (int64_t)counts.live);
     metric_set(METRIC_ENDED_GRANTS, (int64_t)counts.ended);
     metric_set(METRIC_STORE_BYTES, (int64_t)counts.bytes);

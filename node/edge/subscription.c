@@ -161,7 +161,7 @@ static bool changes_roles(const struct subscription *subscription, const struct 
     if (type == STORE_EVENT_LOGIN_RENEWED || type == STORE_EVENT_LOGIN_ENDED)
         return subscription->asked->by_login;
     return type == STORE_EVENT_ROLES_CHANGED || type == STORE_EVENT_DOMAINS_CHANGED || type == STORE_EVENT_LOCKED ||
-           type == STORE_EVENT_UNLOCKED;
+           type == STORE_EVENT_UNLOCKED || type == STORE_EVENT_DISABLED;
 }
 
 /* Sends what is wanted of a batch; stops where the connection is full, or where roles change (who sees what is behind

@@ -210,7 +210,7 @@ static enum MHD_Result go_on(struct login_visit *visit)
 static enum MHD_Result begin(struct login_visit *visit)
 {
     visit->begun = true;
-    if (!visitors_work(&visit->port->http.visitors, http1_visitor(visit->connection)))
+    if (!visitors_work(&visit->port->https.http.visitors, http1_visitor(visit->connection)))
         return refuse(visit->connection, MHD_HTTP_TOO_MANY_REQUESTS, LAPSE_RESOURCE_EXHAUSTED,
                       "too many wait for an answer here already: try again in a moment");
     if (!authzen_is_json(MHD_lookup_connection_value(visit->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_TYPE)))
@@ -264,7 +264,7 @@ static enum MHD_Result enter(struct login_port *port, struct MHD_Connection *con
                              const char *method, void **state)
 {
     const struct login_method *found = method_of(path);
-    visitors_heard(&port->http.visitors, http1_visitor(connection));
+    visitors_heard(&port->https.http.visitors, http1_visitor(connection));
     if (found == NULL)
         return refuse(connection, MHD_HTTP_NOT_FOUND, LAPSE_UNIMPLEMENTED,
                       "this is a Lapse cluster's login port: use `lapse login` with this address");
@@ -295,22 +295,12 @@ static void on_completed(void *arg, struct MHD_Connection *connection, void **st
 {
     struct login_port *port = arg;
     (void)why;
-    visitors_heard(&port->http.visitors, http1_visitor(connection));
+    visitors_heard(&port->https.http.visitors, http1_visitor(connection));
     if (*state != NULL) {
         judge(*state);
         visit_free(*state);
     }
     *state = NULL;
-}
-
-/* GnuTLS hands nothing of ours to its callback, but each login port has a thread of its own. */
-static _Thread_local struct login_port *this_port;
-
-static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, socklen_t len)
-{
-    (void)address, (void)len;
-    this_port = arg;
-    return MHD_YES;
 }
 
 /* --- the server --------------------------------------------------------------------------------------------------- */
@@ -340,12 +330,14 @@ static lapse_result renew_files(struct login_port *port, struct lapse_error *err
         login_files_free(&fresh);
         return result;
     }
+    core_set_login_certificates(port->core, login_signer_validity(fresh.signer), fresh.shown.validity);
+    https_show(&port->https, &fresh.shown);
+    https_certificate_free(&fresh.shown);
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     old = port->files;
     port->files = fresh;
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     login_files_free(&old);
-    core_set_login_certificates(port->core, login_signer_validity(fresh.signer), fresh.shown_validity);
     return result;
 }
 
@@ -370,52 +362,23 @@ void login_port_reload(struct login_port *port)
     (void)read_anew(port, false);
 }
 
-static int show_certificate(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,
-                            unsigned *n, gnutls_ocsp_data_st **ocsp, unsigned *n_ocsp, gnutls_privkey_t *key,
-                            unsigned *flags)
-{
-    (void)session, (void)info;
-    CHECK(pthread_mutex_lock(&this_port->lock) == 0);
-    login_files_show(&this_port->files, chain, n, key);
-    CHECK(pthread_mutex_unlock(&this_port->lock) == 0);
-    *ocsp = NULL;
-    *n_ocsp = 0;
-    *flags = GNUTLS_CERT_RETR_DEINIT_ALL;
-    return 0;
-}
-
-/* The quick groups first: any stranger can ask for a handshake, and one with P-384 takes three times the processor time. */
-#define TLS_PRIORITIES                                                                                                 \
-    "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1"         \
-    ":%SERVER_PRECEDENCE"
-
 static lapse_result listen_for_visitors(struct login_port *port, struct lapse_error *error)
 {
     const struct config *config = port->config;
-    const struct MHD_OptionItem tls[] = {
-        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)show_certificate},
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, TLS_PRIORITIES},
-        {MHD_OPTION_END, 0, NULL},
-    };
-    const struct http1_options options = {
-        .thread = "login",
-        .on_request = on_request,
-        .on_completed = on_completed,
-        .may_connect = may_connect,
-        .arg = port,
-        .connections = LIMIT_LOGIN_CONNECTIONS,
-        .working = LIMIT_LOGIN_VISITS,
-        .idle_s = LIMIT_HTTP_TIMEOUT_S,
-        .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES,
-        /* Not epoll: with that, libmicrohttpd (0.9.75) never sleeps while one client hesitates within its handshake. */
-        .flags = MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_TLS,
-        .more = tls};
+    const struct http1_options options = {.thread = "login",
+                                          .on_request = on_request,
+                                          .on_completed = on_completed,
+                                          .arg = port,
+                                          .connections = LIMIT_LOGIN_CONNECTIONS,
+                                          .working = LIMIT_LOGIN_VISITS,
+                                          .idle_s = LIMIT_HTTP_TIMEOUT_S,
+                                          .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
     int fd = -1;
     lapse_result result = listen_open_host("listen.login", config->login.host, config->login.port, &fd, error);
     if (!lapse_is_ok(result))
         return result;
     port->number = listen_port(fd);
-    return http1_start(&port->http, fd, &options, error);
+    return https_start(&port->https, fd, &options, error);
 }
 
 lapse_result login_port_start(uv_loop_t *loop, const struct config *config, struct core *core, const char *trust_domain,
@@ -426,6 +389,7 @@ lapse_result login_port_start(uv_loop_t *loop, const struct config *config, stru
     port->core = core;
     (void)snprintf(port->trust_domain, sizeof port->trust_domain, "%s", trust_domain);
     CHECK(pthread_mutex_init(&port->lock, NULL) == 0);
+    https_init(&port->https);
     const struct tls_files shown = login_files_shown(port->config), signing = login_files_signing(port->config);
     tls_watch_start(&port->shown, loop, &shown, read_anew, port);
     tls_watch_start(&port->signing, loop, &signing, read_anew, port);
@@ -464,7 +428,7 @@ void login_port_free(struct login_port *port)
 {
     if (port == NULL)
         return;
-    MHD_stop_daemon(port->http.daemon);
+    https_stop(&port->https);
     login_files_free(&port->files);
     oidc_config_free(&port->oidc_config);
     CHECK(pthread_mutex_destroy(&port->lock) == 0);

@@ -4,7 +4,7 @@
 
 #include <pthread.h>
 
-#include "net/http1/http1_server.h"
+#include "net/http1/https_server.h"
 #include "net/tls/tls_watch.h"
 #include "node/login/oidc.h"
 #include "node/login_port/login_files.h"
@@ -28,7 +28,7 @@ struct login_port {
     struct oidc *oidc;
     struct own_domains own;          /* a copy of the core's, the HTTPS thread's */
     struct tls_watch shown, signing; /* the core loop's */
-    struct http1_server http;
+    struct https_server https;
     struct login_doubt doubts[LOGIN_DOUBTS]; /* by the network's number; the HTTPS thread's */
     uint16_t number;
     pthread_mutex_t lock;     /* guards the next two */

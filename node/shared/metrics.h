@@ -33,6 +33,11 @@
     X(METRIC_WRITES_FAILED, counter, "lapse_writes_failed_total",                                                      \
       "Writes of this node that ended without a known outcome")                                                        \
     X(METRIC_READS, counter, "lapse_reads_total", "Linearizable reads taken by this node")                             \
+    X(METRIC_SCIM_REQUESTS, counter, "lapse_scim_requests_total", "Requests of SCIM senders at this node")             \
+    X(METRIC_SCIM_FAILED, counter, "lapse_scim_failed_total", "Of these, changes that were refused or failed")         \
+    X(METRIC_SCIM_STRANGERS, counter, "lapse_scim_strangers_total", "Requests at the SCIM port without a good token")  \
+    X(METRIC_LAST_OPERATOR, gauge, "lapse_scim_last_operator",                                                         \
+      "Accounts that SCIM has disabled, and that still get in as the last operator")                                   \
     X(METRIC_REFUSED_REQUESTS, counter, "lapse_refused_requests_total", "Requests for grants that this node refused")  \
     X(METRIC_REFUSED_CALLS, counter, "lapse_refused_calls_total", "Other calls whose callers may not make them")       \
     X(METRIC_REFUSED_CHECKS, counter, "lapse_refused_checks_total", "Checks at this node that said no")                \

@@ -19,7 +19,8 @@
 #define GIVE_UP_MS_DEFAULT (24LL * 3600 * 1000)
 #define GIVE_UP_MS_MAX (7LL * 24 * 3600 * 1000)
 
-#define BIT(type) (1ull << (type))
+_Static_assert(STORE_EVENT_LAST < EVENT_TYPES_MAX - 1, "a set has room for each type");
+#define BIT(type) EVENT_TYPE_BIT(type)
 /* What nobody wants told one by one. */
 #define CHATTER                                                                                                        \
     (BIT(STORE_EVENT_RECEIPTS) | BIT(STORE_EVENT_USED) | BIT(STORE_EVENT_SESSION_BEGAN) |                              \
@@ -201,9 +202,9 @@ static lapse_result get_hook(void *arg, const char *name, uint32_t line, void **
 }
 
 /* Which events a kind can tell. */
-static uint64_t types_of(enum hook_kind kind)
+static event_types types_of(enum hook_kind kind)
 {
-    uint64_t types = 0;
+    event_types types = 0;
     if (kind == HOOK_JSON || kind == HOOK_CAEP)
         return kind == HOOK_JSON ? ALL_TYPES : CAEP_TYPES;
     for (int type = 1; type <= STORE_EVENT_LAST; type++)

@@ -21,6 +21,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "node/config/config.h"
+#include "proto/command/event_types.h"
 
 enum hook_kind { HOOK_JSON, HOOK_CAEP, HOOK_SLACK, HOOK_TEAMS };
 
@@ -30,7 +31,7 @@ struct hook_options {
     char name[LIMIT_POLICY + 1];
     char url[HOOK_URL_SIZE];
     enum hook_kind kind;
-    uint64_t types; /* bits 1 << store_event_type */
+    event_types types;
     uint8_t secret[512];
     size_t secret_len; /* 0: unsigned */
     char authorization[1024];

@@ -86,6 +86,9 @@ void event_write_later_object(struct wire_writer *out, uint32_t number, const st
                                                   [OBJECT_LOGIN] = FIELD_EVENT_LOGIN,
                                                   [OBJECT_NAME_OWNER] = FIELD_EVENT_NAME_OWNER,
                                                   [OBJECT_ACCOUNT] = FIELD_EVENT_ACCOUNT,
+                                                  [OBJECT_SCIM_SENDER] = FIELD_EVENT_SCIM_SENDER,
+                                                  [OBJECT_SCIM_RESOURCE] = FIELD_EVENT_SCIM_RESOURCE,
+                                                  [OBJECT_LEAVER] = FIELD_EVENT_LEAVER,
                                                   [OBJECT_HOLD] = FIELD_EVENT_HOLD,
                                                   [OBJECT_DOOR] = FIELD_EVENT_DOOR,
                                                   [OBJECT_STANDING_SCAN] = FIELD_EVENT_STANDING};

@@ -47,6 +47,10 @@ static enum level_part value_of(uint64_t type)
     case COMMAND_LOG_IN:
     case COMMAND_RENEW_LOGIN:
         return LEVEL_LOGIN;
+    case COMMAND_PUT_SCIM_SENDER:
+        return LEVEL_SCIM_SENDER;
+    case COMMAND_SCIM_PUT:
+        return LEVEL_SCIM_RESOURCE;
     case COMMAND_ADD_ACCOUNT:
         return LEVEL_ACCOUNT;
     case COMMAND_RECORD_USE:

@@ -17,6 +17,8 @@
 #define LEVEL_LOGINS 2u
 /* Accounts of people (0052). */
 #define LEVEL_PEOPLE 3u
+/* People whom a SCIM sender disables (0060). */
+#define LEVEL_LEAVERS 4u
 /* Nodes tell each other that their disk is full (raft/replica/replica_space.c). */
 #define LEVEL_DISKS 4u
 /* Nodes that are far from each other (0010, P4). */
@@ -59,6 +61,8 @@ enum level_part {
     LEVEL_WORKLOAD_RULE,
     LEVEL_LOGIN,
     LEVEL_ACCOUNT,
+    LEVEL_SCIM_SENDER,
+    LEVEL_SCIM_RESOURCE,
     LEVEL_DOOR_REPORT,
     LEVEL_LIFECYCLE,
     LEVEL_STANDING_SCAN,

@@ -10,7 +10,7 @@
 /* The highest type of command, and the highest field of each message that a command can hold. */
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1   2   3   4 */                                             \
-    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 53)                                                                      \
+    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 59)                                                                      \
     ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 27)                                                           \
     ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 38)                                                   \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
@@ -31,7 +31,9 @@
     ROW(LEVEL_CLAIM_TEST, FIELD_CLAIM_TEST_HIGHEST, 0, 2, 2, 2)                                                        \
     ROW(LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_HIGHEST, 0, 3, 5, 5)                                                  \
     ROW(LEVEL_LOGIN, FIELD_LOGIN_HIGHEST, 0, 13, 16, 16)                                                               \
-    ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 0, 0, 15, 15)                                                            \
+    ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 0, 0, 15, 16)                                                            \
+    ROW(LEVEL_SCIM_SENDER, FIELD_SCIM_SENDER_HIGHEST, 0, 0, 0, 9)                                                      \
+    ROW(LEVEL_SCIM_RESOURCE, FIELD_SCIM_RESOURCE_HIGHEST, 0, 0, 0, 11)                                                 \
     ROW(LEVEL_USE_BATCH, FIELD_USE_BATCH_HIGHEST, 0, 0, 0, 5)                                                          \
     ROW(LEVEL_GRANT_USE, FIELD_GRANT_USE_HIGHEST, 0, 0, 0, 7)                                                          \
     ROW(LEVEL_STANDING_SCAN, FIELD_STANDING_SCAN_HIGHEST, 0, 0, 0, 14)                                                 \

@@ -31,6 +31,11 @@ enum object_kind {
     OBJECT_HELD = 17,  /* lapse.v1.HeldPerson */
     OBJECT_MOVER = 18, /* store/governance/movers.c */
     OBJECT_ROLE_TERM = 19,
+    OBJECT_SCIM_SENDER = 20,
+    OBJECT_SCIM_RESOURCE = 21,
+    OBJECT_SCIM_MEMBER = 22, /* only a name, as the next: proto/policy/scim.h */
+    OBJECT_SCIM_KEY = 23,
+    OBJECT_LEAVER = 24,
     OBJECT_KINDS
 };
 

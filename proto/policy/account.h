@@ -22,6 +22,8 @@ struct account {
     struct slice key;     /* with `until_ms`: an account that is expected */
     int64_t until_ms;
     struct slice had_names;
+    struct slice left_groups[LIMIT_LOGIN_GROUPS]; /* with `groups` no more than LIMIT_LOGIN_GROUPS */
+    uint32_t n_left_groups;
 };
 
 /* Stands in the place of an issuer's name, which can't have a colon, when the id is the name in a certificate. */

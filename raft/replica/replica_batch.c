@@ -19,6 +19,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "proto/model.h"
 #include "store/operations/command_validate.h"
 
 /* Of an entry's places. */
@@ -38,6 +39,7 @@ static uint32_t roles_bound_to(const struct store *store, struct slice member)
 /* What a full disk has no room for. The end of a session takes no access away, and can be asked for again and again. */
 static bool makes_access(const struct replica *replica, const struct command *command)
 {
+    struct scim_resource resource = {0};
     switch (command->type) {
     case COMMAND_END_SESSION:
     case COMMAND_RECORD_USE: /* it waits where it was counted */
@@ -46,7 +48,12 @@ static bool makes_access(const struct replica *replica, const struct command *co
     case COMMAND_SET_TOKEN:
     case COMMAND_PUT_ELIGIBILITY:
     case COMMAND_CERTIFY:
+    case COMMAND_ENABLE:
         return true;
+    case COMMAND_SCIM_PUT: /* what can't disable anybody only takes room */
+        return !scim_resource_read(command->value, &resource) || !resource.inactive;
+    case COMMAND_SCIM_MEMBERS:
+        return command->count != 0;
     case COMMAND_SET_ROLES:
     case COMMAND_SET_ROLE_TERM: /* a full disk takes nobody's role: they can still be certified */
         return (command->roles & ~roles_bound_to(replica->store, command->member)) != 0;
@@ -66,11 +73,15 @@ enum lane replica_lane_of(const struct replica *replica, const struct command *c
     case COMMAND_LOCK:
     case COMMAND_OFFBOARD:
     case COMMAND_CONFIRM_HOLD:
+    case COMMAND_REMOVE_SCIM_SENDER:
+    case COMMAND_SCIM_DELETE:
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_RECEIPTS:
     case COMMAND_END_POINT:
         return LANE_ENDS;
     case COMMAND_SET_ROLES:
+    case COMMAND_SCIM_PUT:
+    case COMMAND_SCIM_MEMBERS:
         return makes_access(replica, command) ? LANE_OTHERS : LANE_ENDS;
     default:
         return LANE_OTHERS;

@@ -18,6 +18,7 @@
 #include "proto/policy/policy.h"
 #include "store/governance/accounts_index.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/leavers.h"
 
 static struct account read_account(const struct object *object)
 {
@@ -179,10 +180,7 @@ static lapse_result check_share(struct apply *apply, struct slice issuer)
 {
     /* An account's name begins with its issuer's, so the accounts of one issuer lie together. */
     char name[ACCOUNT_NAME_SIZE];
-    struct slice start = account_name(issuer, (struct slice){0}, name);
-    uint32_t first = object_lower_bound(&apply->store->objects, OBJECT_ACCOUNT, start);
-    name[start.len - 1]++;
-    uint32_t n = object_lower_bound(&apply->store->objects, OBJECT_ACCOUNT, start) - first;
+    uint32_t n = store_objects_count(apply->store, OBJECT_ACCOUNT, account_name(issuer, (struct slice){0}, name));
     if (n + apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
         return lapse_ok();
     return lapse_fail(
@@ -291,6 +289,7 @@ void accounts_confirm(struct apply *apply, const struct login *login, struct acc
     account->sub = login->sub;
     memcpy(account->groups, login->groups, sizeof account->groups);
     account->n_groups = login->n_groups;
+    account->n_left_groups = 0;
     account->confirmed_ms = apply->now_ms;
     if (was != NULL && slice_equal(was->name, account->name)) {
         const struct object object = encode(store, account);
@@ -300,6 +299,24 @@ void accounts_confirm(struct apply *apply, const struct login *login, struct acc
         forget(apply, was);
     }
     forget(apply, find_expected(store, login->key));
+}
+
+struct slice accounts_leave_group(struct apply *apply, struct slice name, struct slice group)
+{
+    const struct object *object = object_find(&apply->store->objects, OBJECT_ACCOUNT, name);
+    if (object == NULL)
+        return (struct slice){0};
+    struct account account = read_account(object);
+    /* A login has the groups of its own last renewal, which may be older than the account's. */
+    bool had_login = logins_leave_group(apply, &account, group);
+    if (!groups_take(account.groups, &account.n_groups, group) && !had_login)
+        return (struct slice){0};
+    (void)groups_take(account.left_groups, &account.n_left_groups, group);
+    if (account.n_groups + account.n_left_groups < LIMIT_LOGIN_GROUPS)
+        account.left_groups[account.n_left_groups++] = group;
+    const struct object changed = encode(apply->store, &account);
+    governance_put(apply, STORE_EVENT_GROUP_LEFT, &changed);
+    return read_account(object_find(&apply->store->objects, OBJECT_ACCOUNT, name)).person;
 }
 
 /* --- ADD_ACCOUNT, REMOVE_ACCOUNT ---------------------------------------------------------------------------------- */
@@ -339,8 +356,10 @@ static lapse_result check_added(struct apply *apply, const struct account *accou
     if (!account_is_certificate(account) && object_find(&apply->store->objects, OBJECT_ISSUER, account->issuer) == NULL)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
                           SHOWN(account->issuer));
-    if (object == NULL)
-        return check_room(apply, account->person);
+    if (object == NULL) {
+        result = leavers_permit_account(apply, account->issuer, account->id);
+        return lapse_is_ok(result) ? check_room(apply, account->person) : result;
+    }
     struct slice person = read_account(object).person;
     if (slice_equal(person, account->person))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this account is %.*s already", SHOWN(person));

@@ -1,6 +1,7 @@
 #include "store/governance/governance.h"
 
 #include "base/check.h"
+#include "store/governance/leavers.h"
 #include "store/governance/power.h"
 
 static const struct object_module *const modules[OBJECT_KINDS] = {
@@ -16,6 +17,11 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_NAME_OWNER] = &name_owner_module,
     [OBJECT_POINT_OWNER] = &point_owner_module,
     [OBJECT_ACCOUNT] = &account_module,
+    [OBJECT_SCIM_SENDER] = &scim_sender_module,
+    [OBJECT_SCIM_RESOURCE] = &scim_resource_module,
+    [OBJECT_SCIM_MEMBER] = &scim_member_module,
+    [OBJECT_SCIM_KEY] = &scim_key_module,
+    [OBJECT_LEAVER] = &leaver_module,
     [OBJECT_DOOR] = &door_module,
     [OBJECT_HOLD] = &hold_module,
     [OBJECT_HELD] = &held_module,
@@ -61,6 +67,12 @@ static const struct {
     [COMMAND_REGISTER_CERTIFICATE] = {certificates_validate, certificates_apply},
     [COMMAND_ADD_ACCOUNT] = {accounts_validate, accounts_apply, true},
     [COMMAND_REMOVE_ACCOUNT] = {accounts_validate, accounts_apply},
+    [COMMAND_PUT_SCIM_SENDER] = {scim_senders_validate, scim_senders_apply},
+    [COMMAND_REMOVE_SCIM_SENDER] = {scim_senders_validate, scim_senders_apply},
+    [COMMAND_SCIM_PUT] = {scim_resources_validate, scim_resources_apply},
+    [COMMAND_SCIM_DELETE] = {scim_resources_validate, scim_resources_apply},
+    [COMMAND_SCIM_MEMBERS] = {scim_resources_validate, scim_resources_apply},
+    [COMMAND_ENABLE] = {leavers_validate, leavers_apply},
     [COMMAND_ALLOW_FAR_NODES] = {NULL, far_nodes_apply},
     [COMMAND_REPORT_DOOR] = {doors_validate, doors_apply},
     [COMMAND_SET_LIFECYCLE] = {lifecycle_validate, lifecycle_apply},

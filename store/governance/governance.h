@@ -14,6 +14,8 @@
  *   logins.c        who has logged in, with which key and in which groups; who owns a person's name
  *   groups.c        in which groups somebody is, as far as it is known
  *   accounts.c      which person an account at an issuer belongs to
+ *   scim_senders.c  who may say that people have left; scim_resources.c has their users and groups (leavers.h)
+ *   leavers.c       who is disabled
  *   issuers.c       who is trusted to say who somebody is
  *   doors.c         what each prober reported last
  *   lifecycle.c     how much the cluster ends by itself, before it waits for an operator
@@ -95,7 +97,7 @@ lapse_result locks_validate(const struct command *command, struct lapse_error *e
 lapse_result locks_apply(struct apply *apply) LAPSE_MUST_USE; /* LOCK, UNLOCK, OFFBOARD */
 bool locks_deny(const struct store *store, const struct grant_query *query, int64_t now_ms);
 /* The lock that holds at `now_ms` on a principal, on what overlaps a resource (a path or a subtree), or on a point.
- * NULL: there is none. */
+ * NULL: there is none. A person who is disabled counts as locked: then the object is their leaver. */
 const struct object *locks_of_principal(const struct store *store, struct slice principal, int64_t now_ms);
 const struct object *locks_of_resource(const struct store *store, struct slice resource, int64_t now_ms);
 const struct object *locks_of_point(const struct store *store, struct slice id, int64_t now_ms);
@@ -107,6 +109,8 @@ void locks_put_login(struct apply *apply, const struct login *login);
 lapse_result locks_permit(struct apply *apply, struct slice principal, struct slice resource) LAPSE_MUST_USE;
 /* As locks_permit(), for the subject and the resource of the grant in `slot`. */
 lapse_result locks_permit_grant(struct apply *apply, uint32_t slot) LAPSE_MUST_USE;
+/* Removes the role bindings that name exactly this principal, and its eligibility. */
+void locks_strip(struct apply *apply, struct slice principal);
 /* Fails with that code, and says what is locked and why. */
 lapse_result locks_refuse(const struct object *lock, enum lapse_code code, struct lapse_error *error);
 /* Whether the cluster has an operator who can get in, beside `member`. From LEVEL_POWER on: role_terms.c. */
@@ -130,6 +134,8 @@ struct slice logins_subject_of(const struct command *command);
 void logins_end_all(struct apply *apply, struct slice subject);
 /* Ends the logins by this account, with a barrier. */
 void logins_end_account(struct apply *apply, const struct account *account);
+/* Takes a group from the live logins by this account. Returns whether one had it. */
+bool logins_leave_group(struct apply *apply, const struct account *account, struct slice group);
 /* When the cluster reaches LEVEL_PEOPLE: of an account that had several names, only the logins with one of them go
  * on. */
 void logins_end_former_names(struct apply *apply);
@@ -142,6 +148,8 @@ bool logins_last_by(const struct store *store, const struct name_owner *owner, s
 struct principal groups_of_caller(const struct store *store, struct slice name, struct slice key, struct login *room);
 /* The groups of somebody whom a command is about. */
 struct groups groups_of(const struct store *store, struct slice name, struct login *room);
+/* Takes a group out of a list; false: it is not there. */
+bool groups_take(struct slice *groups, uint32_t *n, struct slice group);
 /* False for a person who has never logged in, in a cluster where people log in. */
 bool groups_are_known(const struct store *store, struct slice name);
 /* This person's groups are about to be known: then the store goes on with the requests that wait for them. */
@@ -155,6 +163,9 @@ lapse_result accounts_apply(struct apply *apply) LAPSE_MUST_USE;
 lapse_result accounts_identify(struct apply *apply, const struct login *login, struct account *account) LAPSE_MUST_USE;
 /* Keeps what the issuer has just said about an account that accounts_identify() or store_account_by() found. */
 void accounts_confirm(struct apply *apply, const struct login *login, struct account *account);
+/* Takes a group from the account with this name, if there is one, and from its live logins. It still denies. Returns the
+ * person who has lost it; empty: nobody. */
+struct slice accounts_leave_group(struct apply *apply, struct slice name, struct slice group);
 /* FREE_NAME: removes the person's accounts if `may`. Returns how many there are. */
 uint32_t accounts_remove_all(struct apply *apply, struct slice person, bool may);
 /* The person who holds the certificate of this name: whom an operator has named, or the name itself. */

@@ -38,7 +38,17 @@ static bool is_among(const struct groups *groups, struct slice name)
     return false;
 }
 
-/* Adds the groups of all accounts that aren't there yet. If there is no room for them, the person may be in any
+bool groups_take(struct slice *groups, uint32_t *n, struct slice group)
+{
+    for (uint32_t i = 0; i < *n; i++)
+        if (slice_equal(groups[i], group)) {
+            memmove(groups + i, groups + i + 1, (--*n - i) * sizeof *groups);
+            return true;
+        }
+    return false;
+}
+
+/* Adds the groups of all accounts that aren't there yet, also those that only a SCIM sender says they have left. If there is no room for them, the person may be in any
  * group. */
 static void add_past(const struct store *store, struct slice name, struct login *room, struct groups *groups)
 {
@@ -48,6 +58,8 @@ static void add_past(const struct store *store, struct slice name, struct login 
     groups->names = room->groups;
     while (store->level >= LEVEL_PEOPLE && (object = accounts_index_next(store, name, object)) != NULL) {
         CHECK(lapse_is_ok(account_decode(object->value, true, &account, NULL)));
+        for (uint32_t i = 0; i < account.n_left_groups; i++)
+            account.groups[account.n_groups++] = account.left_groups[i];
         for (uint32_t i = 0; i < account.n_groups; i++)
             if (is_among(groups, account.groups[i]))
                 continue;

@@ -4,10 +4,9 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
-static const struct hold_module no_module;
 static const struct hold_module *const modules[] = {
     [HOLD_MOVERS] = &movers_hold_module,
-    [HOLD_LEAVERS] = &no_module,
+    [HOLD_LEAVERS] = &leavers_hold_module,
 };
 
 /* --- names -------------------------------------------------------------------------------------------------------- */

@@ -22,7 +22,7 @@ struct hold_module {
     void (*confirm)(struct apply *apply, struct slice hold);
     void (*dismiss)(struct apply *apply, struct slice hold);
 };
-extern const struct hold_module movers_hold_module;
+extern const struct hold_module movers_hold_module, leavers_hold_module;
 
 /* False: no hold of that name is open. Its slices are valid until it changes. */
 bool holds_find(const struct store *store, struct slice name, struct hold *hold);

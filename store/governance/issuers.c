@@ -3,7 +3,7 @@
 
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
-#include "store/governance/governance.h"
+#include "store/governance/leavers.h"
 
 lapse_result issuers_validate(const struct command *command, struct lapse_error *error)
 {
@@ -130,6 +130,9 @@ static lapse_result remove_one(struct apply *apply)
             "people are known by their accounts at %.*s: move these to another issuer (lapse account move), or "
             "remove them, too (lapse issuer remove --accounts)",
             SHOWN(command->name));
+    if (scim_senders_of(apply->store, command->name))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "a SCIM sender speaks for %.*s: remove it first (lapse scim remove)", SHOWN(command->name));
     if (logins_by(apply->store, command->name))
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/patterns.h"
@@ -18,9 +19,9 @@
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
-#include "store/governance/power.h"
-#include "proto/command/levels.h"
+#include "store/governance/leavers.h"
 #include "store/governance/login_shares.h"
+#include "store/governance/power.h"
 
 /* Who is said to have ended a login when its issuer no longer knows the person; the reason names the issuer. */
 #define ISSUER_PRINCIPAL "lapse:issuer"
@@ -74,11 +75,14 @@ static const struct object *find(const struct store *store, enum lock_kind kind,
 
 const struct object *locks_of_principal(const struct store *store, struct slice principal, int64_t now_ms)
 {
-    if (store->locked_subjects == 0 || principal.len == 0 || principal.len > LIMIT_PRINCIPAL)
+    if ((store->locked_subjects == 0 && store->objects.kinds[OBJECT_LEAVER].n == 0) || principal.len == 0 ||
+        principal.len > LIMIT_PRINCIPAL)
         return NULL;
     const struct object *lock = find(store, LOCK_SUBJECT, principal, now_ms);
     struct slice person = lock == NULL ? accounts_person(store, principal) : principal;
-    return slice_equal(person, principal) ? lock : find(store, LOCK_SUBJECT, person, now_ms);
+    if (!slice_equal(person, principal))
+        lock = find(store, LOCK_SUBJECT, person, now_ms);
+    return lock != NULL ? lock : leavers_of(store, person);
 }
 
 /* A lock on something within the subtree. */
@@ -139,6 +143,8 @@ bool locks_deny(const struct store *store, const struct grant_query *query, int6
 
 lapse_result locks_refuse(const struct object *object, enum lapse_code code, struct lapse_error *error)
 {
+    if (object->kind == OBJECT_LEAVER)
+        return leavers_refuse(object, code, error);
     struct lock lock = read_lock(object);
     /* Cut so that the advice behind it always fits; the whole reason stands in the list of locks. */
     int target = lock.target.len > 100 ? 100 : (int)lock.target.len;
@@ -350,6 +356,13 @@ static void due(struct apply *apply, const struct object *object)
 
 /* --- OFFBOARD ----------------------------------------------------------------------------------------------------- */
 
+void locks_strip(struct apply *apply, struct slice principal)
+{
+    if (roles_bound(&apply->store->roles, principal) != 0)
+        role_terms_bind(apply, STORE_EVENT_ROLES_CHANGED, principal, 0, (struct slice){0});
+    (void)eligibility_remove_all(apply, principal);
+}
+
 static struct lock offboarding_of(const struct apply *apply, struct slice name)
 {
     return (struct lock){.kind = LOCK_SUBJECT, .target = name, .reason = apply->command->text, .offboarded = true};
@@ -360,9 +373,7 @@ static void offboard(struct apply *apply, struct slice name)
     const struct lock lock = offboarding_of(apply, name);
     put_lock(apply, &lock);
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_OFFBOARDED, .member = name});
-    if (roles_bound(&apply->store->roles, name) != 0)
-        role_terms_bind(apply, STORE_EVENT_ROLES_CHANGED, name, 0, (struct slice){0});
-    (void)eligibility_remove_all(apply, name);
+    locks_strip(apply, name);
     logins_end_all(apply, name);
 }
 

@@ -14,6 +14,7 @@
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/governance/governance.h"
+#include "store/governance/leavers.h"
 #include "store/governance/login_shares.h"
 
 struct login logins_read(const struct object *object)
@@ -373,7 +374,7 @@ static lapse_result check_login(struct apply *apply, const struct login *login)
                           (long long)(LIMIT_LOGIN_MS_MAX / 86400000));
     if (locks_of_login(store, login->key, apply->now_ms) != NULL)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, LOGIN_HAS_ENDED);
-    lapse_result result = locks_permit(apply, login->subject, (struct slice){0});
+    lapse_result result = leavers_permit_login(apply, login);
     if (lapse_is_ok(result))
         result = check_owner(apply, login);
     if (lapse_is_ok(result))
@@ -411,6 +412,7 @@ static lapse_result log_in(struct apply *apply, const struct login *told)
     lapse_result result = check_login(apply, login);
     if (!apply_acts(apply, result))
         return result;
+    leavers_return(apply, login->subject);
     groups_arrive(apply, login->subject);
     const struct which by_token = {.subject = login->subject, .token = login->token};
     if (login->new_key)
@@ -444,8 +446,9 @@ static lapse_result renew(struct apply *apply, const struct login *now)
     struct account account;
     if (!find_renewed(apply->store, now, &login, &account))
         return lapse_fail(apply_error(apply), LAPSE_UNAUTHENTICATED, LOGIN_HAS_ENDED);
-    if (!apply_acts(apply, lapse_ok()))
-        return lapse_ok();
+    lapse_result result = leavers_permit_account(apply, now->issuer, now->issuer_subject);
+    if (!apply_acts(apply, result))
+        return result;
     memcpy(login.groups, now->groups, sizeof login.groups);
     login.n_groups = now->n_groups;
     login.issuer_subject = now->issuer_subject;
@@ -455,6 +458,19 @@ static lapse_result renew(struct apply *apply, const struct login *now)
     if (has_account(apply->store, now))
         accounts_confirm(apply, now, &account);
     return lapse_ok();
+}
+
+bool logins_leave_group(struct apply *apply, const struct account *account, struct slice group)
+{
+    struct login login;
+    bool had = false;
+    for (uint32_t i = first_of(apply->store, account->person); login_at(apply->store, i, account->person, &login); i++)
+        if (login_is_by(&login, account) && lives(apply->store, &login) &&
+            groups_take(login.groups, &login.n_groups, group)) {
+            put(apply, STORE_EVENT_LOGIN_RENEWED, &login, login.until_ms);
+            had = true;
+        }
+    return had;
 }
 
 /* --- LOG_OUT ------------------------------------------------------------------------------------------------------ */

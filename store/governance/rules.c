@@ -93,6 +93,12 @@ static const struct transition transitions[] = {
     /* Of others; who holds a person's certificate for themselves. */
     {COMMAND_ADD_ACCOUNT, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ACCOUNT_BOUND, OPERATORS},
     {COMMAND_REMOVE_ACCOUNT, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ACCOUNT_REMOVED, OPERATORS},
+    {COMMAND_PUT_SCIM_SENDER, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_SCIM_SENDER_CHANGED, OPERATORS},
+    {COMMAND_REMOVE_SCIM_SENDER, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_SCIM_SENDER_CHANGED, OPERATORS},
+    {COMMAND_SCIM_PUT, GRANT_NONE, BY_CLUSTER, GRANT_NONE, STORE_EVENT_SCIM_CHANGED, CLUSTER},
+    {COMMAND_SCIM_DELETE, GRANT_NONE, BY_CLUSTER, GRANT_NONE, STORE_EVENT_SCIM_CHANGED, CLUSTER},
+    {COMMAND_SCIM_MEMBERS, GRANT_NONE, BY_CLUSTER, GRANT_NONE, STORE_EVENT_SCIM_CHANGED, CLUSTER},
+    {COMMAND_ENABLE, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ENABLED, OPERATORS},
     {COMMAND_ALLOW_FAR_NODES, GRANT_NONE, BY_CLUSTER, GRANT_NONE, 0, CLUSTER},
     {COMMAND_REPORT_DOOR, GRANT_NONE, BY_PROBER, GRANT_NONE, STORE_EVENT_DOOR_TESTED, PROBERS},
     {COMMAND_SET_LIFECYCLE, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_LIFECYCLE_SET, OPERATORS},
@@ -171,7 +177,13 @@ const char *command_name(int command)
                                         "CONFIRM_HOLD",
                                         "DISMISS_HOLD",
                                         "RECORD_USE",
-                                        "SET_ROLE_TERM"};
+                                        "SET_ROLE_TERM",
+                                        "PUT_SCIM_SENDER",
+                                        "REMOVE_SCIM_SENDER",
+                                        "SCIM_PUT",
+                                        "SCIM_DELETE",
+                                        "SCIM_MEMBERS",
+                                        "ENABLE"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

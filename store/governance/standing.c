@@ -151,6 +151,8 @@ const char *store_leaver_state(const struct store *store, struct slice principal
     struct lock lock;
     if (object == NULL)
         return NULL;
+    if (object->kind == OBJECT_LEAVER)
+        return "disabled";
     CHECK(lapse_is_ok(lock_decode(object->value, &lock, NULL)));
     return lock.offboarded ? "offboarded" : "locked";
 }

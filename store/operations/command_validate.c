@@ -155,7 +155,8 @@ static bool is_internal(enum command_type type)
     return type == COMMAND_ADVANCE || type == COMMAND_INIT || type == COMMAND_RECEIPTS || type == COMMAND_END_POINT ||
            type == COMMAND_SET_TIME || type == COMMAND_DOUBT_TIME || type == COMMAND_HOOK_DONE ||
            type == COMMAND_BEGIN_EPOCH || type == COMMAND_LOG_IN || type == COMMAND_RENEW_LOGIN ||
-           type == COMMAND_RECORD_USE || type == COMMAND_LOG_OUT || type == COMMAND_ALLOW_FAR_NODES;
+           type == COMMAND_RECORD_USE || type == COMMAND_LOG_OUT || type == COMMAND_SCIM_PUT ||
+           type == COMMAND_SCIM_DELETE || type == COMMAND_SCIM_MEMBERS || type == COMMAND_ALLOW_FAR_NODES;
 }
 
 static bool names_grant(enum command_type type)

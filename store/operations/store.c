@@ -78,7 +78,14 @@ const char *store_event_name(enum store_event_type type)
                                         "LIFECYCLE_SET",
                                         "HOLD_OPENED",
                                         "HOLD_ENDED",
-                                        "USE_RECORDED"};
+                                        "USE_RECORDED",
+                                        "SCIM_SENDER_CHANGED",
+                                        "SCIM_CHANGED",
+                                        "GROUP_LEFT",
+                                        "DISABLED",
+                                        "NOT_DISABLED",
+                                        "ENABLED",
+                                        "RETIRED"};
     return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
 }
 
@@ -365,6 +372,15 @@ const struct object *store_object_at(const struct store *store, enum object_kind
 uint32_t store_object_from(const struct store *store, enum object_kind kind, struct slice name)
 {
     return object_lower_bound(&store->objects, kind, name);
+}
+
+uint32_t store_objects_count(const struct store *store, enum object_kind kind, struct slice start)
+{
+    uint8_t behind[LIMIT_OBJECT_NAME];
+    CHECK(start.len > 0 && start.len <= sizeof behind && start.data[start.len - 1] == ' ');
+    memcpy(behind, start.data, start.len);
+    behind[start.len - 1]++;
+    return store_object_from(store, kind, slice_of(behind, start.len)) - store_object_from(store, kind, start);
 }
 
 bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms)

@@ -8,6 +8,10 @@ test('install', find_program('test_install.sh'), args: [meson.project_source_roo
 test('library keeps its ABI', find_program('../../scripts/check-abi'), args: [liblapse], suite: 'once', timeout: 300)
 test('json clients', find_program('../../scripts/check-json'), suite: 'once', timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [openapi, descriptor_set, lapsed, lapse_exe])
+test('scim', python, args: [files('scim/test_scim.py')], suite: 'e2e', timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
+test('scim beside another server', find_program('../../scripts/check-scim'), suite: 'once', timeout: 600,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 subdir('grpc_echo')
 # An enforcement point whose every permit is on record.
 guard_probe = executable('guard-probe', 'guard_probe.c', dependencies: [client_dep, jansson_dep, threads_dep])

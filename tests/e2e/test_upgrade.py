@@ -11,7 +11,7 @@ from harness import BUILD, LAPSED, LONG_LEASES, Cluster, eventually, generated, 
 from probe import Probe
 
 NEXT = BUILD / "tests" / "next" / "lapsed-next"
-NOTED = 60  # its event
+NOTED = 120  # its event
 REFUSED = grpc.StatusCode.FAILED_PRECONDITION
 
 

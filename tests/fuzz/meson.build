@@ -15,11 +15,12 @@ fuzz_targets = {
   'policy_yaml': [cli_dep],
   'postgres': [postgres_dep],
   'audit_line': [audit_dep],
+  'scim': [node_dep],
   'audit_frame': [node_dep],
   'json': [declare_dependency(dependencies: [node_dep, json_dep])],
   'issuer': [declare_dependency(dependencies: [json_dep, cjose_dep]), files('../../node/login/token.c')],
 }
-fuzz_slow = ['snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # they build a store, a node or a connection
+fuzz_slow = ['scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # they build a store, a node or a connection
 fuzz_driver = get_option('fuzzer') ? [] : files('driver.c')
 fuzz_args = get_option('fuzzer') ? ['-fsanitize=fuzzer'] : []
 foreach name, what : fuzz_targets
@@ -38,7 +39,7 @@ endforeach
 
 # Writes the seeds anew: make-corpus tests/fuzz/corpus.
 make_corpus = executable('make-corpus',
-  'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_postgres.c', 'seeds/make_corpus_store.c',
+  'seeds/make_corpus.c', 'seeds/make_corpus_agent.c', 'seeds/make_corpus_scim.c', 'seeds/make_corpus_events.c', 'seeds/make_corpus_h2.c', 'seeds/make_corpus_issuer.c', 'seeds/make_corpus_lease.c', 'seeds/make_corpus_messages.c', 'seeds/make_corpus_peers.c', 'seeds/make_corpus_policy.c', 'seeds/make_corpus_postgres.c', 'seeds/make_corpus_store.c',
   lease_frame_sources, files('../e2e/grpc_echo/echo_service.c', '../sim/virtual_disk.c', '../unit/store/governance/governed_fixture.c', '../unit/raft/log_fixture.c', '../unit/store/store_fixture.c'),
   implicit_include_directories: false, build_by_default: false, dependencies: [json_dep, postgres_dep, raft_room_dep])
 alias_target('make-corpus', make_corpus)

@@ -16,7 +16,7 @@
 #define NEXT_LEVEL 5u
 #define THIS_LEVEL (NEXT_LEVEL - 1)
 /* The numbers of the command, its field, the event, and that one's field. */
-#define NEXT_NUMBER 60u
+#define NEXT_NUMBER 120u
 
 /* The simulator has nodes of several releases in one process, and sets this before each runs. An older release can't
  * read the commands of later ones. */

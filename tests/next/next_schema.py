@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 
-NUMBER = 60  # NEXT_NUMBER of next.h
+NUMBER = 120  # NEXT_NUMBER of next.h
 ADDED = {
     "lapse/disk/v1/command.proto": [("COMMAND_TYPE_UNSPECIFIED = 0;", f"COMMAND_TYPE_NOTE = {NUMBER};"), ("message Command {", f"string note = {NUMBER};")],
     "lapse/v1/grant.proto": [("EVENT_TYPE_UNSPECIFIED = 0;", f"EVENT_NOTED = {NUMBER};"), ("message Event {", f"string noted_by = {NUMBER};")],

@@ -147,5 +147,6 @@ int main(int argc, char **argv)
     seed_h2();
     seed_postgres();
     seed_agent();
+    seed_scim();
     return 0;
 }

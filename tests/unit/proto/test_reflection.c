@@ -145,6 +145,7 @@ Test(reflection, all_services_are_listed)
                                            "lapse.v1.Standing",
                                            "lapse.v1.Logins",
                                            "lapse.v1.Authentication",
+                                           "lapse.v1.Scim",
                                            "grpc.health.v1.Health",
                                            "grpc.reflection.v1.ServerReflection",
                                            "grpc.reflection.v1alpha.ServerReflection"};

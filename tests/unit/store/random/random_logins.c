@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "proto/model.h"
 #include "proto/policy/issuer.h"
 
 static const char *const issuers[] = {"corp", "ci"};
@@ -108,14 +109,54 @@ static void add_account(struct random_commands *world, struct command *command)
     end_value(world, command, account_encode(&account, random_value(world)));
 }
 
-static void remove_account(struct random_commands *world, struct command *command)
+/* The name of one that is in the store, or `otherwise`. */
+static struct slice some_name(struct random_commands *world, enum object_kind kind, const char *otherwise)
 {
     uint32_t n = 0;
-    while (store_object_at(world->store, OBJECT_ACCOUNT, n) != NULL)
+    while (store_object_at(world->store, kind, n) != NULL)
         n++;
-    command->name =
-        n == 0 ? slice_str("corp nobody")
-               : random_keep(world, store_object_at(world->store, OBJECT_ACCOUNT, random_pick(world, n))->name);
+    return n == 0 ? slice_str(otherwise)
+                  : random_keep(world, store_object_at(world->store, kind, random_pick(world, n))->name);
+}
+
+static void put_sender(struct random_commands *world, struct command *command)
+{
+    struct wire_writer writer = wire_writer(random_value(world));
+    command->count = random_chance(world, 20);
+    command->until_ms = -(int64_t)(command->count * random_pick(world, 100));
+    scim_sender_write(&writer,
+                      &(struct scim_sender){slice_str("hr"), command->count ? (struct slice){0} : some_issuer(world),
+                                            some_key(world)});
+    command->value = buf_slice(&world->value);
+}
+
+/* About three users and two groups. */
+static void word_of_sender(struct random_commands *world, struct command *command)
+{
+    static const char *const names[] = {
+        "hr Users 00000000000000000000000000000001", "hr Users 00000000000000000000000000000002",
+        "hr Users 00000000000000000000000000000003", "hr Groups 00000000000000000000000000000004",
+        "hr Groups 00000000000000000000000000000005"};
+    uint32_t i = command->type == COMMAND_SCIM_MEMBERS ? 3 + random_pick(world, 2) : random_pick(world, 5);
+    struct scim_resource was = {0}, now = {slice_str(names[i]), slice_str(i == 3 ? "dba" : i == 4 ? "ops" : names[i])};
+    const struct object *object = store_object(world->store, OBJECT_SCIM_RESOURCE, now.name);
+    struct wire_writer writer = wire_writer(random_value(world));
+    command->principal = (struct slice){0};
+    if (command->type != COMMAND_SCIM_PUT) {
+        command->name = now.name;
+        command->count = command->type == COMMAND_SCIM_MEMBERS && random_chance(world, 40);
+        command->value = command->type == COMMAND_SCIM_MEMBERS ? scim_id_of(slice_str(names[random_pick(world, 3)]))
+                                                               : (struct slice){0};
+        return;
+    }
+    CHECK(object == NULL || scim_resource_read(object->value, &was));
+    if (i < 3) {
+        now.external_id = object != NULL && random_chance(world, 70) ? was.external_id : random_person(world);
+        now.inactive = random_chance(world, 35);
+    }
+    scim_resource_write(&writer, &now);
+    command->revision = was.revision;
+    command->value = buf_slice(&world->value);
 }
 
 void random_login_fill(struct random_commands *world, struct command *command)
@@ -143,7 +184,21 @@ void random_login_fill(struct random_commands *world, struct command *command)
         add_account(world, command);
         break;
     case COMMAND_REMOVE_ACCOUNT:
-        remove_account(world, command);
+        command->name = some_name(world, OBJECT_ACCOUNT, "corp nobody");
+        break;
+    case COMMAND_PUT_SCIM_SENDER:
+        put_sender(world, command);
+        break;
+    case COMMAND_REMOVE_SCIM_SENDER:
+        command->name = slice_str("hr");
+        break;
+    case COMMAND_SCIM_PUT:
+    case COMMAND_SCIM_DELETE:
+    case COMMAND_SCIM_MEMBERS:
+        word_of_sender(world, command);
+        break;
+    case COMMAND_ENABLE:
+        command->name = some_name(world, OBJECT_LEAVER, "corp nobody");
         break;
     default:
         command->name = random_person(world);

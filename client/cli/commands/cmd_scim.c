@@ -1,0 +1,392 @@
+/* lapse scim: who may say that people have left, whom they have disabled, and whether their word reaches anybody. */
+#include <ctype.h>
+#include <inttypes.h>
+#include <openssl/rand.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/limits.h"
+#include "base/sha256.h"
+#include "client/cli/command.h"
+#include "client/cli/lists.h"
+#include "client/cli/nobody.h"
+#include "client/cli/output.h"
+#include "client/text/value.h"
+
+/* By it secret scanners know a token. */
+#define TOKEN_PREFIX "lapse_scim_"
+#define TOKEN_BYTES 32
+#define TIME_SIZE 96
+
+/* ---- add, rotate, remove */
+
+/* The cluster gets the token's hash only. */
+static int put_sender(struct cli *cli, bool rotate)
+{
+    uint8_t drawn[TOKEN_BYTES], hash[SHA256_BYTES];
+    char token[sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES] = TOKEN_PREFIX;
+    const struct lapse_put_scim_sender_args args = {
+        .sender = {.name = cli->operands[0],
+                   .issuer = rotate ? NULL : cli_text(cli, "issuer"),
+                   .token_sha256 = {hash, sizeof hash}},
+        .rotate = rotate,
+        .overlap_ms = rotate && !cli_given(cli, "now") ? cli_number(cli, "overlap") : 0};
+    struct lapse_change done;
+    struct lapse_error error;
+    CHECK(RAND_priv_bytes(drawn, sizeof drawn) == 1);
+    slice_to_hex(slice_of(drawn, sizeof drawn), token + strlen(TOKEN_PREFIX));
+    const struct slice text = slice_str(token);
+    sha256_of(&text, 1, hash);
+    if (!lapse_is_ok(lapse_put_scim_sender(cli->client, &args, cli->timeout_ms, &done, &error)))
+        return cli_fail(&error);
+    if (cli_output(cli) == CLI_JSON)
+        output_json_line(cli->out, json_pack("{s:s, s:s, s:I}", "name", cli->operands[0], "token", token, "revision",
+                                             (json_int_t)done.revision));
+    else
+        fprintf(cli->out, "%s\n", token);
+    if (cli_output(cli) == CLI_TABLE)
+        fprintf(stderr, "Give this token to the provider now: it is not shown again.\n");
+    lapse_change_free(&done);
+    return CLI_OK;
+}
+
+static int cmd_scim_add(struct cli *cli)
+{
+    return put_sender(cli, false);
+}
+
+static int cmd_scim_rotate(struct cli *cli)
+{
+    return put_sender(cli, true);
+}
+
+static int cmd_scim_remove(struct cli *cli)
+{
+    const struct lapse_remove_args args = {
+        .request_id = cli_text(cli, "request-id"), .name = cli->operands[0], .reason = cli_text(cli, "reason")};
+    struct lapse_change done;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_remove_scim_sender(cli->client, &args, cli->timeout_ms, &done, &error)))
+        return cli_fail(&error);
+    return output_change(cli, args.name, "is removed", &done);
+}
+
+/* ---- list, leavers */
+
+static void add_sender(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_scim_sender *sender = item;
+    char since[TIME_SIZE] = "being removed", until[TIME_SIZE] = "";
+    if (!sender->removed)
+        value_format_time(sender->put_ms, now_ms, since, sizeof since);
+    if (sender->old_until_ms > now_ms)
+        value_format_time(sender->old_until_ms, now_ms, until, sizeof until);
+    output_table_texts(table, sender->name, sender->issuer, since, sender->put_by, until, NULL);
+}
+
+static int cmd_scim_list(struct cli *cli)
+{
+    static const char *const titles[] = {"SENDER", "ISSUER", "TOKEN SINCE", "BY", "OLD TOKEN UNTIL"};
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    return cli_list_print(cli, &cli_scim_senders, &args,
+                          &(struct cli_table){5, titles, add_sender, "No senders: `lapse scim add` makes one."});
+}
+
+static const char *state_of(const struct lapse_leaver *leaver)
+{
+    static const char *const states[] = {[LAPSE_LEAVER_STATE_UNSPECIFIED] = "",
+                                         [LAPSE_LEAVER_HELD] = "HELD: still gets in",
+                                         [LAPSE_LEAVER_LAST_OPERATOR] = "LAST OPERATOR: still gets in",
+                                         [LAPSE_LEAVER_DISABLED] = "disabled",
+                                         [LAPSE_LEAVER_RETIRED] = "retired",
+                                         [LAPSE_LEAVER_RETURNING] = "enabled with the next login"};
+    return (size_t)leaver->state < ARRAY_LEN(states) ? states[leaver->state] : "";
+}
+
+static void add_leaver(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_leaver *leaver = item;
+    char since[TIME_SIZE], retires[TIME_SIZE];
+    value_format_time(leaver->since_ms, now_ms, since, sizeof since);
+    value_format_time(leaver->retires_ms, now_ms, retires, sizeof retires);
+    output_table_texts(table, leaver->person[0] != '\0' ? leaver->person : "-", state_of(leaver), leaver->issuer,
+                       leaver->id, leaver->called, since, retires, NULL);
+}
+
+static int cmd_scim_leavers(struct cli *cli)
+{
+    static const char *const titles[] = {"PERSON", "STATE", "ISSUER", "ID", "CALLED THERE", "SINCE", "ROLES GO"};
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    return cli_list_print(cli, &cli_leavers, &args, &(struct cli_table){7, titles, add_leaver, "Nobody is disabled."});
+}
+
+/* ---- receipts, enable */
+
+struct search {
+    const char *person;
+    uint64_t barrier;
+    const char *state; /* NULL: not found */
+};
+
+static lapse_result look_for_person(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct search *search = arg;
+    const struct lapse_leaver *leaver = item;
+    (void)now_ms, (void)error;
+    if (strcmp(leaver->person, search->person) == 0 && leaver->barrier >= search->barrier) {
+        search->barrier = leaver->barrier;
+        search->state = leaver->ending ? "their revocation waits for its turn" : state_of(leaver);
+    }
+    return lapse_ok();
+}
+
+static int cmd_scim_receipts(struct cli *cli)
+{
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    char person[CLI_TARGET_SIZE], barrier[24];
+    struct search search = {person};
+    struct lapse_error error;
+    int code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
+    if (code != CLI_OK)
+        return code;
+    lapse_result result = cli_list_each(cli, &cli_leavers, &args, look_for_person, &search, &error);
+    if (lapse_is_ok(result) && search.state == NULL)
+        result = lapse_fail(&error, LAPSE_NOT_FOUND, "%.200s is not disabled; look at `lapse scim leavers`", person);
+    else if (lapse_is_ok(result) && search.barrier == 0)
+        result = lapse_fail(&error, LAPSE_FAILED_PRECONDITION, "%.200s has no receipts yet (%s)", person, search.state);
+    if (!lapse_is_ok(result))
+        return cli_fail(&error);
+    (void)snprintf(barrier, sizeof barrier, "%" PRIu64, search.barrier);
+    const char *operand = cli->operands[0];
+    cli->operands[0] = barrier;
+    code = command_barrier.run(cli);
+    cli->operands[0] = operand;
+    return code;
+}
+
+static int cmd_scim_enable(struct cli *cli)
+{
+    char name[LIMIT_OBJECT_NAME + 1];
+    const struct lapse_remove_args args = {
+        .request_id = cli_text(cli, "request-id"), .name = name, .reason = cli_text(cli, "reason")};
+    struct lapse_change done;
+    struct lapse_error error;
+    (void)snprintf(name, sizeof name, "%s %s", cli->operands[0], cli->operands[1]);
+    if (!lapse_is_ok(lapse_enable(cli->client, &args, cli->timeout_ms, &done, &error)))
+        return cli_fail(&error);
+    return output_change(cli, name, "is enabled", &done);
+}
+
+/* ---- check */
+
+struct check {
+    const char *sender;
+    char issuer[LIMIT_POLICY + 1];
+    json_t *leavers; /* by id: the state */
+    json_t *users;   /* by externalId: whether all users with it are active */
+    json_t *names;   /* by userName in lower case, with and without its domain: the externalId */
+    json_t *findings;
+    uint32_t accounts, matched, other_ids;
+};
+
+static void find(struct check *check, const char *who, const char *id, json_t *what)
+{
+    json_array_append_new(check->findings, json_pack("{s:s, s:s, s:o}", "who", who, "id", id, "finding", what));
+}
+
+static const char *fold(const char *name, char room[LIMIT_SCIM_NAME + 1])
+{
+    size_t i = 0;
+    for (; name[i] != '\0' && i < LIMIT_SCIM_NAME; i++)
+        room[i] = (char)tolower((unsigned char)name[i]);
+    room[i] = '\0';
+    return room;
+}
+
+static lapse_result take_sender(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct check *check = arg;
+    const struct lapse_scim_sender *sender = item;
+    (void)now_ms, (void)error;
+    if (strcmp(sender->name, check->sender) == 0)
+        (void)snprintf(check->issuer, sizeof check->issuer, "%s", sender->issuer);
+    return lapse_ok();
+}
+
+static lapse_result take_leaver(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct check *check = arg;
+    const struct lapse_leaver *leaver = item;
+    (void)now_ms, (void)error;
+    json_object_set_new(check->leavers, leaver->id, json_integer(leaver->state));
+    if (leaver->state == LAPSE_LEAVER_HELD || leaver->state == LAPSE_LEAVER_LAST_OPERATOR)
+        find(check, leaver->person, leaver->id, json_string(state_of(leaver)));
+    return lapse_ok();
+}
+
+static lapse_result take_user(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct check *check = arg;
+    const struct lapse_scim_resource *user = item;
+    char name[LIMIT_SCIM_NAME + 1];
+    (void)now_ms, (void)error;
+    if (!json_is_false(json_object_get(check->users, user->external_id)))
+        json_object_set_new(check->users, user->external_id, json_boolean(!user->inactive));
+    json_object_set_new(check->names, fold(user->called, name), json_string(user->external_id));
+    name[strcspn(name, "@")] = '\0';
+    json_object_set_new(check->names, name, json_string(user->external_id));
+    return lapse_ok();
+}
+
+/* Names are compared only to tell the operator what may be wrong. */
+static lapse_result judge_account(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct check *check = arg;
+    const struct lapse_account *account = item;
+    const json_t *active = json_object_get(check->users, account->id);
+    json_int_t state = json_integer_value(json_object_get(check->leavers, account->id));
+    const char *called = strchr(account->called[0] != '\0' ? account->called : account->person, ':');
+    char name[LIMIT_SCIM_NAME + 1];
+    const char *other = json_string_value(json_object_get(check->names, fold(called == NULL ? "" : called + 1, name)));
+    (void)now_ms, (void)error;
+    check->accounts++;
+    check->matched += active != NULL || state != 0;
+    check->other_ids += active == NULL && state == 0 && other != NULL;
+    json_t *finding = NULL;
+    if (active == NULL && state == 0)
+        finding = other == NULL ? json_string("can't be disabled: the sender has no user with this externalId")
+                                : json_sprintf("can't be disabled: the user of that name has externalId \"%s\"", other);
+    else if (json_is_false(active) && (state == 0 || state == LAPSE_LEAVER_RETURNING))
+        finding = json_string("inactive at the sender, and gets in: enabled by an operator, or the hold was dismissed");
+    else if (json_is_true(active) && (state == LAPSE_LEAVER_DISABLED || state == LAPSE_LEAVER_RETIRED))
+        finding = json_string("active at the sender, and disabled here: if that is wrong, `lapse scim enable`");
+    if (finding != NULL)
+        find(check, account->person, account->id, finding);
+    return lapse_ok();
+}
+
+static lapse_result each_of(struct cli *cli, const struct cli_list *list, const char *owner, const char *type,
+                            cli_list_visit visit, struct check *check, struct lapse_error *error)
+{
+    char prefix[LIMIT_OBJECT_NAME + 1];
+    const struct lapse_list_objects_args args = {
+        .page_size = LIMIT_PAGE, .page_token = cli->page_token, .prefix = prefix};
+    (void)snprintf(prefix, sizeof prefix, "%s%s", owner, type);
+    cli->page_token[0] = '\0';
+    return cli_list_each(cli, list, &args, visit, check, error);
+}
+
+static void print_check(FILE *out, const struct check *check)
+{
+    static const char *const titles[] = {"PERSON", "ID", "FINDING"};
+    struct output_table *table = output_table_new(3, titles);
+    for (size_t i = 0; i < json_array_size(check->findings); i++) {
+        const char *who, *id, *what;
+        CHECK(json_unpack(json_array_get(check->findings, i), "{s:s, s:s, s:s}", "who", &who, "id", &id, "finding",
+                          &what) == 0);
+        output_table_texts(table, who, id, what, NULL);
+    }
+    fprintf(out, "%" PRIu32 " of %" PRIu32 " accounts at %s match a user of %s.\n\n", check->matched, check->accounts,
+            check->issuer, check->sender);
+    output_table_print(table, out,
+                       check->accounts > 0 ? "Nothing to mend." : "Nothing to compare yet: let somebody log in first.");
+    output_table_free(table);
+    if (check->other_ids > 0)
+        fprintf(out,
+                "\nThe sender's externalId is not the claim that identifies people here. With Entra, map externalId "
+                "from objectId\n(its default is mailNickname), and write `id: oid` under `person` in the issuer's "
+                "document.\n");
+}
+
+static int cmd_scim_check(struct cli *cli)
+{
+    struct check check = {cli->operands[0], "", json_object(), json_object(), json_object(), json_array()};
+    struct lapse_error error;
+    lapse_result result = each_of(cli, &cli_scim_senders, "", "", take_sender, &check, &error);
+    if (lapse_is_ok(result) && check.issuer[0] == '\0')
+        result = lapse_fail(&error, LAPSE_NOT_FOUND, "no sender %.100s; look at `lapse scim list`", check.sender);
+    if (lapse_is_ok(result))
+        result = each_of(cli, &cli_leavers, check.issuer, " ", take_leaver, &check, &error);
+    if (lapse_is_ok(result))
+        result = each_of(cli, &cli_scim_resources, check.sender, " Users ", take_user, &check, &error);
+    if (lapse_is_ok(result))
+        result = each_of(cli, &cli_accounts, check.issuer, " ", judge_account, &check, &error);
+    if (lapse_is_ok(result) && cli_output(cli) == CLI_JSON)
+        output_json_line(cli->out, json_pack("{s:i, s:i, s:O}", "accounts", (int)check.accounts, "matched",
+                                             (int)check.matched, "findings", check.findings));
+    else if (lapse_is_ok(result))
+        print_check(cli->out, &check);
+    int code = !lapse_is_ok(result)                  ? cli_fail(&error)
+               : json_array_size(check.findings) > 0 ? CLI_CONFLICT
+               : check.accounts == 0                 ? CLI_NOBODY
+                                                     : CLI_OK;
+    json_decref(check.findings);
+    json_decref(check.names);
+    json_decref(check.users);
+    json_decref(check.leavers);
+    return code;
+}
+
+/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+
+/* clang-format off */
+static const struct cli_flag add_flags[] = {
+    {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .required = true, .help = "the issuer whose people it speaks about"}, END};
+EXAMPLES(scim_add_examples) = {
+    {"let the company's directory say who has left", "lapse scim add directory --issuer company", OPERATOR, NULL, 3}, NO_EXAMPLES};
+const struct cli_command command_scim_add = {
+    "scim add", "SENDER", 1, 1, "let an identity provider disable people, and print its token",
+    "Enter the token at the provider, with the address https://HOST:PORT/scim/v2 of the nodes' listen.scim. It is printed once: the cluster keeps only its hash. A sender can only take access away, and only from people who have an account at its issuer. Needs the role operator.",
+    add_flags, scim_add_examples, cmd_scim_add, true};
+
+static const struct cli_flag rotate_flags[] = {
+    {.name = "overlap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "24h", .ms_max = LIMIT_SCIM_OVERLAP_MS_MAX, .help = "how long the old token stays good; at most 30d"},
+    {.name = "now", .kind = CLI_SWITCH, .help = "no overlap: the old token was stolen"}, END};
+EXAMPLES(scim_rotate_examples) = {
+    {"a new token, and an hour to enter it", "lapse scim rotate directory --overlap 1h", OPERATOR, NULL, 3}, NO_EXAMPLES};
+const struct cli_command command_scim_rotate = {
+    "scim rotate", "SENDER", 1, 1, "give a sender a new token, and print it",
+    "A sender has two tokens at most: one from an earlier rotation ends now. Needs the role operator.",
+    rotate_flags, scim_rotate_examples, cmd_scim_rotate, true};
+
+static const struct cli_flag remove_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
+EXAMPLES(scim_remove_examples) = {
+    {"the provider is no longer used", "lapse scim remove directory --reason \"another provider\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+const struct cli_command command_scim_remove = {
+    "scim remove", "SENDER", 1, 1, "remove a sender, with its users and groups",
+    "Its tokens end at once. Whom it has disabled stays disabled; nobody else loses anything. Needs the role operator.",
+    remove_flags, scim_remove_examples, cmd_scim_remove, true};
+
+EXAMPLES(scim_list_examples) = {{"who may disable people", "lapse scim list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_scim_list = {
+    "scim list", "", 0, 0, "list the senders", "Needs the role operator or auditor.",
+    NULL, scim_list_examples, cmd_scim_list, true, .reads = true};
+
+EXAMPLES(scim_check_examples) = {
+    {"whether the directory's word would reach everybody", "lapse scim check directory", OPERATOR, NULL, 3}, NO_EXAMPLES};
+const struct cli_command command_scim_check = {
+    "scim check", "SENDER", 1, 1, "compare a sender's users with the accounts here",
+    "A sender disables the account whose id equals its user's externalId. If the two differ, the provider reports success and nobody is disabled. This lists each account that no user matches, and each where the sender and the cluster disagree. The exit code is 5 when something is listed, and 6 when there is no account to compare. Needs the role operator or auditor.",
+    NULL, scim_check_examples, cmd_scim_check, true, .reads = true};
+
+EXAMPLES(scim_leavers_examples) = {{"who is disabled", "lapse scim leavers", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_scim_leavers = {
+    "scim leavers", "", 0, 0, "list the accounts that senders have disabled",
+    "At ROLES GO a person loses roles and eligibility, and is retired. An account without a PERSON has never logged in, and can't. Needs the role operator or auditor.",
+    NULL, scim_leavers_examples, cmd_scim_leavers, true, .reads = true};
+
+static const struct cli_flag receipts_flags[] = {YES_FLAG, END};
+EXAMPLES(scim_receipts_examples) = {
+    {"whether a leaver's sessions have ended", "lapse scim receipts user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
+const struct cli_command command_scim_receipts = {
+    "scim receipts", "PRINCIPAL", 1, 1, "show each enforcement point's receipt for somebody who was disabled",
+    "Output and exit codes are those of `lapse barrier`. Older receipts are in the audit log. Needs the role operator or auditor.",
+    receipts_flags, scim_receipts_examples, cmd_scim_receipts, true, .reads = true};
+
+EXAMPLES(scim_enable_examples) = {
+    {"the directory has deleted somebody by mistake", "lapse scim enable corp 00u1abcd --reason \"still works here\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+const struct cli_command command_scim_enable = {
+    "scim enable", "ISSUER ID", 2, 2, "enable an account, whatever its sender has said",
+    "Usually the sender enables people. It can't after it has deleted them: creating a user again enables nobody. Grants don't come back; roles and eligibility do, unless the person was retired. Needs the role operator.",
+    remove_flags, scim_enable_examples, cmd_scim_enable, true};
+/* clang-format on */

@@ -1,0 +1,144 @@
+#include "net/http1/https_server.h"
+
+#include "base/check.h"
+#include "net/tls/pem_file.h"
+
+/* --- certificates ------------------------------------------------------------------------------------------------- */
+
+/* The caller frees all of them, and the array. */
+static gnutls_x509_crt_t *copy_chain(gnutls_certificate_credentials_t shown, unsigned *n)
+{
+    gnutls_x509_crt_t *chain = NULL;
+    CHECK(gnutls_certificate_get_x509_crt(shown, 0, &chain, n) == GNUTLS_E_SUCCESS && *n > 0);
+    return chain;
+}
+
+static struct validity validity_of(gnutls_certificate_credentials_t shown)
+{
+    unsigned n = 0;
+    gnutls_x509_crt_t *chain = copy_chain(shown, &n);
+    const struct validity validity = {gnutls_x509_crt_get_activation_time(chain[0]),
+                                      gnutls_x509_crt_get_expiration_time(chain[0])};
+    for (unsigned i = 0; i < n; i++)
+        gnutls_x509_crt_deinit(chain[i]);
+    gnutls_free(chain);
+    return validity;
+}
+
+lapse_result https_certificate_read(const struct tls_files *files, struct https_certificate *certificate,
+                                    struct lapse_error *error)
+{
+    struct buf chain = {0}, secret = {0};
+    *certificate = (struct https_certificate){0};
+    lapse_result result = pem_file_read(files->certificate, false, &chain, error);
+    if (lapse_is_ok(result))
+        result = pem_file_read(files->key, true, &secret, error);
+    if (lapse_is_ok(result)) {
+        const gnutls_datum_t pem = {chain.data, (unsigned)chain.len}, key_pem = {secret.data, (unsigned)secret.len};
+        CHECK(gnutls_certificate_allocate_credentials(&certificate->credentials) == GNUTLS_E_SUCCESS);
+        int status = gnutls_certificate_set_x509_key_mem(certificate->credentials, &pem, &key_pem, GNUTLS_X509_FMT_PEM);
+        if (status < 0)
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "HTTPS can't be served with %s and %s: %s",
+                                files->certificate, files->key, gnutls_strerror(status));
+        else
+            certificate->validity = validity_of(certificate->credentials);
+    }
+    buf_free(&chain);
+    buf_wipe(&secret);
+    return result;
+}
+
+void https_certificate_free(struct https_certificate *certificate)
+{
+    if (certificate->credentials != NULL)
+        gnutls_certificate_free_credentials(certificate->credentials);
+    certificate->credentials = NULL;
+}
+
+/* Copies for one handshake; GnuTLS frees them. */
+static void copy_all(gnutls_certificate_credentials_t shown, gnutls_pcert_st **chain, unsigned *n,
+                     gnutls_privkey_t *key)
+{
+    gnutls_x509_privkey_t secret = NULL;
+    gnutls_x509_crt_t *certificates = copy_chain(shown, n);
+    *chain = gnutls_calloc(*n, sizeof **chain);
+    CHECK(*chain != NULL);
+    for (unsigned i = 0; i < *n; i++) {
+        CHECK(gnutls_pcert_import_x509(&(*chain)[i], certificates[i], 0) == GNUTLS_E_SUCCESS);
+        gnutls_x509_crt_deinit(certificates[i]);
+    }
+    gnutls_free(certificates);
+    CHECK(gnutls_certificate_get_x509_key(shown, 0, &secret) == GNUTLS_E_SUCCESS &&
+          gnutls_privkey_init(key) == GNUTLS_E_SUCCESS &&
+          gnutls_privkey_import_x509(*key, secret, GNUTLS_PRIVKEY_IMPORT_AUTO_RELEASE) == GNUTLS_E_SUCCESS);
+}
+
+/* --- the server --------------------------------------------------------------------------------------------------- */
+
+/* GnuTLS hands nothing of ours to its callback, but each server has a thread of its own. */
+static _Thread_local struct https_server *this_server;
+
+static enum MHD_Result may_connect(void *arg, const struct sockaddr *address, socklen_t len)
+{
+    (void)address, (void)len;
+    this_server = arg;
+    return MHD_YES;
+}
+
+static int show_certificate(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,
+                            unsigned *n, gnutls_ocsp_data_st **ocsp, unsigned *n_ocsp, gnutls_privkey_t *key,
+                            unsigned *flags)
+{
+    (void)session, (void)info;
+    CHECK(pthread_mutex_lock(&this_server->lock) == 0);
+    copy_all(this_server->shown.credentials, chain, n, key);
+    CHECK(pthread_mutex_unlock(&this_server->lock) == 0);
+    *ocsp = NULL;
+    *n_ocsp = 0;
+    *flags = GNUTLS_CERT_RETR_DEINIT_ALL;
+    return 0;
+}
+
+/* The quick groups first: any stranger can ask for a handshake, and one with P-384 takes three times the processor time. */
+#define TLS_PRIORITIES                                                                                                 \
+    "SECURE128:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1"         \
+    ":%SERVER_PRECEDENCE"
+
+void https_init(struct https_server *server)
+{
+    CHECK(pthread_mutex_init(&server->lock, NULL) == 0);
+    server->shown = (struct https_certificate){0};
+}
+
+void https_show(struct https_server *server, struct https_certificate *certificate)
+{
+    CHECK(pthread_mutex_lock(&server->lock) == 0);
+    const struct https_certificate before = server->shown;
+    server->shown = *certificate;
+    CHECK(pthread_mutex_unlock(&server->lock) == 0);
+    *certificate = before;
+}
+
+lapse_result https_start(struct https_server *server, int fd, const struct http1_options *options,
+                         struct lapse_error *error)
+{
+    const struct MHD_OptionItem tls[] = {
+        {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)show_certificate},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, TLS_PRIORITIES},
+        {MHD_OPTION_END, 0, NULL},
+    };
+    struct http1_options with_tls = *options;
+    with_tls.may_connect = may_connect;
+    with_tls.may_connect_arg = server;
+    /* Not epoll: with that, libmicrohttpd (0.9.75) never sleeps while one client hesitates within its handshake. */
+    with_tls.flags = MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_TLS;
+    with_tls.more = tls;
+    return http1_start(&server->http, fd, &with_tls, error);
+}
+
+void https_stop(struct https_server *server)
+{
+    MHD_stop_daemon(server->http.daemon);
+    https_certificate_free(&server->shown);
+    CHECK(pthread_mutex_destroy(&server->lock) == 0);
+}

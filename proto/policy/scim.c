@@ -1,0 +1,128 @@
+#include "proto/policy/scim.h"
+
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/sha256.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+
+_Static_assert(LIMIT_PRINCIPAL <= LIMIT_SCIM_NAME, "an externalId can be a key");
+
+lapse_result scim_sender_decode(struct slice bytes, bool stored, struct scim_sender *out, struct lapse_error *error)
+{
+    struct scim_sender sender = {0};
+    if (!scim_sender_read(bytes, &sender))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "sender: a field is unknown, empty, out of order or too long; see lapse.v1.ScimSender");
+    if (!stored && (sender.old_token_sha256.len > 0 || sender.old_until_ms != 0 || sender.put_by.len > 0 ||
+                    sender.put_ms != 0 || sender.revision != 0 || sender.removed))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "sender: send name, issuer and token_sha256; the rest is the store's");
+    if (sender.token_sha256.len != (sender.removed ? 0 : SHA256_BYTES) ||
+        sender.old_token_sha256.len != (sender.old_until_ms == 0 ? 0 : SHA256_BYTES))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token_sha256: a SHA-256 has %d bytes", SHA256_BYTES);
+    lapse_result result = object_name_validate(sender.name, "name", error);
+    if (lapse_is_ok(result))
+        result = length_validate(sender.name, LIMIT_SCIM_SENDER_NAME, "name", error);
+    if (lapse_is_ok(result) && (stored || sender.issuer.len > 0))
+        result = object_name_validate(sender.issuer, "issuer", error);
+    if (lapse_is_ok(result) && stored)
+        result = principal_validate(sender.put_by, "put_by", error);
+    if (lapse_is_ok(result))
+        *out = sender;
+    return result;
+}
+
+bool scim_sender_has_token(const struct scim_sender *sender, struct slice sha256, int64_t now_ms)
+{
+    return !sender->removed && (slice_equal(sender->token_sha256, sha256) ||
+                                (now_ms < sender->old_until_ms && slice_equal(sender->old_token_sha256, sha256)));
+}
+
+/* A name may have invisible characters: refusing it would also refuse the message that disables its owner. */
+static lapse_result check_line(struct slice text, size_t max, const char *field, struct lapse_error *error)
+{
+    if (text.len <= max && slice_is_text(text, false))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: at most %zu bytes of UTF-8, without control characters",
+                      field, max);
+}
+
+lapse_result scim_resource_decode(struct slice bytes, bool stored, struct scim_resource *out, struct lapse_error *error)
+{
+    struct scim_resource resource = {0};
+    struct scim_place place;
+    if (!scim_resource_read(bytes, &resource) || !scim_place_parse(resource.name, &place) || resource.deleted ||
+        resource.joined != 0 || resource.left != 0 || (resource.inactive && place.type == SCIM_GROUPS) ||
+        (!stored && (resource.created_ms != 0 || resource.modified_ms != 0 || resource.revision != 0)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "not a user or a group; see lapse.v1.ScimResource");
+    const char *called = place.type == SCIM_USERS ? "userName" : "displayName";
+    if (resource.called.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is missing", called);
+    lapse_result result = check_line(resource.called, LIMIT_SCIM_NAME, called, error);
+    if (lapse_is_ok(result))
+        result = check_line(resource.external_id, LIMIT_PRINCIPAL, "externalId", error);
+    if (lapse_is_ok(result))
+        result = check_line(resource.attributes, LIMIT_SCIM_ATTRIBUTES, "attributes", error);
+    if (lapse_is_ok(result))
+        *out = resource;
+    return result;
+}
+
+/* --- names -------------------------------------------------------------------------------------------------------- */
+
+const char *scim_type_name(enum scim_type type)
+{
+    return type == SCIM_USERS ? "Users" : "Groups";
+}
+
+bool scim_id_is_valid(struct slice id)
+{
+    for (size_t i = 0; i < id.len; i++)
+        if ((id.data[i] < '0' || id.data[i] > '9') && (id.data[i] < 'a' || id.data[i] > 'f'))
+            return false;
+    return id.len == SCIM_ID_LEN;
+}
+
+bool scim_place_parse(struct slice name, struct scim_place *place)
+{
+    char again[SCIM_NAME_SIZE];
+    const uint8_t *blank = name.len <= SCIM_ID_LEN ? NULL : memchr(name.data, ' ', name.len - SCIM_ID_LEN);
+    if (blank == NULL)
+        return false;
+    *place = (struct scim_place){slice_of(name.data, (size_t)(blank - name.data)),
+                                 blank[1] == 'U' ? SCIM_USERS : SCIM_GROUPS, scim_id_of(name)};
+    return lapse_is_ok(object_name_validate(place->sender, "sender", NULL)) && scim_id_is_valid(place->id) &&
+           slice_equal(name, scim_resource_name(place, again));
+}
+
+struct slice scim_member_name(struct slice sender, struct slice group, struct slice user, char room[SCIM_NAME_SIZE])
+{
+    int len =
+        snprintf(room, SCIM_NAME_SIZE, "%.*s %.*s %.*s", (int)sender.len, (const char *)sender.data, (int)group.len,
+                 (const char *)group.data, (int)user.len, user.len == 0 ? "" : (const char *)user.data);
+    CHECK(len > 0 && len < SCIM_NAME_SIZE);
+    return slice_of(room, (size_t)len);
+}
+
+struct slice scim_resource_name(const struct scim_place *place, char room[SCIM_NAME_SIZE])
+{
+    return scim_member_name(place->sender, slice_str(scim_type_name(place->type)), place->id, room);
+}
+
+struct slice scim_key_name(const struct scim_place *place, enum scim_key by, struct slice value,
+                           char room[SCIM_NAME_SIZE])
+{
+    uint8_t text[2 + LIMIT_SCIM_NAME] = {(uint8_t)place->type, (uint8_t)by}, hash[SHA256_BYTES];
+    char hex[SCIM_ID_LEN + 1];
+    CHECK(value.len <= LIMIT_SCIM_NAME);
+    for (size_t i = 0; i < value.len; i++) {
+        uint8_t c = value.data[i];
+        text[2 + i] = by == SCIM_BY_NAME && c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
+    }
+    const struct slice all = slice_of(text, 2 + value.len);
+    sha256_of(&all, 1, hash);
+    slice_to_hex(slice_of(hash, SCIM_ID_LEN / 2), hex);
+    return scim_member_name(place->sender, slice_str(hex), place->id, room);
+}

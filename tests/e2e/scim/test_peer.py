@@ -1,0 +1,74 @@
+#!/usr/bin/python3
+"""Each provider's messages do the same to Lapse as to npm's scimmy-routers, except where that refuses them. Run by scripts/check-scim."""
+
+import pathlib
+import unittest
+
+from senders import PROVIDERS, Entra, Issuer, ScimCluster  # first: it finds the others
+
+from harness import BUILD, eventually, free_ports
+from proxies import Process, fetch
+
+KEPT = "userName", "externalId", "active", "displayName", "name", "emails", "locale"
+
+
+def story(sender, prefix):
+    """What a provider does in a person's life, and what it reads after each step. Ids are replaced by names."""
+    told, names = {}, {}
+
+    def plain(resource):
+        return {key: resource[key] for key in KEPT if key in resource} | {"members": sorted(names[each["value"]] for each in resource.get("members", []))}
+
+    def step(what, answer, path):
+        after = sender.send("GET", path)
+        told[what] = "ok" if answer.status < 300 else answer.status, plain(after.body) if after.status == 200 else after.status
+
+    def search(endpoint, text):
+        found = sender.must("GET", endpoint, filter=text).body
+        told[text] = found["totalResults"], [plain(each) for each in found["Resources"]]
+
+    search("/Users", f'userName eq "{prefix}1@corp.example"')
+    names.update({sender.create(name): name for name in (f"{prefix}1", f"{prefix}2", f"{prefix}3")})
+    first, second, third = names
+    user, group_id = f"/Users/{first}", sender.create_group(prefix)
+    group = f"/Groups/{group_id}"
+    step("again", sender.send("POST", "/Users", sender.user(f"{prefix}1")), user)
+    search("/Users", f'userName eq "{prefix}1@corp.example"')
+    search("/Users", f'externalId eq "sub-{prefix}2" and userName eq "{prefix}2@corp.example"')
+    step("join", sender.join(group_id, first, second, third), group)
+    step("leave", sender.leave(group_id, second), group)
+    step("rename", sender.rename(group_id, f"{prefix} renamed"), group)
+    search("/Groups", f'displayName eq "{prefix} renamed"')
+    step("update", sender.patch(user, {"op": "Replace", "path": 'emails[type eq "work"].value', "value": "new@mail.example"},
+                                {"op": "Replace", "path": "name.familyName", "value": "Married"}), user)
+    step("disable", sender.set_active(first, False), user)
+    step("enable", sender.set_active(first, True), user)
+    step("no such op", sender.patch(user, {"op": "move", "path": "active", "value": False}), user)
+    step("empty", sender.patch(group, {"op": "remove", "path": "members"}), group)
+    step("delete", sender.send("DELETE", user), user)
+    step("delete again", sender.send("DELETE", user), user)
+    step("delete group", sender.send("DELETE", group), group)
+    return told
+
+
+class Peer(unittest.TestCase):
+    maxDiff = None
+
+    def test_both_servers_end_up_with_the_same(self):
+        cluster, (port,) = self.enterContext(ScimCluster(roles=False)), free_ports(1)
+        cluster.apply_issuer(self.enterContext(Issuer()))
+        peer = Process("peer", cluster.dir, "node", pathlib.Path(__file__).with_name("peer.mjs"), BUILD / "scim-peer", port).start()
+        self.addCleanup(peer.stop)
+        eventually("the peer listens", lambda: self.assertIsNone(peer.process.poll(), peer.log()) or fetch(port, "/")[0])
+        for kind in PROVIDERS:
+            with self.subTest(kind.__name__):
+                name = kind.__name__.lower()
+                ours, theirs = story(cluster.sender(kind, name), name), story(kind(port, "any"), name)
+                self.assertEqual((ours["leave"][1]["members"], ours["disable"][1]["active"]), ([f"{name}1", f"{name}3"], False))
+                for what in ("disable", "enable") if kind is Entra else ():  # "False" and "True", as text
+                    self.assertEqual((ours.pop(what)[0], theirs.pop(what)[0]), ("ok", 400))
+                self.assertEqual({what: (ours[what], theirs[what]) for what in ours if ours[what] != theirs[what]}, {})
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,244 @@
+#!/usr/bin/python3
+"""Providers say by SCIM who has left, to three real nodes; whether access has ended, a real PostgreSQL is asked."""
+
+import concurrent.futures
+import json
+import pathlib
+import shlex
+import socket
+import ssl
+import sys
+import unittest
+
+from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard, Person, ScimCluster  # first: it finds the others
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
+import documents  # noqa: E402
+import test_proxy  # noqa: E402
+from harness import CALM, LONG_LEASES, eventually, principal, rounds  # noqa: E402
+from postgres import Postgres, Session, programs  # noqa: E402
+
+
+class Scim(unittest.TestCase):
+    """Each case has a sender of its own."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.issuer = cls.enterClassContext(Issuer())
+        cls.cluster = cls.enterClassContext(ScimCluster(3, settings=CALM | LONG_LEASES))
+        cls.cluster.apply_issuer(cls.issuer)
+        cls.cluster.said("operator", "cluster", "roles", "set", "group:dba", "requester")
+        cls.server = None
+
+    def operator(self, *args, **more):
+        return self.cluster.said("operator", *args, **more)
+
+    def sender(self, kind, name, **more):
+        sender = self.cluster.sender(kind, name, **more)
+        self.addCleanup(self.operator, "scim", "remove", name)
+        for port in self.cluster.scim_ports:
+            eventually("each node knows the token", lambda: sender.at(port).send("GET", "/Schemas").status == 200)
+        return sender
+
+    def log_in(self, name, *groups):
+        self.issuer.people[name], self.issuer.person = {"preferred_username": name, "groups": list(groups)}, name
+        person = Person(self.cluster, name)
+        person.log_in("--issuer", "corp")
+        return person
+
+    def leavers(self):
+        return {each["id"]: each["state"] for each in map(json.loads, self.operator("scim", "leavers", "--output", "json").splitlines())}
+
+    def psql(self, name):
+        """A session of this person through the proxy, under a grant that they have asked for."""
+        cls = type(self)
+        if not programs():
+            self.skipTest("there is no PostgreSQL server: install postgresql")
+        if cls.server is None:
+            cls.server = cls.enterClassContext(Postgres())
+            cls.server.sql(test_proxy.SCHEMA)
+            cls.proxy = test_proxy.Proxy(cls).start()
+            cls.addClassCleanup(cls.proxy.stop)
+        self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",), subject=principal(name))
+        eventually("it is let in", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0)
+        session = object.__new__(Session)
+        session.open("psql", "-XAtq", self.proxy.conninfo("read", person=name))
+        return self.enterContext(session)
+
+    def test_each_provider_disables_enables_and_removes_one_member(self):
+        for kind in PROVIDERS:
+            with self.subTest(kind.__name__):
+                name = kind.__name__.lower()
+                sender, person = self.sender(kind, name), self.log_in(name, "dba")
+                self.assertEqual(sender.must("GET", "/Users", filter='userName eq "f0e1d2"').body["totalResults"], 0)
+                user, other, group = sender.create(name), sender.create(f"{name}2"), sender.create_group("dba")
+                self.assertEqual(sender.send("POST", "/Users", sender.user(name.upper())).body["scimType"], "uniqueness")
+                self.assertLess(sender.join(group, user, other, "somebody unknown").status, 300)
+                self.assertEqual(sender.at(self.cluster.scim_ports[2]).members(group), {user, other})
+
+                self.assertIs(sender.set_active(user, False).body["active"], False)
+                self.assertIn("is disabled", person.log_in("--issuer", "corp", code=None))
+                self.assertEqual((sender.members(group), sender.must("GET", "/Users").body["totalResults"]), ({user, other}, 2))
+                self.assertIs(sender.set_active(user, True).body["active"], True)
+                person.log_in("--issuer", "corp")
+                person.lapse("list")
+
+                self.assertLess(sender.leave(group, user).status, 300)
+                self.assertEqual(sender.members(group), {other})
+                sender.join(group, user)
+                self.assertIn("has no role", person.lapse("list", code=2))
+                self.assertNotIn("1mz050nq", json.dumps(sender.must("GET", f"/Users/{user}").body))
+        for file in self.cluster.nodes[0].dir.rglob("*"):
+            if file.is_file():
+                self.assertNotIn(b"1mz050nq", file.read_bytes(), file)
+        self.assertNotIn("@mail.example", self.operator("audit", "query", "--type", "SCIM_CHANGED", "--output", "json"))
+
+    def test_a_disable_ends_a_real_psql_with_receipts_although_the_leader_is_killed(self):
+        self.log_in("dev2")
+        entra, leaver = self.sender(Entra, "psql"), self.psql("dev2")
+        self.log_in("dev1")
+        stays = self.psql("dev1")
+        user, leader = entra.create("dev2"), self.cluster.leader()
+        entra = entra.at(self.cluster.scim_ports[self.cluster.followers()[0].id - 1])
+        leader.pause()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            asked = pool.submit(entra.set_active, user, False)
+            leader.kill()
+            answer = asked.result()
+        leader.start()
+        self.assertEqual(answer.status, 200, answer.body)
+        self.assertEqual(self.leavers()["sub-dev2"], "LEAVER_DISABLED")
+        receipts = eventually("the proxy has confirmed", lambda: (got := entra.receipts(answer))["access"] != "pending" and got)
+        self.assertEqual([pid in self.server.backends("orders_read") for pid in (leaver.pid, stays.pid)], [False, True])
+        self.assertEqual((receipts["access"], receipts["grants"], [(each["point"], each["level"]) for each in receipts["receipts"]]),
+                         ("ended", 1, [("proxy", "ENFORCED")]))
+        self.assertRegex(self.operator("scim", "receipts", "user:dev2"), r"proxy +ENFORCED")
+        self.assertIn("is disabled", self.cluster.said("dev2", "list", code=2))
+        entra.set_active(user, True)
+        self.operator("scim", "enable", "corp", "sub-dev2")
+        self.assertNotEqual(self.proxy.psql("read", "select 1", person="dev2").returncode, 0, "the grant has ended for good")
+        self.cluster.wait_ready()
+        self.cluster.assert_one_history()
+
+    def test_leaving_a_group_ends_the_grant_that_came_by_it(self):
+        okta, people = self.sender(Okta, "movers"), {name: self.log_in(name, "dba") for name in ("mover", "stayer")}
+        grants = {name: person.lapse("request", "--resource", "db/prod/items", "--action", "read", "--duration", "1h", "--justification", "a test", "--output", "id").strip()
+                  for name, person in people.items()}
+        for grant in grants.values():
+            self.cluster.grants("oncall", "Approve", grant_id=grant)
+        group, mover = okta.create_group("dba"), okta.create("mover")
+        okta.join(group, mover, okta.create("stayer"))
+        okta.leave(group, mover)
+        allowed = lambda name: self.cluster.grants("proxy1", "Check", subject=f"user:{name}", resource="db/prod/items", action="read").allowed  # noqa: E731
+        eventually("the grant has ended", lambda: not allowed("mover"))
+        self.assertTrue(allowed("stayer"))
+
+    def test_the_guide_holds_too_many_and_finds_a_wrong_mapping(self):
+        self.cluster.apply_issuer(self.issuer, issuer="company", person={"name": "preferred_username"})
+        commands = [shlex.split(command)[1:] for block in documents.blocks("docs/lifecycle.md", "sh", "## Leavers") for command in documents.commands(block)]
+        add, check, leavers, receipts, limits, holds, show, confirm, enable, rotate, remove = commands
+        entra = Entra(self.cluster.scim_ports[0], self.operator(*add, node=self.cluster.nodes[0]).strip(), ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem"))
+        for name in "dev1", "dev2":
+            self.operator("account", "remove", "company", f"sub-{name}")
+        names = [f"clerk{i}" for i in range(1, 5)]
+        for name in names:
+            self.operator("account", "add", f"user:{name}", "company", f"sub-{name}", "--yes")
+        users = [entra.create(name, externalId=name) for name in names]  # Entra's default: mailNickname
+        self.assertIn("objectId", self.cluster.lapse("operator", *check, code=5).stdout)
+        for user, name in zip(users, names):
+            entra.patch(f"/Users/{user}", {"op": "Replace", "path": "externalId", "value": f"sub-{name}"})
+        self.assertIn("4 of 4", self.operator(*check))
+
+        self.operator(*limits)
+        self.operator("lifecycle", "set", limits[2], "2")
+        self.addCleanup(self.operator, *limits)
+        answers = [entra.set_active(user, False) for user in users]
+        self.assertEqual([(answer.status, answer.body["active"]) for answer in answers], [(200, False)] * 4)
+        self.assertEqual([entra.receipts(answer)["state"] for answer in answers], ["disabled", "disabled", "held", "held"])
+        self.assertIn("HELD", self.operator(*leavers))
+        self.assertIn("leavers:directory", self.operator(*holds))
+        self.assertIn("user:clerk4", self.operator(*show))
+        self.operator(*confirm)
+        self.assertEqual({self.leavers()[f"sub-{name}"] for name in names}, {"LEAVER_DISABLED"})
+        eventually("there are receipts", lambda: self.cluster.lapse("operator", *receipts, code=None).returncode == 0)
+        self.assertEqual(entra.send("DELETE", f"/Users/{users[0]}").status, 204)
+        self.assertEqual(entra.send("GET", f"/Users/{users[0]}").status, 404)
+        entra.create("clerk1")
+        self.assertIn("disabled here", self.cluster.lapse("operator", *check, code=5).stdout)
+        self.operator(*enable)
+        self.operator(*check)
+
+        here = self.cluster.nodes[0]
+        second = entra.at(token=self.operator(*rotate, node=here).strip())
+        self.assertEqual([each.send("GET", "/Users").status for each in (entra, second)], [200, 200])
+        third = entra.at(token=self.operator("scim", "rotate", "directory", "--now", node=here).strip())
+        self.assertEqual([each.send("GET", "/Users").status for each in (entra, second, third)], [401, 401, 200])
+        self.operator(*remove)
+        self.assertEqual(third.send("GET", "/Users").status, 401)
+
+    def test_the_last_operator_is_not_disabled_and_that_is_said(self):
+        sender, node = self.sender(Authentik, "last"), self.cluster.nodes[0]
+        self.operator("account", "add", "user:operator", "corp", "sub-operator")
+        user = sender.create("operator")
+        self.assertEqual(sender.receipts(sender.set_active(user, False))["state"], "last operator")
+        self.assertIn("LAST OPERATOR", self.operator("scim", "leavers"))
+        eventually("log and metric say so", lambda: node.metric("lapse_scim_last_operator") == 1 and "disabled the last operator" in node.log())
+        sender.set_active(user, True)
+        self.assertNotIn("sub-operator", self.leavers())
+
+    def test_large_groups_pages_and_filters(self):
+        okta, n = self.sender(OktaWizard, "large"), rounds(270, 20000)
+
+        def create(first):
+            own = okta.at()
+            return [own.create(f"many{i}") for i in range(first, n, 10)]
+        with concurrent.futures.ThreadPoolExecutor(10) as pool:
+            users = {user for some in pool.map(create, range(10)) for user in some}
+        group = okta.create_group("everybody")
+        unknown = [f"not one of ours, {i}" for i in range(30000)]
+        body = {"schemas": [GROUP], "displayName": "everybody", "members": [{"value": user} for user in [*unknown, *users]]}
+        self.assertEqual(len(okta.must("PUT", f"/Groups/{group}", body).body["members"]), n)
+        pages = [okta.must("GET", "/Users", startIndex=first, count=100).body for first in range(1, n + 101, 100)]
+        self.assertEqual(({page["totalResults"] for page in pages}, sorted(user["id"] for page in pages for user in page["Resources"])), ({n}, sorted(users)))
+        for text, found in (('emails[type eq "work"].value eq "many7@mail.example"', 1), ('userName eq "MANY7@corp.example" and active eq true', 1),
+                            ("externalId eq sub-many7", 1), ('externalId eq "SUB-many7"', 0), ('userName sw "many"', n)):
+            self.assertEqual(okta.must("GET", "/Users", filter=text, count=0).body["totalResults"], found, text)
+        self.assertNotIn("members", okta.must("GET", "/Groups", filter='displayName eq "everybody"', excludedAttributes="members").body["Resources"][0])
+        self.assertEqual(okta.must("GET", "/Groups", filter=f'id eq "{group}" and members eq "{min(users)}"', attributes="id").body["totalResults"], 1)
+        self.assertEqual(okta.send("GET", "/Users", filter="userName is 7").body["scimType"], "invalidFilter")
+        self.assertEqual([okta.send(method, f"/Groups/{group}").status for method in ("DELETE", "GET")], [204, 404])
+
+    def test_senders_see_only_their_own_and_strangers_cost_nothing(self):
+        one, two, node = self.sender(Entra, "one"), self.sender(Okta, "two"), self.cluster.nodes[0]
+        user = one.create("private")
+        answer = one.set_active(user, False)
+        self.assertEqual([two.send(method, f"/Users/{user}").status for method in ("GET", "DELETE")], [404, 404])
+        self.assertEqual((two.must("GET", "/Users").body["Resources"], two.send("GET", "/Receipts", externalId="sub-private").status), ([], 404))
+        self.assertEqual(one.receipts(answer)["access"], "no account")
+        self.assertEqual([one.send(*request).status for request in (("POST", "/Users", "{"), ("PUT", "/Users"), ("POST", "/Bulk"), ("GET", "/Nothing"))], [400, 405, 501, 404])
+        self.assertTrue(one.must("GET", "/ServiceProviderConfig").body["patch"]["supported"])
+        self.assertEqual([each["endpoint"] for each in one.must("GET", "/ResourceTypes").body["Resources"]], ["/Users", "/Groups"])
+
+        def announce(sender, length=1000):
+            """A request whose body never comes."""
+            connection = sender.connect()
+            self.addCleanup(connection.close)
+            connection.request("POST", "/scim/v2/Groups", None, {"Authorization": sender.authorization(), "Content-Length": str(length)})
+            return connection
+        self.assertEqual(announce(one.at(token="guessed")).getresponse().status, 401)
+        self.assertEqual(announce(one, 1 << 30).getresponse().status, 413)
+        self.assertGreater(node.metric("lapse_scim_strangers_total"), 0)
+
+        def is_full():
+            announce(one)
+            return one.at().send("GET", "/Schemas").status == 429
+        eventually("a greedy sender has used up its places", is_full, pause_s=0)
+        for _ in range(400):
+            self.enterContext(socket.create_connection(("127.0.0.1", two.port), source_address=("127.0.0.2", 0)))
+        for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
+            two.tls.minimum_version = two.tls.maximum_version = version
+            two.at().must("GET", "/Users")
+
+
+if __name__ == "__main__":
+    unittest.main()

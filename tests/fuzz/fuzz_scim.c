@@ -1,0 +1,50 @@
+/* What a SCIM sender writes: a filter, or the body of a PUT or a PATCH. What is kept of it never has a password, and reads
+ * back as it was. The first byte says which it is, and whether it is about users or groups. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "node/scim/scim_message.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_kept(const struct scim_draft *draft)
+{
+    char room[LIMIT_SCIM_ATTRIBUTES];
+    struct scim_resource resource = {0};
+    struct scim_draft again;
+    scim_draft_resource(draft, &resource, room);
+    scim_draft_init(&again, draft->type, &resource);
+    CHECK(resource.called.len > 0 && scim_member(draft->attributes, "password") == NULL);
+    CHECK(resource.attributes.len == 0 || resource.external_id.len == 0 ||
+          json_equal(draft->attributes, again.attributes));
+    scim_draft_free(&again);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const struct scim_resource was = {.called = slice_str("dev1"),
+                                      .external_id = slice_str("x1"),
+                                      .attributes = slice_str("{\"emails\":[{\"type\":\"work\",\"value\":\"a@b\"}]}")};
+    struct scim_error error = {0};
+    struct scim_draft draft;
+    if (size == 0)
+        return 0;
+    char *text = strndup((const char *)data + 1, size - 1);
+    json_t *body = json_loads(text, 0, NULL);
+    scim_draft_init(&draft, data[0] % 2 == 0 ? SCIM_USERS : SCIM_GROUPS, &was);
+    struct scim_filter *filter = scim_filter_parse(draft.type, text, &error);
+    if (filter != NULL)
+        (void)scim_filter_matches(filter, draft.attributes);
+    if ((data[0] & 2 ? scim_draft_replace : scim_draft_patch)(&draft, body, &error)) {
+        check_kept(&draft);
+    } else {
+        json_t *answer = scim_error_json(&error);
+        CHECK(answer != NULL && error.status >= 400);
+        json_decref(answer);
+    }
+    scim_filter_free(filter);
+    scim_draft_free(&draft);
+    json_decref(body);
+    free(text);
+    return 0;
+}

@@ -1,0 +1,464 @@
+/* What follows in the store when a SCIM sender disables somebody, enables them, or takes them out of a group. */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "proto/command/levels.h"
+#include "proto/model.h"
+#include "store/governance/holds.h"
+#include "store/governance/leavers.h"
+#include "tests/unit/store/governance/logins_fixture.h"
+#include "tests/unit/store/points_fixture.h"
+#include "tests/unit/unit.h"
+
+#define DAY_MS (24LL * HOUR_MS)
+#define DEV1 "user:dev1"
+
+/* Writes a message, which is valid for the next few commands. */
+#define VALUE(write, ...)                                                                                              \
+    __extension__({                                                                                                    \
+        struct buf bytes_;                                                                                             \
+        buf_init(&bytes_, LIMIT_OBJECT_BYTES);                                                                         \
+        struct wire_writer writer_ = wire_writer(&bytes_);                                                             \
+        write(&writer_, __VA_ARGS__);                                                                                  \
+        const struct slice kept_ = keep(&bytes_);                                                                      \
+        buf_free(&bytes_);                                                                                             \
+        kept_;                                                                                                         \
+    })
+
+static struct command by_operator(enum command_type type, const char *name)
+{
+    return (struct command){.type = type, .principal = slice_str("user:ops"), .name = slice_str(name)};
+}
+
+/* Without an issuer it rotates. */
+static struct command put_sender(const char *name, const char *issuer, uint8_t token)
+{
+    struct command command = by_operator(COMMAND_PUT_SCIM_SENDER, NULL);
+    command.value = VALUE(scim_sender_write, &(struct scim_sender){slice_str(name), slice_str(issuer), key(token)});
+    command.count = issuer == NULL;
+    return command;
+}
+
+static struct store *store_with_sender(void)
+{
+    struct store *store = store_of_people();
+    raise_level(store, LEVEL_LEAVERS);
+    fixture_must(store, put_sender("hr", "corp", 1), T0);
+    return store;
+}
+
+static struct slice name_of(const char *type, unsigned number)
+{
+    static char names[8][SCIM_NAME_SIZE];
+    static unsigned next;
+    char *name = names[next++ % ARRAY_LEN(names)];
+    (void)snprintf(name, SCIM_NAME_SIZE, "hr %s %032x", type, number);
+    return slice_str(name);
+}
+
+static struct command put(const struct store *store, struct scim_resource resource)
+{
+    struct scim_resource was = {0};
+    const struct object *object = store_object(store, OBJECT_SCIM_RESOURCE, resource.name);
+    CHECK(object == NULL || scim_resource_read(object->value, &was));
+    return (struct command){
+        .type = COMMAND_SCIM_PUT, .value = VALUE(scim_resource_write, &resource), .revision = was.revision};
+}
+
+/* The sender's user with this number is so from now on. At the issuer a person's id is their name. */
+static void say(struct store *store, unsigned number, const char *external_id, bool active)
+{
+    const struct slice name = name_of("Users", number);
+    fixture_must(store, put(store, (struct scim_resource){name, scim_id_of(name), slice_str(external_id), !active}),
+                 T0);
+}
+
+static void delete_user(struct store *store, unsigned number)
+{
+    fixture_must(store, (struct command){.type = COMMAND_SCIM_DELETE, .name = name_of("Users", number)}, T0);
+}
+
+static void set_member(struct store *store, unsigned group, unsigned user, bool joins)
+{
+    fixture_must(store,
+                 (struct command){.type = COMMAND_SCIM_MEMBERS,
+                                  .name = name_of("Groups", group),
+                                  .value = scim_id_of(name_of("Users", user)),
+                                  .count = joins},
+                 T0);
+}
+
+static void set_lifecycle(struct store *store, struct lifecycle_settings settings)
+{
+    struct command command = by_operator(COMMAND_SET_LIFECYCLE, NULL);
+    command.value = VALUE(lifecycle_settings_write, &settings);
+    fixture_must(store, command, T0);
+}
+
+static void add_account(struct store *store, const char *person, const char *issuer, const char *id)
+{
+    const struct account account = {.person = slice_str(person), .issuer = slice_str(issuer), .id = slice_str(id)};
+    fixture_must(store, put_account("user:ops", &account), T0);
+}
+
+/* Does all that is due within this time. */
+static void pass(struct store *store, int64_t ms)
+{
+    int64_t until_ms = store_time_ms(store) + ms;
+    while (store_next_due_ms(store) <= until_ms)
+        fixture_must(store, fixture_advance(100), store_next_due_ms(store));
+    fixture_must(store, fixture_advance(100), until_ms);
+}
+
+static struct leaver leaver_of(const struct store *store, const char *id)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    struct leaver leaver = {0};
+    const struct object *object =
+        store_object(store, OBJECT_LEAVER, account_name(slice_str("corp"), slice_str(id), name));
+    CHECK(object == NULL || leaver_read(object->value, &leaver));
+    return leaver;
+}
+
+static bool is_disabled(const struct store *store, const char *name)
+{
+    return leavers_is_disabled(store, slice_str(name));
+}
+
+/* People p1, p2, ... have logged in, and the sender disables them all. */
+static void disable_many(struct store *store, unsigned first, unsigned last)
+{
+    for (unsigned i = first; i <= last; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "user:p%u", i);
+        fixture_must(store, log_in(name, (uint8_t)i, NULL), T0);
+        say(store, i, name, false);
+    }
+}
+
+static void activate(struct store *store, uint64_t number, const char *requester, const char *subject)
+{
+    struct command request = fixture_request(number);
+    request.principal = slice_str(requester);
+    request.terms.subject = slice_str(subject);
+    fixture_must(store, request, T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, number, "user:app1"), T0);
+    expect_eq(fixture_state(store, number), GRANT_ACTIVE);
+}
+
+/* dev1 is logged in with key 1, may request and approve, has the certificate of user:spare, and is the sender's user 1. */
+static struct store *store_with_dev1(void)
+{
+    struct store *store = store_with_sender();
+    fixture_must(store, log_in(DEV1, 1, "group:dba"), T0);
+    fixture_must(store, log_in("user:dev2", 2, NULL), T0);
+    add_account(store, DEV1, CERTIFICATE_ISSUER, "user:spare");
+    fixture_must(store, give_roles(DEV1, ROLE_REQUESTER | ROLE_APPROVER), T0);
+    fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
+    say(store, 1, DEV1, true);
+    return store;
+}
+
+Test(store_leavers, who_is_disabled_gets_in_nowhere_under_any_name)
+{
+    struct store *store = store_with_dev1();
+    struct command for_dev2 = fixture_request(1), by_dev1 = fixture_request(2);
+    for_dev2.terms.subject = by_dev1.terms.subject = slice_str("user:dev2");
+    by_dev1.principal = slice_str(DEV1);
+    fixture_must(store, for_dev2, T0);
+    say(store, 1, DEV1, false);
+    expect(!store_login_lives(store, slice_str(DEV1), key(1)));
+    expect_eq(store_roles_of(store, slice_str(DEV1)) | store_roles_of(store, slice_str("user:spare")), 0);
+    expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
+    expect_refused(store, word_of_issuer(COMMAND_RENEW_LOGIN, login_of(DEV1, 1, NULL)), LAPSE_UNAUTHENTICATED, "ended");
+    expect_refused(store, by_dev1, LAPSE_PERMISSION_DENIED, "is disabled");
+    expect_refused(store, fixture_request(3), LAPSE_FAILED_PRECONDITION, "is disabled");
+    expect_refused(store, fixture_about(COMMAND_APPROVE, 1, DEV1), LAPSE_PERMISSION_DENIED, "is disabled");
+    expect(store_locked(store, &(struct grant_query){.subject = slice_str("user:spare")}, T0));
+    expect_eq(store->locked_subjects, 0, "it is a state, not a lock");
+    expect(store_login_lives(store, slice_str("user:dev2"), key(2)));
+    points_finish(store);
+}
+
+Test(store_leavers, grants_end_for_good_behind_a_barrier)
+{
+    struct store *store = store_with_dev1();
+    fixture_must(store, fixture_register("proxy", 7, SCOPE), T0);
+    activate(store, 1, "user:req1", DEV1);
+    activate(store, 2, "user:req1", "user:spare");
+    activate(store, 3, DEV1, "user:dev2");
+    activate(store, 4, "user:req1", "user:dev2");
+    say(store, 1, DEV1, false);
+    say(store, 1, DEV1, true);
+    fixture_must(store, by_operator(COMMAND_ENABLE, "corp " DEV1), T0);
+    say(store, 1, DEV1, false);
+    pass(store, 1);
+    for (uint64_t i = 1; i <= 4; i++)
+        expect_eq(fixture_state(store, i), i < 4 ? GRANT_REVOKED : GRANT_ACTIVE, "grant %d", (int)i);
+    uint64_t barrier = leaver_of(store, DEV1).barrier;
+    expect(points_barrier(store, barrier).points == 1 && !points_barrier(store, barrier).done);
+    fixture_must(store, fixture_receipt(barrier, 7, RECEIPT_ENFORCED, T0), T0);
+    expect(points_barrier(store, barrier).done);
+    points_finish(store);
+}
+
+Test(store_leavers, enabled_in_time_they_have_their_roles_but_only_when_the_issuer_agrees)
+{
+    struct store *store = store_with_dev1();
+    say(store, 1, DEV1, false);
+    pass(store, 29 * DAY_MS);
+    say(store, 1, DEV1, true);
+    pass(store, 2 * DAY_MS);
+    expect_eq(store_roles_of(store, slice_str("user:spare")), 0, "a stolen token would bring a certificate back");
+    fixture_must(store, log_in(DEV1, 3, NULL), T0);
+    expect_eq(store_roles_of(store, slice_str(DEV1)), ROLE_REQUESTER | ROLE_APPROVER);
+    expect_eq(store_roles_of(store, slice_str("user:spare")), ROLE_OPERATOR);
+    expect_eq(leaver_of(store, DEV1).state, 0);
+    points_finish(store);
+}
+
+Test(store_leavers, roles_and_eligibility_go_after_the_operators_time)
+{
+    struct store *store = store_with_dev1();
+    struct eligibility eligibility = {.name = slice_str("orders"),
+                                      .member = slice_str(DEV1),
+                                      .resources = {slice_str("db/*")},
+                                      .n_resources = 1,
+                                      .reason = slice_str("a test"),
+                                      .expires_ms = T0 + 100 * DAY_MS};
+    struct command eligible = by_operator(COMMAND_PUT_ELIGIBILITY, NULL);
+    eligible.value = VALUE(eligibility_write, &eligibility);
+    fixture_must(store, eligible, T0);
+    set_lifecycle(store, (struct lifecycle_settings){.leavers_kept_ms = 2 * DAY_MS});
+    say(store, 1, DEV1, false);
+    pass(store, 2 * DAY_MS - 1);
+    expect(store_roles_bound(store, slice_str(DEV1)) != 0 && store_object_at(store, OBJECT_ELIGIBILITY, 0) != NULL);
+    pass(store, 1);
+    expect_eq(store_roles_bound(store, slice_str(DEV1)) | store_roles_bound(store, slice_str("user:spare")), 0);
+    expect(store_object_at(store, OBJECT_ELIGIBILITY, 0) == NULL && is_disabled(store, DEV1));
+    /* The name may be given to the next person, whom the old account doesn't concern. */
+    fixture_must(store, by_operator(COMMAND_FREE_NAME, DEV1), T0);
+    expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
+    say(store, 1, DEV1, true);
+    expect(!is_disabled(store, DEV1));
+    points_finish(store);
+}
+
+Test(store_leavers, accounts_match_by_external_id_and_never_by_name)
+{
+    struct store *store = store_with_dev1();
+    const struct scim_resource namesake = {name_of("Users", 2), slice_str(DEV1), slice_str("dev1"), true};
+    fixture_must(store, put(store, namesake), T0);
+    expect(!is_disabled(store, DEV1));
+    fixture_must(store, put_issuer("partner"), T0);
+    fixture_must(store, put_sender("other", "partner", 2), T0);
+    const struct scim_resource foreign = {slice_str("other Users 00000000000000000000000000000001"), slice_str("x"),
+                                          slice_str(DEV1), true};
+    fixture_must(store, put(store, foreign), T0);
+    expect(!is_disabled(store, DEV1), "a sender speaks for its own issuer only");
+    say(store, 2, DEV1, false); /* the mapping is mended */
+    expect(is_disabled(store, DEV1));
+    points_finish(store);
+}
+
+Test(store_leavers, who_is_disabled_before_their_first_login_cannot_log_in)
+{
+    struct store *store = store_with_sender();
+    const struct account account = {
+        .person = slice_str("user:ops"), .issuer = slice_str("corp"), .id = slice_str(DEV1)};
+    say(store, 1, DEV1, false);
+    expect_refused(store, log_in(DEV1, 1, NULL), LAPSE_PERMISSION_DENIED, "is disabled");
+    expect_refused(store, put_account("user:ops", &account), LAPSE_PERMISSION_DENIED, "is disabled");
+    struct login by_another_claim = login_of(DEV1, 1, NULL);
+    by_another_claim.sub = by_another_claim.issuer_subject;
+    by_another_claim.issuer_subject = slice_str("an oid");
+    expect_refused(store, word_of_issuer(COMMAND_LOG_IN, by_another_claim), LAPSE_PERMISSION_DENIED, "is disabled");
+    say(store, 1, DEV1, true);
+    fixture_must(store, log_in(DEV1, 1, NULL), T0);
+    points_finish(store);
+}
+
+Test(store_leavers, nobody_comes_back_by_accident)
+{
+    struct store *store = store_with_dev1();
+    say(store, 1, "another id", false);
+    expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "the id changed in the message that disabled them");
+    say(store, 1, DEV1, true);
+    expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "it changed in the one that enabled somebody");
+    delete_user(store, 1);
+    say(store, 2, DEV1, true);
+    say(store, 2, DEV1, true);
+    expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "created again");
+    say(store, 2, DEV1, false);
+    say(store, 3, DEV1, false);
+    say(store, 3, DEV1, true);
+    expect_eq(leaver_of(store, DEV1).state, LEAVER_DISABLED, "another user with this id is inactive");
+    fixture_must(store, by_operator(COMMAND_REMOVE_SCIM_SENDER, "hr"), T0);
+    fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
+    pass(store, 10);
+    expect(is_disabled(store, DEV1) && is_disabled(store, "user:spare"));
+    expect(store_object_at(store, OBJECT_SCIM_RESOURCE, 0) == NULL && !scim_senders_of(store, slice_str("corp")));
+    struct command by_approver = by_operator(COMMAND_ENABLE, "corp " DEV1);
+    by_approver.principal = slice_str("user:app1");
+    expect_refused(store, by_approver, LAPSE_PERMISSION_DENIED, "operator");
+    fixture_must(store, by_operator(COMMAND_ENABLE, "corp " DEV1), T0);
+    expect(!is_disabled(store, DEV1));
+    points_finish(store);
+}
+
+Test(store_leavers, more_are_disabled_than_there_can_be_locks)
+{
+    struct store *store = store_with_sender();
+    set_lifecycle(store, (struct lifecycle_settings){.leavers_max = LIMIT_LOCKS + 1});
+    for (unsigned i = 0; i <= LIMIT_LOCKS; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "user:p%u", i);
+        add_account(store, name, "corp", name);
+        say(store, i, name, false);
+        expect(is_disabled(store, name));
+    }
+    store_free(store);
+}
+
+Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)
+{
+    struct store *store = store_with_sender();
+    struct lapse_error error;
+    struct hold hold;
+    set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
+    fixture_must(store, fixture_register("proxy", 7, SCOPE), T0);
+    say(store, 99, "never logged in", false);
+    disable_many(store, 1, 30);
+    expect(is_disabled(store, "user:p2") && !is_disabled(store, "user:p3"));
+    activate(store, 1, "user:req1", "user:p29");
+    say(store, 30, "user:p30", true);
+    expect(holds_find(store, slice_str("leavers:hr"), &hold) && hold.people == 27, "%u", hold.people);
+    expect_refused(store, by_operator(COMMAND_REMOVE_SCIM_SENDER, "hr"), LAPSE_FAILED_PRECONDITION, "held");
+
+    uint64_t barrier = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
+    fixture_must(store, fixture_advance(100), T0);
+    disable_many(store, 31, 31); /* the operator has not seen this one */
+    struct buf halfway = fixture_snapshot(store, 1000);
+    store_free(store);
+    store = fixture_restore(buf_slice(&halfway), 1000, NULL, &error);
+    expect_not_null(store, "%s", error.message);
+    expect(!is_disabled(store, "user:p29") && points_barrier(store, barrier).revision == 0);
+    pass(store, 100);
+    expect(is_disabled(store, "user:p29") && !is_disabled(store, "user:p30") && !is_disabled(store, "user:p31"));
+    expect_eq(fixture_state(store, 1), GRANT_REVOKED);
+    expect(points_barrier(store, barrier).revision > leaver_of(store, "user:p29").barrier);
+    fixture_must(store, fixture_receipt(barrier, 7, RECEIPT_ENFORCED, T0), T0);
+    expect(points_barrier(store, barrier).done);
+    buf_free(&halfway);
+    points_finish(store);
+}
+
+Test(store_leavers, a_dismissed_hold_stays_dismissed_and_the_number_is_that_of_any_hour)
+{
+    struct store *store = store_with_sender();
+    set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
+    disable_many(store, 1, 1);
+    pass(store, HOUR_MS - 1000);
+    disable_many(store, 2, 3);
+    fixture_must(store, by_operator(COMMAND_DISMISS_HOLD, "leavers:hr"), T0);
+    pass(store, 1000);
+    say(store, 3, "user:p3", false); /* authentik sends everything each hour */
+    expect_eq(leaver_of(store, "user:p3").state, 0);
+    disable_many(store, 4, 5);
+    expect_eq(leaver_of(store, "user:p4").state, LEAVER_DISABLED);
+    expect_eq(leaver_of(store, "user:p5").state, LEAVER_HELD);
+    points_finish(store);
+}
+
+Test(store_leavers, the_last_operator_is_disabled_only_when_there_is_another_one)
+{
+    struct store *store = store_with_dev1();
+    fixture_must(store, give_roles(DEV1, ROLE_OPERATOR), T0);
+    fixture_must(store, give_roles("user:ops", 0), T0);
+    say(store, 1, DEV1, false); /* both operators' names are theirs */
+    pass(store, 60000);
+    expect(leaver_of(store, DEV1).state == LEAVER_LAST_OPERATOR && store_operators_spared(store) == 1);
+    struct command another = give_roles("user:dev2", ROLE_OPERATOR);
+    another.principal = slice_str(DEV1);
+    fixture_must(store, another, T0);
+    pass(store, 10000);
+    expect(is_disabled(store, DEV1) && store_operators_spared(store) == 0);
+    say(store, 2, "user:dev2", false);
+    expect_eq(leaver_of(store, "user:dev2").state, LEAVER_LAST_OPERATOR, "who is disabled doesn't count");
+    points_finish(store);
+}
+
+Test(store_leavers, a_revocation_that_finds_no_room_waits_for_it)
+{
+    struct store *store = store_with_dev1();
+    activate(store, 1, DEV1, "user:dev2");
+    for (uint64_t i = 0; i < LIMIT_BULK_REVOCATION_AT_ONCE + 2; i++)
+        activate(store, 10 + i, "user:req1", "user:dev2");
+    struct command sweep = by_operator(COMMAND_REVOKE_MATCHING, NULL);
+    sweep.filter.requester = slice_str("user:req1");
+    sweep.text = slice_str("many");
+    while (fixture_apply(store, sweep, T0).error.code == LAPSE_OK)
+        ;
+    say(store, 1, DEV1, false);
+    expect(is_disabled(store, DEV1) && leaver_of(store, DEV1).ending);
+    say(store, 1, DEV1, true);
+    expect_refused(store, log_in(DEV1, 3, NULL), LAPSE_FAILED_PRECONDITION, "disabled");
+    expect_refused(store, by_operator(COMMAND_ENABLE, "corp " DEV1), LAPSE_FAILED_PRECONDITION, "being revoked");
+    pass(store, 100);
+    expect_eq(fixture_state(store, 1), GRANT_REVOKED);
+    fixture_must(store, log_in(DEV1, 3, NULL), T0);
+    points_finish(store);
+}
+
+Test(store_leavers, leaving_a_group_takes_it_at_once_and_joining_gives_nothing)
+{
+    struct store *store = store_with_dev1();
+    struct login room;
+    fixture_must(store, give_roles("group:dba", ROLE_AUDITOR), T0);
+    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", 1), slice_str("admins"), slice_str("dba")}),
+                 T0);
+    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", 2), slice_str("dba"), slice_str("x")}), T0);
+    say(store, 2, "user:dev2", true);
+    set_member(store, 1, 2, true);
+    expect_eq(store_roles_of_login(store, slice_str("user:dev2"), key(2)), 0);
+    set_member(store, 2, 1, false);
+    expect(store_roles_of_login(store, slice_str(DEV1), key(1)) & ROLE_AUDITOR, "a name that imitates an externalId");
+    set_member(store, 1, 1, false);
+    set_member(store, 1, 1, true);
+    expect_eq(store_roles_of_login(store, slice_str(DEV1), key(1)) & ROLE_AUDITOR, 0);
+    /* A rule that denies something to the group still holds, until the issuer has spoken. */
+    struct groups groups = groups_of_caller(store, slice_str(DEV1), key(1), &room).groups;
+    expect(groups.n == 1 && groups.past == 1);
+    groups = groups_of(store, slice_str(DEV1), &room);
+    expect(groups.n == 1 && groups.past == 1);
+    fixture_must(store, word_of_issuer(COMMAND_RENEW_LOGIN, login_of(DEV1, 1, NULL)), T0);
+    expect_eq(groups_of(store, slice_str(DEV1), &room).n, 0);
+    delete_user(store, 1);
+    expect(store_object_at(store, OBJECT_SCIM_MEMBER, 0) != NULL &&
+           store_object_at(store, OBJECT_SCIM_MEMBER, 1) == NULL);
+    points_finish(store);
+}
+
+Test(store_leavers, senders_are_the_operators_and_their_word_is_the_clusters)
+{
+    struct store *store = store_with_sender();
+    struct scim_sender sender;
+    struct command rotate = put_sender("hr", NULL, 2);
+    rotate.until_ms = -1000;
+    fixture_must(store, rotate, T0);
+    expect(scim_senders_find(store, slice_str("hr"), &sender) && scim_sender_has_token(&sender, key(2), T0 + 1000));
+    expect(scim_sender_has_token(&sender, key(1), T0 + 999) && !scim_sender_has_token(&sender, key(1), T0 + 1000));
+    expect_refused(store, put_sender("hr", "corp", 3), LAPSE_ALREADY_EXISTS, "rotate");
+    expect_refused(store, put_sender("other", "corp", 1), LAPSE_ALREADY_EXISTS, "token");
+    expect_refused(store, put_sender("other", "nobody", 3), LAPSE_NOT_FOUND, "issuer");
+    expect_refused(store, by_operator(COMMAND_REMOVE_ISSUER, "corp"), LAPSE_FAILED_PRECONDITION, "lapse scim remove");
+    struct command word = put(store, (struct scim_resource){name_of("Users", 1), slice_str("Dev1")});
+    word.principal = slice_str("user:ops");
+    expect_refused(store, word, LAPSE_PERMISSION_DENIED, "only the cluster");
+    word.principal = (struct slice){0};
+    fixture_must(store, word, T0);
+    expect_refused(store, word, LAPSE_ABORTED, "changed meanwhile");
+    expect_refused(store, put(store, (struct scim_resource){name_of("Users", 2), slice_str("dEV1")}),
+                   LAPSE_ALREADY_EXISTS, "userName");
+    points_finish(store);
+}
