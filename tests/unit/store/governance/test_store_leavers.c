@@ -101,6 +101,13 @@ static void add_account(struct store *store, const char *person, const char *iss
     fixture_must(store, put_account("user:ops", &account), T0);
 }
 
+static void register_proxy(struct store *store)
+{
+    struct command command = fixture_register("proxy", 7, SCOPE);
+    command.count = LEVEL_LEAVERS;
+    fixture_must(store, command, T0);
+}
+
 /* Does all that is due within this time. */
 static void pass(struct store *store, int64_t ms)
 {
@@ -183,7 +190,7 @@ Test(store_leavers, who_is_disabled_gets_in_nowhere_under_any_name)
 Test(store_leavers, grants_end_for_good_behind_a_barrier)
 {
     struct store *store = store_with_dev1();
-    fixture_must(store, fixture_register("proxy", 7, SCOPE), T0);
+    register_proxy(store);
     activate(store, 1, "user:req1", DEV1);
     activate(store, 2, "user:req1", "user:spare");
     activate(store, 3, DEV1, "user:dev2");
@@ -326,7 +333,7 @@ Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)
     struct lapse_error error;
     struct hold hold;
     set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
-    fixture_must(store, fixture_register("proxy", 7, SCOPE), T0);
+    register_proxy(store);
     say(store, 99, "never logged in", false);
     disable_many(store, 1, 30);
     expect(is_disabled(store, "user:p2") && !is_disabled(store, "user:p3"));
