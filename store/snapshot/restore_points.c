@@ -11,6 +11,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/governance/governance.h"
+#include "store/governance/leavers.h"
 
 static bool is_past(const struct store *store, uint64_t time_ms)
 {
@@ -329,7 +330,7 @@ static bool is_at_work(const struct store *store, uint64_t id)
     for (uint32_t i = 0; i < store->bulk_revocations.n; i++)
         if (store->bulk_revocations.entries[i].id == id)
             return true;
-    return movers_confirmed(store, id) > 0;
+    return movers_confirmed(store, id) + leavers_confirmed(store, id) > 0;
 }
 
 static const char *check_track(const struct store *store, const struct barrier_item *barrier, uint32_t *at_work)
@@ -359,7 +360,9 @@ static const char *check_barriers(struct store *store, struct kept *kept, uint32
             kept[(*n_kept)++] = (struct kept){u48_get(track->done_revision), item};
         digest_add(&store->sum, barrier_digest(barrier, track, store->strings.chunks));
     }
-    return at_work == store->bulk_revocations.n + movers_confirmed(store, 0) ? NULL : "a sweep without its barrier";
+    return at_work == store->bulk_revocations.n + movers_confirmed(store, 0) + leavers_confirmed(store, 0)
+               ? NULL
+               : "a sweep without its barrier";
 }
 
 static const char *check_points(const struct store *store)
