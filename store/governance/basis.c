@@ -15,6 +15,7 @@
 #include "proto/grant/hash.h"
 #include "store/governance/accounts_index.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/leavers.h"
 
 #define WHOLE(text) (int)(text).len, (const char *)(text).data
 
@@ -34,7 +35,7 @@ static bool awaits_login(const struct store *store, struct slice name)
  * any more has left those that it told. */
 static struct principal as_known(const struct store *store, struct slice name, struct login *room)
 {
-    struct principal principal = {name, groups_of(store, name, room)};
+    struct principal principal = {name, groups_not_left(store, name, room)};
     principal.groups.past = 0;
     principal.groups.unknown = principal.groups.unknown && awaits_login(store, name);
     return principal;

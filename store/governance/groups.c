@@ -16,6 +16,7 @@
 #include "proto/policy/policy.h"
 #include "store/governance/accounts_index.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/leavers.h"
 
 /* --- what is known ------------------------------------------------------------------------------------------------ */
 
@@ -48,9 +49,10 @@ bool groups_take(struct slice *groups, uint32_t *n, struct slice group)
     return false;
 }
 
-/* Adds the groups of all accounts that aren't there yet, also those that only a SCIM sender says they have left. If there is no room for them, the person may be in any
+/* Adds the groups of all accounts that aren't there yet; `with_left`: also those that only a SCIM sender says they have left. If there is no room for them, the person may be in any
  * group. */
-static void add_past(const struct store *store, struct slice name, struct login *room, struct groups *groups)
+static void add_past(const struct store *store, struct slice name, bool with_left, struct login *room,
+                     struct groups *groups)
 {
     const struct object *object = NULL;
     struct account account;
@@ -58,7 +60,7 @@ static void add_past(const struct store *store, struct slice name, struct login 
     groups->names = room->groups;
     while (store->level >= LEVEL_PEOPLE && (object = accounts_index_next(store, name, object)) != NULL) {
         CHECK(lapse_is_ok(account_decode(object->value, true, &account, NULL)));
-        for (uint32_t i = 0; i < account.n_left_groups; i++)
+        for (uint32_t i = 0; with_left && i < account.n_left_groups; i++)
             account.groups[account.n_groups++] = account.left_groups[i];
         for (uint32_t i = 0; i < account.n_groups; i++)
             if (is_among(groups, account.groups[i]))
@@ -78,7 +80,7 @@ struct principal groups_of_caller(const struct store *store, struct slice name, 
         principal.groups = login_groups(room);
     else
         room->key = (struct slice){0};
-    add_past(store, name, room, &principal.groups);
+    add_past(store, name, true, room, &principal.groups);
     return principal;
 }
 
@@ -112,16 +114,26 @@ void groups_arrive(struct apply *apply, struct slice name)
     apply->arrived = list == NULL ? 0 : list->string;
 }
 
-struct groups groups_of(const struct store *store, struct slice name, struct login *room)
+static struct groups known_groups(const struct store *store, struct slice name, bool with_left, struct login *room)
 {
     struct groups groups = {0};
     if (last_groups(store, name, room, &groups)) {
-        add_past(store, name, room, &groups);
+        add_past(store, name, with_left, room, &groups);
         return groups;
     }
     if (store_login(store, name, (struct slice){0}, room))
         return login_groups(room);
     return (struct groups){.unknown = !groups_are_known(store, name)};
+}
+
+struct groups groups_of(const struct store *store, struct slice name, struct login *room)
+{
+    return known_groups(store, name, true, room);
+}
+
+struct groups groups_not_left(const struct store *store, struct slice name, struct login *room)
+{
+    return known_groups(store, name, false, room);
 }
 
 /* --- which matter ------------------------------------------------------------------------------------------------- */

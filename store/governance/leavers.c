@@ -508,6 +508,10 @@ static void begin_release(struct apply *apply, struct slice hold, struct slice b
 
 static lapse_result check_hold(struct apply *apply, const struct hold *hold)
 {
+    if (apply->command->type == COMMAND_CONFIRM_HOLD && leavers_confirmed(apply->store, 0) >= LIMIT_MOVERS_CONFIRMED)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u holds of leavers are being carried out, which is the limit; try again in a moment",
+                          LIMIT_MOVERS_CONFIRMED);
     return hold->name.len > strlen(HOLD_PREFIX)
                ? lapse_ok()
                : lapse_fail(apply_error(apply), LAPSE_INTERNAL, "this hold names no sender");

@@ -9,6 +9,9 @@
 extern const struct object_module scim_sender_module, scim_resource_module, scim_member_module, scim_key_module,
     leaver_module;
 
+/* groups.c: as groups_of(), but without the groups that a sender says they have left, which only deny. */
+struct groups groups_not_left(const struct store *store, struct slice name, struct login *room);
+
 /* scim_senders.c */
 lapse_result scim_senders_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result scim_senders_apply(struct apply *apply) LAPSE_MUST_USE;

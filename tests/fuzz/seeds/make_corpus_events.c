@@ -377,6 +377,44 @@ static void holds(struct story *story)
     }
 }
 
+static void tell_resource(struct story *story, const char *seed, struct scim_resource resource)
+{
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&bytes);
+    scim_resource_write(&writer, &resource);
+    tell_seed(story, seed, (struct command){.type = COMMAND_SCIM_PUT, .value = kept(lapse_ok(), &bytes)});
+}
+
+/* One person is disabled; another one is enabled again. */
+static void leavers(struct story *story)
+{
+    const struct slice user = slice_str("hr Users 00000000000000000000000000000001"),
+                       other = slice_str("hr Users 00000000000000000000000000000002"),
+                       group = slice_str("hr Groups 00000000000000000000000000000003");
+    struct command members = {.type = COMMAND_SCIM_MEMBERS, .name = group, .value = scim_id_of(user)};
+    static const char *const senders[] = {"hr", "old"};
+    for (size_t i = 0; i < ARRAY_LEN(senders); i++) {
+        const uint8_t token[32] = {(uint8_t)i};
+        struct buf bytes;
+        buf_init(&bytes, LIMIT_OBJECT_BYTES);
+        struct wire_writer writer = wire_writer(&bytes);
+        scim_sender_write(
+            &writer, &(struct scim_sender){slice_str(senders[i]), slice_str("corp"), slice_of(token, sizeof token)});
+        tell_seed(story, "put-scim-sender", with_value(COMMAND_PUT_SCIM_SENDER, kept(lapse_ok(), &bytes)));
+    }
+    tell_seed(story, "remove-scim-sender", by_ops(COMMAND_REMOVE_SCIM_SENDER, "old", "moved"));
+    tell_resource(story, "scim-put-group", (struct scim_resource){group, slice_str("dba")});
+    tell_resource(story, "scim-put-user",
+                  (struct scim_resource){user, slice_str("dev5"), slice_str("00u5"), true, slice_str("{}")});
+    tell_resource(story, "scim-put-user", (struct scim_resource){other, slice_str("dev7"), slice_str("00u7")});
+    tell(story, members);
+    members.count = 1;
+    tell_seed(story, "scim-members", members);
+    tell_seed(story, "scim-delete", (struct command){.type = COMMAND_SCIM_DELETE, .name = other});
+    tell_seed(story, "enable", by_ops(COMMAND_ENABLE, "corp 00u7", "deleted by mistake"));
+}
+
 static void new_epoch(struct story *story)
 {
     const uint64_t epoch = epoch_after(store_epoch(story->store), 0, 1);
@@ -450,6 +488,7 @@ void seed_events(void)
     standing(&story);
     used(&story);
     holds(&story);
+    leavers(&story);
     new_epoch(&story);
     wrong_clocks(&story);
     seed_governed_snapshot(story.store);

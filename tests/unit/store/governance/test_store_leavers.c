@@ -446,6 +446,24 @@ Test(store_leavers, leaving_a_group_takes_it_at_once_and_joining_gives_nothing)
     points_finish(store);
 }
 
+Test(store_leavers, what_came_by_a_group_ends_when_the_sender_says_that_it_is_left)
+{
+    struct store *store = store_with_sender();
+    struct command request = fixture_request(1);
+    fixture_must(store, give_roles("group:dba", ROLE_REQUESTER), T0);
+    fixture_must(store, log_in(DEV1, 1, "group:dba"), T0);
+    request.principal = slice_str(DEV1);
+    request.login = key(1);
+    fixture_must(store, request, T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+    say(store, 1, DEV1, true);
+    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", 1), slice_str("dba")}), T0);
+    set_member(store, 1, 1, false);
+    pass(store, 1);
+    expect_eq(fixture_state(store, 1), GRANT_REVOKED);
+    points_finish(store);
+}
+
 Test(store_leavers, senders_are_the_operators_and_their_word_is_the_clusters)
 {
     struct store *store = store_with_sender();
