@@ -22,10 +22,12 @@
 static void print_about(FILE *out, const json_t *event)
 {
     static const char *const paths[] = {
-        "grant.id",     "grant.subject",     "grant.resource",  "roles.member", "point.id",      "lock.name",
-        "policy.name",  "eligibility.name",  "campaign.name",   "review.name",  "session.point", "session.description",
-        "sweep.reason", "grant.reason",      "door.door",       "door.finding", "use.grant_id",  "use.subject",
-        "use.resource", "standing.resource", "standing.problem"};
+        "grant.id",           "grant.subject",       "grant.resource",   "roles.member",  "point.id",
+        "lock.name",          "policy.name",         "eligibility.name", "campaign.name", "review.name",
+        "session.point",      "session.description", "sweep.reason",     "grant.reason",  "door.door",
+        "door.finding",       "use.grant_id",        "use.subject",      "use.resource",  "standing.resource",
+        "standing.problem",   "leaver.name",         "leaver.person",    "leaver.state",  "scim_sender.name",
+        "scim_resource.name", "account.name"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         const char *text = audit_text(event, paths[i]);
         if (*text == '\0')
