@@ -9,7 +9,6 @@
 #include "base/sha256.h"
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
-#include "client/cli/nobody.h"
 #include "client/cli/output.h"
 #include "client/text/value.h"
 
@@ -143,12 +142,10 @@ static lapse_result look_for_person(void *arg, const void *item, int64_t now_ms,
 static int cmd_scim_receipts(struct cli *cli)
 {
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    char person[CLI_TARGET_SIZE], barrier[24];
+    const char *person = cli->operands[0];
+    char barrier[24];
     struct search search = {person};
     struct lapse_error error;
-    int code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
-    if (code != CLI_OK)
-        return code;
     lapse_result result = cli_list_each(cli, &cli_leavers, &args, look_for_person, &search, &error);
     if (lapse_is_ok(result) && search.state == NULL)
         result = lapse_fail(&error, LAPSE_NOT_FOUND, "%.200s is not disabled; look at `lapse scim leavers`", person);
@@ -157,10 +154,9 @@ static int cmd_scim_receipts(struct cli *cli)
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     (void)snprintf(barrier, sizeof barrier, "%" PRIu64, search.barrier);
-    const char *operand = cli->operands[0];
     cli->operands[0] = barrier;
-    code = command_barrier.run(cli);
-    cli->operands[0] = operand;
+    int code = command_barrier.run(cli);
+    cli->operands[0] = person;
     return code;
 }
 
@@ -375,13 +371,12 @@ const struct cli_command command_scim_leavers = {
     "At ROLES GO a person loses roles and eligibility, and is retired. An account without a PERSON has never logged in, and can't. Needs the role operator or auditor.",
     NULL, scim_leavers_examples, cmd_scim_leavers, true, .reads = true};
 
-static const struct cli_flag receipts_flags[] = {YES_FLAG, END};
 EXAMPLES(scim_receipts_examples) = {
     {"whether a leaver's sessions have ended", "lapse scim receipts user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_scim_receipts = {
     "scim receipts", "PRINCIPAL", 1, 1, "show each enforcement point's receipt for somebody who was disabled",
     "Output and exit codes are those of `lapse barrier`. Older receipts are in the audit log. Needs the role operator or auditor.",
-    receipts_flags, scim_receipts_examples, cmd_scim_receipts, true, .reads = true};
+    NULL, scim_receipts_examples, cmd_scim_receipts, true, .reads = true};
 
 EXAMPLES(scim_enable_examples) = {
     {"the directory has deleted somebody by mistake", "lapse scim enable corp 00u1abcd --reason \"still works here\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
