@@ -520,6 +520,7 @@ Test(tls, of_two_strangers_from_one_address_the_one_with_a_certificate_stays)
     struct end client = {0};
     int silent[2 * STRANGERS];
     options.strangers_max = STRANGERS;
+    options.stranger_talk_ms = 1; /* all have had their moment: what they have shown decides, not when they came */
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
