@@ -13,6 +13,7 @@
 
 #include "proto/command/levels.h"
 #include "proto/grant/hash.h"
+#include "proto/model.h"
 #include "store/governance/accounts_index.h"
 #include "store/governance/eligibility_index.h"
 #include "store/governance/leavers.h"
@@ -89,19 +90,30 @@ static bool takes_in(const struct policy_patterns *patterns, const struct princi
     return false;
 }
 
+/* Whether one of the person's accounts has exactly these sure groups, as it does after each login and renewal. Requests
+ * ask this, so the accounts aren't validated again. */
+static bool are_current(const struct store *store, struct slice name, const struct groups *groups)
+{
+    const struct object *object = NULL;
+    while ((object = accounts_index_next(store, name, object)) != NULL) {
+        struct account account = {0};
+        bool same = account_read(object->value, &account) && account.n_groups == groups->n - groups->past;
+        for (uint32_t i = 0; same && i < account.n_groups; i++)
+            same = slice_equal(account.groups[i], groups->names[i]);
+        if (same)
+            return true;
+    }
+    return false;
+}
+
 /* An older login keeps its groups until it is renewed: it must not get back what a newer one has ended. */
 static lapse_result check_login(struct apply *apply, const struct grant *terms, const struct groups *groups)
 {
-    struct login room;
     struct basis_loss loss;
-    const struct principal known = as_known(apply->store, apply->command->principal, &room);
-    uint32_t i = 0, sure = groups->n - groups->past;
-    while (i < sure && !has_left(&known, groups->names[i]))
-        i++;
-    if (i == sure)
+    if (are_current(apply->store, apply->command->principal, groups))
         return lapse_ok();
     struct grant grant = *terms;
-    grant.requester = known.name;
+    grant.requester = apply->command->principal;
     grant.requested_ms = apply->now_ms;
     grant.basis.outlives = false;
     if (!basis_is_lost(apply->store, &grant, apply->now_ms, BASIS_ROLE, &loss))
