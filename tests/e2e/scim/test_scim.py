@@ -7,6 +7,7 @@ import pathlib
 import shlex
 import socket
 import ssl
+import signal
 import sys
 import unittest
 
@@ -49,8 +50,7 @@ class Scim(unittest.TestCase):
     def leavers(self):
         return {each["id"]: each["state"] for each in map(json.loads, self.operator("scim", "leavers", "--output", "json").splitlines())}
 
-    def psql(self, name):
-        """A session of this person through the proxy, under a grant that they have asked for."""
+    def start_proxy(self):
         cls = type(self)
         if not programs():
             self.skipTest("there is no PostgreSQL server: install postgresql")
@@ -59,6 +59,11 @@ class Scim(unittest.TestCase):
             cls.server.sql(test_proxy.SCHEMA)
             cls.proxy = test_proxy.Proxy(cls).start()
             cls.addClassCleanup(cls.proxy.stop)
+            eventually("the proxy decides", lambda: "deciding" in cls.proxy.log())
+
+    def psql(self, name):
+        """A session of this person through the proxy, under a grant that they have asked for."""
+        self.start_proxy()
         self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",), subject=principal(name))
         eventually("it is let in", lambda: self.proxy.psql("read", "select 1", person=name).returncode == 0)
         session = object.__new__(Session)
@@ -92,6 +97,22 @@ class Scim(unittest.TestCase):
             if file.is_file():
                 self.assertNotIn(b"1mz050nq", file.read_bytes(), file)
         self.assertNotIn("@mail.example", self.operator("audit", "query", "--type", "SCIM_CHANGED", "--output", "json"))
+
+    def test_a_disabled_persons_account_at_the_database_is_listed_as_standing_access(self):
+        def left():
+            self.proxy.send(signal.SIGHUP)
+            return [(each.account, each.detail) for each in self.cluster.call("auditor", "Standing", "ListFindings").findings if each.kind == "left"]
+
+        self.start_proxy()
+        person = self.log_in("retired")
+        self.server.sql("CREATE ROLE retired LOGIN")
+        okta = self.sender(Okta, "standing")
+        user = okta.create("retired")
+        okta.set_active(user, False)
+        self.assertEqual(eventually("it is found", left, pause_s=0.3), [("retired", "is the account of user:retired, who is disabled")])
+        okta.set_active(user, True)
+        person.log_in("--issuer", "corp")  # until then they are still shut out
+        eventually("it is no leaver's any more", lambda: not left(), pause_s=0.3)
 
     def test_a_disable_ends_a_real_psql_with_receipts_although_the_leader_is_killed(self):
         self.log_in("dev2")
