@@ -97,6 +97,10 @@ static void print_object(FILE *out, const struct lapse_event *event)
         fprintf(out, "  %" PRIu32 " people  %s%s", event->hold.people, event->hold.ended,
                 *event->hold.ended == '\0' ? "" : "  ");
         output_text(out, event->hold.reason);
+    } else if (*event->leaver.name != '\0') {
+        output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
+    } else if (*event->scim_sender.name != '\0' || *event->scim_resource.name != '\0') {
+        output_text(out, *event->scim_sender.name != '\0' ? event->scim_sender.name : event->scim_resource.name);
     } else if (event->sweep.id != 0) {
         fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grants ended  ", event->sweep.id, event->sweep.grants);
         output_text(out, event->sweep.reason);

@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "base/wire.h"
+#include "proto/command/event_types.h"
 #include "proto/model.h"
 #include "proto/grant/lock.h"
 
@@ -34,6 +35,7 @@ static const struct about {
     {FIELD_EVENT_ELIGIBILITY, 0, ELIGIBILITY_MEMBER, 0, 0},
     {FIELD_EVENT_REVIEW, REVIEW_NAME, REVIEW_SUBJECT, REVIEW_RESOURCE, 0},
     {FIELD_EVENT_RECEIPTS, 0, 0, 0, FIELD_RECEIPT_BARRIER},
+    {FIELD_EVENT_LEAVER, 0, FIELD_LEAVER_PERSON, 0, 0},
     {FIELD_EVENT_DOOR, 0, 0, DOOR_REPORT_RESOURCE, 0},
     {FIELD_EVENT_STANDING, 0, 0, FIELD_STANDING_SCAN_RESOURCE, 0},
 };
@@ -143,7 +145,7 @@ static bool take_field(const struct wire_field *field, struct audit_fields *fiel
         return field->type == WIRE_VARINT && field->value <= INT64_MAX;
     case FIELD_EVENT_TYPE:
         fields->type = (uint32_t)field->value;
-        return field->type == WIRE_VARINT && field->value < 64;
+        return field->type == WIRE_VARINT && field->value < EVENT_TYPES_MAX;
     case FIELD_EVENT_ACTOR:
         fields->actor = field->bytes;
         return field->type == WIRE_BYTES;

@@ -2,18 +2,21 @@
 """A restored cluster is opened with an export that reaches further than the backup: what was taken away since is taken away again, whatever it was."""
 
 import json
+import pathlib
 import shutil
+import sys
 import unittest
 
-from login_cluster import Issuer, LoginCluster, Person  # first: it finds the others
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "scim"))
+from senders import Issuer, Okta, Person, ScimCluster  # noqa: E402; first: it finds the others
 
-from harness import LAPSED, principal, run
+from harness import LAPSED, principal, run  # noqa: E402
 
 
 class AfterBackup(unittest.TestCase):
     def setUp(self):
         self.issuer = self.enterContext(Issuer())
-        self.cluster = self.enterContext(LoginCluster())
+        self.cluster = self.enterContext(ScimCluster())
         self.said = self.cluster.said
 
     def log_in(self, *names):
@@ -49,8 +52,11 @@ class AfterBackup(unittest.TestCase):
         used, _ = (cluster.request_active(resource=f"db/{name}", max_uses=uses) for name, uses in (("used", 2), ("stays", 0)))
         for target in ("subject", "user:dev6"), ("resource", "api/*"):
             said("operator", "lock", *target, "--reason", "for good", "--yes")
+        okta = cluster.sender(Okta, "directory")
         cluster.lapse("operator", "cluster", "backup", kept)
 
+        said("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
+        okta.set_active(okta.create("dev9"), False)
         for subject in "user:dev6", "user:dev7":
             cluster.lapse("operator", "logout", subject, "--reason", "laptop stolen")
         said("operator", "unlock", "resource:api/*")
@@ -68,7 +74,7 @@ class AfterBackup(unittest.TestCase):
         self.restore(kept)
         told = cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", "--export", export).stderr
         locks = {line.split()[0]: line for line in said("operator", "locks").splitlines()[1:]}
-        self.assertEqual(set(locks), {"point:edge1", "resource:web/*", "resource:api/*", "subject:user:dev6", "subject:user:dev7"})
+        self.assertEqual(set(locks), {"point:edge1", "resource:web/*", "resource:api/*", "subject:user:dev6", "subject:user:dev7", "subject:user:dev9"})
         self.assertIn("until it is lifted", locks["subject:user:dev6"])
         self.assertIn("UNLOCKED resource:api/*", told)
         self.assertEqual({subject: self.allows("db/orders", subject=subject, key_sha256=bytes.fromhex(key)) for subject, key in keys.items()},

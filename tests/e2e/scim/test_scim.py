@@ -2,6 +2,7 @@
 """Providers say by SCIM who has left, to three real nodes; whether access has ended, a real PostgreSQL is asked."""
 
 import concurrent.futures
+import contextlib
 import json
 import pathlib
 import shlex
@@ -94,7 +95,7 @@ class Scim(unittest.TestCase):
                 self.assertIn("has no role", person.lapse("list", code=2))
                 self.assertNotIn("1mz050nq", json.dumps(sender.must("GET", f"/Users/{user}").body))
         for file in self.cluster.nodes[0].dir.rglob("*"):
-            if file.is_file():
+            with contextlib.suppress(IsADirectoryError, FileNotFoundError):
                 self.assertNotIn(b"1mz050nq", file.read_bytes(), file)
         self.assertNotIn("@mail.example", self.operator("audit", "query", "--type", "SCIM_CHANGED", "--output", "json"))
 
@@ -196,6 +197,16 @@ class Scim(unittest.TestCase):
         self.assertEqual([each.send("GET", "/Users").status for each in (entra, second, third)], [401, 401, 200])
         self.operator(*remove)
         self.assertEqual(third.send("GET", "/Users").status, 401)
+
+    def test_roles_go_after_the_operators_time_and_the_audit_log_has_it(self):
+        okta = self.sender(Okta, "retires")
+        self.operator("account", "add", "user:retiree", "corp", "sub-retiree", "--yes")
+        self.operator("cluster", "roles", "set", "user:retiree", "requester", "--yes")
+        self.operator("lifecycle", "set", "--keep-leavers", "1s")
+        self.addCleanup(self.operator, "lifecycle", "set", "--keep-leavers", "30d")
+        okta.set_active(okta.create("retiree"), False)
+        eventually("it is on record", lambda: "RETIRED" in self.cluster.lapse("operator", "audit", "query", "--subject", "user:retiree", "--type", "RETIRED", code=None).stdout)
+        self.assertNotIn("user:retiree", self.operator("cluster", "roles", "list"))
 
     def test_the_last_operator_is_not_disabled_and_that_is_said(self):
         sender, node = self.sender(Authentik, "last"), self.cluster.nodes[0]
