@@ -1,7 +1,8 @@
 /* One HTTP request at a time, by libcurl, on a thread that may wait: for webhooks, OpenID providers and `lapse login`.
  *
- * Where it goes is what an operator wrote down: no redirect. By way of a proxy only where the client is opened so, and then only
- * what the proxy can't read, and nothing that is for this machine. TLS 1.2 at least. */
+ * Requests go only to the address that an operator configured: redirects are not followed. A proxy is used only if the
+ * client was opened with `by_proxy`, and then only for HTTPS (which the proxy can't read) and never for this machine.
+ * TLS 1.2 at least. */
 #ifndef LAPSE_NET_HTTP_CLIENT_H
 #define LAPSE_NET_HTTP_CLIENT_H
 
@@ -22,24 +23,25 @@ struct http_client {
 struct http_request {
     const char *url;
     struct curl_slist *headers;
-    bool posts; /* `body`; otherwise GET */
+    bool posts; /* POST `body`; otherwise GET */
     struct slice body;
-    struct curl_slist *addresses; /* of hosts, as CURLOPT_RESOLVE has them; NULL: as the system finds them */
+    struct curl_slist *addresses; /* hosts' addresses, as for CURLOPT_RESOLVE; NULL: the system resolves them */
     uint32_t timeout_ms;
     struct buf *answer; /* gets the answer's body; NULL: it is thrown away */
 };
 
 /* `ca_file`: authorities to trust; empty: the system's. An answer of more than `answer_max` bytes, headers included, is
- * broken off. `by_proxy`: by that of HTTPS_PROXY, but for those of NO_PROXY, as curl(1) reads them. On the thread that
- * asks. */
+ * aborted. `by_proxy`: use the proxy in HTTPS_PROXY, except for the hosts in NO_PROXY, as curl(1) reads them. Call it
+ * on the thread that makes the requests. */
 void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy);
-/* CURLE_OK when the answer is whole. `*status`: HTTP's, also of an answer that isn't; 0: there was none. */
+/* Returns CURLE_OK if the answer is complete. `*status` gets the HTTP status, also of an incomplete answer; 0: there
+ * was none. */
 CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status);
-/* Why the last request got no whole answer, in words. Valid until the next one. */
+/* Returns a text that says why the last request got no complete answer. Valid until the next request. */
 const char *http_client_fault(struct http_client *client, CURLcode code);
-/* How long the last answer asks to be left alone (Retry-After, in seconds or as a date); 0: it doesn't. */
+/* Returns how long the last answer asks us to wait (Retry-After, in seconds or as a date); 0: it doesn't ask. */
 int64_t http_client_retry_after_ms(const struct http_client *client);
-/* Any thread, also before http_client_open: ends what is under way, and what comes, within a second or so. */
+/* Any thread, also before http_client_open: aborts the current request, and all later ones, within about a second. */
 void http_client_break_off(struct http_client *client);
 void http_client_close(struct http_client *client);
 

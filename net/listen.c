@@ -14,7 +14,7 @@
 #include "base/check.h"
 
 #define UNIX_PREFIX "unix:"
-/* Who finds no place here tries again after a second. */
+/* A client that finds the backlog full tries again after a second. */
 #define BACKLOG 1024
 
 static const char *path_of(const char *address)

@@ -1,4 +1,4 @@
-/* Listening sockets: TCP, and Unix ones, which files stand for. */
+/* Listening sockets: TCP, and Unix sockets with their files. */
 #ifndef LAPSE_NET_LISTEN_H
 #define LAPSE_NET_LISTEN_H
 
@@ -6,17 +6,17 @@
 
 #include "base/result.h"
 
-/* At "127.0.0.1:7480", "[::1]:7480" or "unix:/run/lapse-agent/http.sock"; a Unix one with mode 0660. [::] means IPv4, too.
- * Port 0: any. UNAVAILABLE, INVALID_ARGUMENT. */
+/* Listens at "127.0.0.1:7480", "[::1]:7480" or "unix:/run/lapse-agent/http.sock"; a Unix one with mode 0660. [::] means
+ * IPv4, too. Port 0: any. UNAVAILABLE, INVALID_ARGUMENT. */
 lapse_result listen_open(const char *address, int *fd, struct lapse_error *error) LAPSE_MUST_USE;
-/* At a host, which may be a name for several addresses: the first that works. An IPv6 address means just that.
- * UNAVAILABLE, with `setting`. */
+/* Listens at a host, which may be a name with several addresses: the first that works is used. An IPv6 address means
+ * IPv6 only. Fails with UNAVAILABLE; the message names `setting`. */
 lapse_result listen_open_host(const char *setting, const char *host, uint16_t port, int *fd,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* 0 for a Unix socket. */
 uint16_t listen_port(int fd);
-/* A Unix socket that a dead process left behind is removed. UNAVAILABLE when a living one answers there, or something
- * else than a socket is in the way. Other addresses: nothing to do. */
+/* Removes a Unix socket that a dead process left behind. UNAVAILABLE if a live process answers there, or something
+ * other than a socket is in the way. Does nothing for other addresses. */
 lapse_result listen_clear(const char *address, struct lapse_error *error) LAPSE_MUST_USE;
 /* Removes a Unix socket's file. */
 void listen_remove(const char *address);

@@ -1,15 +1,16 @@
-/* Which clients share: where there isn't room for all, each network has a part of it, not each connection. */
+/* Groups clients by network: when there isn't room for all, each network gets a share, not each connection. */
 #ifndef LAPSE_NET_PEER_NETWORK_H
 #define LAPSE_NET_PEER_NETWORK_H
 
 #include <stdint.h>
 #include <sys/socket.h>
 
-/* How many places tables have, by a network's number % PEER_NETWORKS. */
+/* The number of slots in tables that are indexed by a network's number % PEER_NETWORKS. */
 #define PEER_NETWORKS 4096u
 
-/* A number for an address of IPv4, or for the /48 of one of IPv6: whoever asks for one gets it, with 65,536 networks in it.
- * Another one in each process, so nobody can look for an address that shares a place with somebody else's. Never 0. */
+/* Returns a number for an IPv4 address, or for the /48 of an IPv6 address: anybody can get a /48, with 65,536 networks
+ * in it. The numbers differ in each process, so nobody can search for an address that shares a slot with somebody
+ * else's. Never 0. */
 uint32_t peer_network(const struct sockaddr *address);
 
 #endif

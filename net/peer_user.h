@@ -1,5 +1,5 @@
-/* Which user of this machine is at the other end of a connection. An address doesn't tell: everybody here reaches
- * loopback. The kernel's word is about who made the socket. */
+/* Finds which local user is at the other end of a connection. The address doesn't tell, since every local user can
+ * reach loopback. The kernel reports the user who created the socket. */
 #ifndef LAPSE_NET_PEER_USER_H
 #define LAPSE_NET_PEER_USER_H
 

@@ -12,7 +12,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 
-/* From when until when a certificate holds: Unix seconds. */
+/* A certificate's period of validity, in Unix seconds. */
 struct validity {
     int64_t from_s, until_s;
 };
@@ -23,10 +23,10 @@ struct stream_peer {
     char address[64];                    /* "127.0.0.1:34567", for logs */
     uint8_t certificate_sha256[32];
     uint8_t key_sha256[32]; /* of its public key: SubjectPublicKeyInfo, DER */
-    /* A login's certificate (net/pki/login_certificate.h). `validity` ends with the login then. The certificate's own end
-     * counts for new connections and new calls: what is open goes on. */
+    /* Whether it is a login's certificate (net/pki/login_certificate.h). If so, `validity` ends with the login. The
+     * certificate's own expiry applies only to new connections and new calls: open ones continue. */
     bool login;
-    int64_t login_certificate_end_s; /* Unix seconds; 0: it is no login's */
+    int64_t login_certificate_end_s; /* Unix seconds; 0: not a login's certificate */
     struct validity validity;
 };
 
@@ -73,8 +73,8 @@ static inline LAPSE_MUST_USE lapse_result stream_write(struct stream *stream, st
 {
     return stream->ops->write(stream, bytes);
 }
-/* The same, but on their way when this returns, without a copy, unless others are queued before them: for a caller that
- * has collected what belongs together. */
+/* The same, but sends the bytes before it returns, without a copy, unless others are queued before them. For a caller
+ * that has already gathered its output. */
 static inline LAPSE_MUST_USE lapse_result stream_send(struct stream *stream, struct slice bytes)
 {
     return (stream->ops->send != NULL ? stream->ops->send : stream->ops->write)(stream, bytes);
@@ -90,8 +90,8 @@ static inline void stream_pause_reading(struct stream *stream, bool paused)
 {
     stream->ops->pause_reading(stream, paused);
 }
-/* Starts closing; no callback but on_close comes any more; what is queued is sent first unless `why` (may be NULL for
- * an orderly end) is an error. on_close follows from the loop. Idempotent. */
+/* Starts closing; on_close is the only callback that still comes; what is queued is sent first unless `why` (may be
+ * NULL for an orderly end) is an error. on_close follows from the loop. Idempotent. */
 static inline void stream_close(struct stream *stream, const struct lapse_error *why)
 {
     stream->ops->close(stream, why);

@@ -2,9 +2,9 @@
  *
  *   a: stream_write --> b's inbox --(idle handle, one chunk a turn)--> b's on_data
  *
- * All that happens, happens from one idle handle, which is active only while there is something to do: so uv_run
- * returns when both ends are at rest, and each byte is delivered in a heap block of its exact size, where a sanitizer
- * sees a read past its end. */
+ * Everything runs from one idle handle, which is active only while there is something to do: so uv_run returns when
+ * both ends are at rest, and each byte is delivered in a heap block of its exact size, where a sanitizer sees a read
+ * past its end. */
 #include "net/stream_pair.h"
 
 #include <stdlib.h>

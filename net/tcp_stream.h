@@ -9,7 +9,7 @@
 #include "net/stream.h"
 
 struct tcp_options {
-    uint32_t stall_timeout_ms; /* 0: 10000: bytes that the kernel doesn't take for so long end the stream */
+    uint32_t stall_timeout_ms; /* 0: 10000; the stream ends if the kernel takes no bytes for this long */
     size_t send_max;           /* 0: LIMIT_STREAM_SEND */
 };
 
@@ -25,12 +25,12 @@ uint16_t tcp_listener_port(const struct tcp_listener *listener); /* 0 for unix s
 /* Stops accepting and frees the listener from the loop; streams live on. Accepts NULL. */
 void tcp_listener_close(struct tcp_listener *listener);
 
-/* A connected socket that a library has made; takes `fd` over. It is open from the beginning, so no on_open comes.
- * UNAVAILABLE: it can't be used, and is closed. */
+/* Makes a stream from a connected socket that a library has opened; takes over `fd`. It is open from the beginning, so
+ * no on_open comes. UNAVAILABLE: it can't be used, and is closed. */
 lapse_result tcp_adopt(uv_loop_t *loop, int fd, const struct tcp_options *options, struct stream_handler handler,
                        void *owner, struct stream **stream, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* For questions to the kernel; it stays the stream's. */
+/* Returns the socket, for queries to the kernel. The stream still owns it. */
 int tcp_stream_socket(const struct stream *stream);
 
 /* Outcome through on_open or on_close. */

@@ -9,7 +9,7 @@
 struct visitor {
     int socket;
     uint32_t network;
-    struct visitor_crowd *crowd; /* NULL: it makes place */
+    struct visitor_crowd *crowd; /* NULL: it was evicted */
     TAILQ_ENTRY(visitor) entry;
 };
 

@@ -1,8 +1,8 @@
-/* Connections of a server that isn't ours (libmicrohttpd). A newcomer is never refused: when there are too many, one
- * makes place, of the network that has most of them, so that whoever opens thousands only takes them from themselves.
- * Among those it is the one that was heard of longest ago: silent ones keep nobody out.
+/* Connections of a server that isn't ours (libmicrohttpd). A new connection is never refused. When there are too many,
+ * a connection of the network that has the most is evicted, so a client that opens thousands only evicts its own. Among
+ * those, the one that has been silent longest is evicted: silent connections keep nobody out.
  *
- *   entered, silent --heard--> last in line again --works--> an answer is being made: it makes place for nobody
+ *   entered, silent --heard--> last in line again --works--> an answer is being made: it is never evicted
  *
  * All on the server's one thread. */
 #ifndef LAPSE_NET_VISITORS_H
@@ -15,15 +15,16 @@
 #include "base/result.h"
 #include "net/peer_network.h"
 
-/* What the server must take beyond `max`: connections that make place are gone only when it looks at them again. */
+/* How many connections the server must allow beyond `max`: an evicted one is gone only when the server next looks at
+ * it. */
 #define VISITORS_LEAVING 64u
 
 struct visitor;
 TAILQ_HEAD(visitor_queue, visitor);
 
-/* Those who may have to make place, or those who are answered. */
+/* Either the connections that may be evicted, or those that are being answered. */
 struct visitor_crowd {
-    struct visitor_queue all; /* heard of longest ago first */
+    struct visitor_queue all; /* the longest silent first */
     uint32_t n, max;
     uint32_t by_network[PEER_NETWORKS];
 };
@@ -32,18 +33,19 @@ struct visitors {
     struct visitor_crowd waiting, working;
 };
 
-/* `max_working`: beside `max`; 0 where answers are made at once. */
+/* `max_working` is in addition to `max`; 0 if answers are made at once. */
 void visitors_init(struct visitors *visitors, uint32_t max, uint32_t max_working);
-/* The socket stays the server's: who makes place has it shut down, which the server takes for the client's end. */
+/* The server still owns the socket. An evicted connection's socket is shut down, which the server sees as the client
+ * closing it. */
 struct visitor *visitors_enter(struct visitors *visitors, int socket);
-/* It has asked for something. */
+/* The client has sent a request. */
 void visitors_heard(struct visitors *visitors, struct visitor *visitor);
-/* An answer is being made, which takes a while, and must reach it. False: too many are at work, or too many of its
- * network. It is over with visitors_heard(), or when it leaves. */
+/* Protects a connection from eviction while a slow answer is being made for it, until visitors_heard() or until it
+ * leaves. Returns false if too many are being answered, in all or for its network, or if it is already evicted. */
 bool visitors_work(struct visitors *visitors, struct visitor *visitor) LAPSE_MUST_USE;
-/* Whose network it is of. */
+/* Returns the client's network. */
 uint32_t visitor_network(const struct visitor *visitor);
-/* Whether there is still somebody to answer to. */
+/* Whether the client is still connected. */
 bool visitor_is_there(const struct visitor *visitor);
 void visitors_leave(struct visitors *visitors, struct visitor *visitor);
 

@@ -1,5 +1,5 @@
-/* A node's certificate, key, authorities and deny list: read at the start, and again whenever their files have changed or
- * somebody asks for it. What can't be used never takes the place of what works. On the core loop's thread. */
+/* A node's certificate, key, authorities and deny list: read at the start, and again whenever their files have changed
+ * or somebody asks for it. Unusable files never replace working ones. On the core loop's thread. */
 #ifndef LAPSE_NODE_CERTIFICATES_H
 #define LAPSE_NODE_CERTIFICATES_H
 
@@ -9,7 +9,7 @@
 /* New connections are to use `identity` (borrowed), and those that don't verify any more are to end. */
 typedef void (*certificates_renewed_cb)(void *arg, struct tls_identity *identity);
 
-/* Its owner keeps it where it is, until the loop has run out after _close. */
+/* The struct must not move or be freed until the loop has ended after _close. */
 struct certificates {
     const struct config *config; /* says which files */
     struct tls_identity *identity;
@@ -24,7 +24,7 @@ struct tls_files certificates_files(const struct config *config);
 lapse_result certificates_open(struct certificates *certificates, uv_loop_t *loop, const struct config *config,
                                certificates_renewed_cb renewed, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reads the files that `fresh` names, changed or not. They are the ones to watch from then on, so the caller's own
- * configuration has to name them, too. On failure all is as before. */
+ * configuration has to name them, too. On failure nothing changes. */
 lapse_result certificates_reload(struct certificates *certificates, const struct config *fresh,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* No callback follows; `identity` stays until _free. */

@@ -1,11 +1,11 @@
 /* POST /access/v1/evaluation on a node (AuthZEN; proto/api/authzen.h): what Grants.Check answers, for programs that
- * speak that.
+ * speak AuthZEN.
  *
  *   body read --> core_ask(CORE_EVALUATE), connection suspended
  *             --a quorum--> answered on the core loop --> connection resumed, answer sent
  *
- * Nobody who asks is authenticated, and everybody may ask about anybody: off unless the configuration says otherwise,
- * and then on loopback only, and not for web pages. */
+ * Callers are not authenticated, and anybody may ask about anybody. So it is off unless the configuration enables it,
+ * and then served on loopback only, and not to web pages. */
 #ifndef LAPSE_NODE_HTTP_EVALUATION_H
 #define LAPSE_NODE_HTTP_EVALUATION_H
 
@@ -15,11 +15,11 @@
 
 struct http_evaluator;
 
-/* `hosts`: names by which programs may call, beside those of loopback (local_http.h); copied. */
+/* `hosts`: names by which programs may call, besides those of loopback (local_http.h); copied. */
 struct http_evaluator *http_evaluator_new(struct core *core, const char *hosts);
-/* Any thread, before the core is closed: no question goes to the core any more; those that have gone are answered. */
+/* Any thread, before the core is closed: sends no more questions to the core; those already sent are still answered. */
 void http_evaluator_close(struct http_evaluator *evaluator);
-/* All questions are answered, and the server is stopped. Accepts NULL. */
+/* Call it when all questions are answered and the server is stopped. Accepts NULL. */
 void http_evaluator_free(struct http_evaluator *evaluator);
 
 /* A part of a request to AUTHZEN_PATH, as libmicrohttpd hands it over; `*state` is NULL at first. */

@@ -1,4 +1,4 @@
-/* The program: which subcommand is meant, and what its failures are called. */
+/* The program's entry: picks the subcommand, and maps failures to exit codes. */
 #include "node/lapsed.h"
 
 #include <stdio.h>

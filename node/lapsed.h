@@ -8,10 +8,11 @@
 int lapsed_exit_code(enum lapse_code code);
 /* Says on standard error what went wrong and returns its exit code. */
 int lapsed_fail(const struct lapse_error *error);
-/* The same for wrong use, with the way to the help of `command` (NULL: the program's own): EX_USAGE. */
+/* The same for a usage error; also says how to get the help of `command` (NULL: the program's own). Returns
+ * EX_USAGE. */
 int lapsed_misused(const char *command, const struct lapse_error *error);
 
-/* The subcommands. `args` stand behind the command's name. */
+/* The subcommands. `args` are the arguments after the command's name. */
 int lapsed_init(int n, char **args);
 int lapsed_join(int n, char **args);
 int lapsed_verify(int n, char **args);
@@ -19,21 +20,21 @@ int lapsed_inspect(int n, char **args);
 int lapsed_moved(int n, char **args);
 int lapsed_restore(int n, char **args);
 int lapsed_recover(int n, char **args);
-/* Without a subcommand: the daemon, and what looks at its configuration. */
+/* Without a subcommand: the daemon, and the options that inspect its configuration. */
 int lapsed_run(int n, char **args);
 extern const char lapsed_init_help[], lapsed_join_help[], lapsed_verify_help[], lapsed_inspect_help[],
     lapsed_moved_help[], lapsed_restore_help[], lapsed_recover_help[], lapsed_run_help[];
 
-/* What is done once the node serves; the node is stopped when it fails. */
+/* Called once the node serves; if it fails, the node is stopped. */
 typedef lapse_result (*lapsed_serving_cb)(void *arg, struct node *node, struct lapse_error *error);
 
-/* The configuration again, from where it came, and checked. `fresh` is untouched on failure. */
+/* Reads the configuration again from its sources, and checks it. `fresh` is untouched on failure. */
 typedef lapse_result (*lapsed_reload_cb)(void *arg, struct config *fresh, struct lapse_error *error);
 
 struct lapsed_service {
     const struct config *config;
     lapsed_reload_cb reload;   /* on SIGHUP; NULL: only certificates are read anew */
-    bool core_dumps;           /* only where no secrets are */
+    bool core_dumps;           /* only where there are no secrets */
     lapsed_serving_cb serving; /* may be NULL */
     void *arg;
 };
@@ -41,7 +42,7 @@ struct lapsed_service {
 int lapsed_serve(const struct lapsed_service *service);
 
 /* Whether a node can begin with these settings, or go on with them, as far as can be said without its data directory:
- * config_check, and all files that they name are read. The message is the start's. */
+ * config_check, and all files that they name are read. The error message is the one that a start would give. */
 lapse_result lapsed_check(const struct config *config, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* `lapsed --dev`. `dir` NULL: a fresh directory. `flags` are settings that override the generated ones. */

@@ -13,7 +13,7 @@ struct arg_flag {
 
 /* Arguments that no flag took, for config_load. */
 struct arg_rest {
-    char **args; /* the caller's, room for all */
+    char **args; /* owned by the caller, with room for all arguments */
     int n;
 };
 

@@ -1,4 +1,4 @@
-/* `lapsed` without a subcommand: what is asked of the configuration, and the daemon itself. */
+/* `lapsed` without a subcommand: the options that inspect the configuration, and the daemon itself. */
 #include "node/lapsed.h"
 
 #include <errno.h>

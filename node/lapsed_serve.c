@@ -1,4 +1,4 @@
-/* From a checked configuration to an exit code: the process is made fit, the node runs, the node ends.
+/* From a checked configuration to an exit code: the process is prepared, the node runs, the node ends.
  *
  *   harden -> signals -> node_start -> READY=1 -> node_wait -> node_free */
 #include "node/lapsed.h"
@@ -118,7 +118,7 @@ int lapsed_serve(const struct lapsed_service *service)
     signals_start();
     log_queue_start();
     lapse_result result = node_start(&config, &node, &error);
-    /* What a failed start has begun is not taken apart again, and its threads may still run: no exit handlers. */
+    /* A failed start is not undone, and its threads may still run: so no exit handlers. */
     if (!lapse_is_ok(result))
         _exit(report_end(result, &error));
     struct running running = {service, node};

@@ -7,7 +7,7 @@
  *
  * A disk that hangs would hold all of it up: the process is ended without it, at the latest after EXIT_MS_MAX.
  *
- * The order matters: as long as an edge has a question at the core, both must be there to meet its answer. */
+ * The order matters: as long as an edge has a question at the core, both must be there until it is answered. */
 #include "node/node.h"
 
 #include <stdio.h>

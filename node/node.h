@@ -16,13 +16,13 @@ void node_ports(const struct node *node, struct node_ports *ports);
 /* Asks for a clean stop: leadership handed over, calls finished or refused, files closed. Any thread, also after the
  * end. */
 void node_stop(struct node *node);
-/* SIGHUP: takes over what can change while it runs of `fresh`, a checked configuration (copied), and reads certificates
- * and the deny list anew, changed or not. All or nothing, some moments later; log and systemd are told. Any thread, also
- * after the end. */
+/* SIGHUP: applies those settings of `fresh`, a checked configuration (copied), that can change while the node runs, and
+ * reads certificates and the deny list anew, changed or not. All or nothing, some moments later; log and systemd are
+ * told. Any thread, also after the end. */
 void node_reload(struct node *node, const struct config *fresh);
 /* Waits for the end. OK after node_stop; otherwise why the node had to end. */
 lapse_result node_wait(struct node *node, struct lapse_error *error) LAPSE_MUST_USE;
-/* After node_wait. Not part of it, since until then a signal may still call node_stop. Accepts NULL. */
+/* Call it after node_wait. It is separate because until then a signal may still call node_stop. Accepts NULL. */
 void node_free(struct node *node);
 /* Whether the node serves linearizable calls (a quorum answered lately). */
 bool node_is_ready(const struct node *node);
@@ -30,7 +30,7 @@ bool node_is_ready(const struct node *node);
  * own making. Any thread but the node's; waits up to 5 s for the commit. UNAVAILABLE when there was none in time. */
 lapse_result node_seed_roles(struct node *node, const char *member, uint32_t roles,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Likewise: this machine's clock is right, however long the cluster was down. */
+/* Likewise declares that this machine's clock is right, however long the cluster was down. */
 lapse_result node_seed_time(struct node *node, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

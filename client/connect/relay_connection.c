@@ -51,7 +51,7 @@ static void refuse(struct relay_connection *connection, const char *sqlstate, co
     struct buf out;
     const struct pg_complaint complaint = {.severity = "FATAL", .sqlstate = sqlstate, .message = message};
     buf_init(&out, PG_OPENING_MAX);
-    /* What can't be written is for somebody who is gone. */
+    /* If the write fails, the client is gone anyway. */
     if (!connection->is_cancel && lapse_is_ok(pg_write_complaint(&out, &complaint)))
         (void)!lapse_is_ok(stream_write(connection->client, buf_slice(&out)));
     buf_free(&out);

@@ -58,7 +58,7 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
     return view;
 }
 
-/* Lets checks that begin now decide from the guard's present state. What the cache has dropped is out of their sight
+/* Lets checks that begin now decide from the guard's present state. They stop seeing entries that the cache has dropped
  * before the guard says anything more to the cluster. */
 void guard_publish(struct lapse_guard *guard)
 {

@@ -176,7 +176,7 @@ static uint8_t *put_list(uint8_t *at, const char *const *texts, size_t n)
     return at;
 }
 
-/* Who asked for the grant, and so may have its token; "" when that is its subject, or there is no token. */
+/* Returns the grant's requester, who may have its token; "" when that is its subject, or there is no token. */
 static const char *requester_of(const struct lapse_grant *grant, struct lapse_bytes token)
 {
     return token.len == 0 || strcmp(grant->requester, grant->subject) == 0 ? "" : grant->requester;

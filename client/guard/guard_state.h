@@ -78,7 +78,7 @@ void guard_state_pong(struct guard_state *state, uint64_t sequence, uint32_t ttl
  * event within one, another epoch without a resync): nothing has changed; end the stream. */
 bool guard_state_event(struct guard_state *state, uint64_t epoch, uint64_t revision);
 bool guard_state_progress(struct guard_state *state, uint64_t epoch, uint64_t revision);
-/* What is in the cache goes on being decided from until the snapshot is complete, and then the new one replaces it. */
+/* Checks keep using the old cache until the snapshot is complete; then the new cache replaces it. */
 void guard_state_resync(struct guard_state *state);
 bool guard_state_snapshot_end(struct guard_state *state, uint64_t epoch, uint64_t revision);
 /* The audit chain's hash behind a revision, 32 bytes: kept if that is what is known. */

@@ -26,7 +26,7 @@ static bool share_take(const struct guard_entry *entry)
     return false;
 }
 
-/* What there is to know of the grant after the reading has ended. */
+/* The grant's data that is still needed after the read has ended. */
 struct wanted {
     struct grant_id grant;
     int64_t deadline_ms;

@@ -542,7 +542,7 @@ struct lapse_open_args {
         signature; /* lapse_epoch_start.signature; empty: enforcement points don't follow by themselves */
 };
 
-/* Everybody is served again. Who calls it says that the nodes of the cluster before are off. By an operator.
+/* Everybody is served again. The caller thereby confirms that the previous cluster's nodes are off. By an operator.
  * FAILED_PRECONDITION: it is open. */
 lapse_result lapse_open(struct lapse_client *client, const struct lapse_open_args *args, uint32_t timeout_ms,
                         struct lapse_roles_change *result, struct lapse_error *error) LAPSE_MUST_USE;

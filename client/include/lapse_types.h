@@ -411,7 +411,7 @@ struct lapse_workload_rule {
     bool new_key, outlives_token;
 };
 
-/* Who says who somebody is: an OpenID provider. */
+/* An issuer of identities: an OpenID provider. */
 struct lapse_issuer {
     const char *name, *url, *client_id, *description;
     struct lapse_person_rule person;

@@ -1,5 +1,5 @@
-/* What a point keeps of the cluster's history, so that a cluster which has lost or changed it is found out by the next
- * process, too. Two files of one line:
+/* A point saves what it knows of the cluster's history, so that its next process, too, detects a cluster that has lost
+ * or changed that history. Two files of one line:
  *
  *   audit-head.json   the newest signed head of the audit log that it was told, as an export has it (client/text/audit_line.h):
  *                     it can be given to `lapse audit verify --head`

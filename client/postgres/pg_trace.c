@@ -49,7 +49,7 @@ enum step_kind {
     STEP_COPY_END, /* has no answer of its own */
 };
 
-/* What the client has sent and the server has not answered. */
+/* A message that the client has sent and the server has not answered yet. */
 struct step {
     enum step_kind kind;
     struct text *text;    /* QUERY, PARSE */

@@ -17,7 +17,7 @@ struct door_answer {
     char said[DOOR_SAID_SIZE]; /* by the door, for people */
 };
 
-/* Who the prober is, and what it shows where a door wants to see a certificate. */
+/* The prober's identity, and the certificate that it presents when a door asks for one. */
 struct door_identity {
     const char *certificate, *key, *authorities;
     char principal[LIMIT_PRINCIPAL + 1]; /* by the certificate */

@@ -406,8 +406,8 @@ static int64_t lateness_us(struct round *round, bool is_new, int64_t began_us)
     return is_promised(round, &seen, is_new) ? began_us - seen.answered_us - grace_us : 0;
 }
 
-/* Who comes after the end has to hear Lapse's refusal: an answer that doesn't come in time may be "come in". A kept connection
- * may also be closed. */
+/* A client that connects after the end must get Lapse's refusal: an answer that doesn't come in time may be "come in".
+ * A kept connection may also be closed. */
 static bool is_unclear(const struct round *round, bool is_new, int64_t began_us, const struct door_answer *answer)
 {
     const bool is_timeout = clock_boot_us() - began_us >= (round->door->timeout_ms - 1) * 1000ll;

@@ -56,7 +56,8 @@ void provisioner_config_take_live(struct provisioner_config *config, struct prov
  * what to write into the file. */
 lapse_result provisioner_account_of(const struct provisioner_database *database, const char *subject,
                                     char out[LIMIT_PROVISIONER_NAME + 1], struct lapse_error *error) LAPSE_MUST_USE;
-/* Whose account it is, in the other direction. False: it is nobody's who could have a grant. */
+/* The reverse: finds the subject that an account belongs to. Returns false if it belongs to nobody who could have a
+ * grant. */
 bool provisioner_subject_of(const struct provisioner_database *database, const char *account,
                             char out[LIMIT_SUBJECT + 1]);
 /* Whether the file says whose it is, by a line account.NAME. */

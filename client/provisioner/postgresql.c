@@ -235,8 +235,8 @@ static lapse_result check_is_free(struct server *server, const struct server_acc
     return has_it ? server_refuse_role(access, error) : result;
 }
 
-/* An account with other rights may be an application's, whatever the grant calls it, and so may one that is at work without
- * any. What people leave behind is theirs, so tables count only while somebody is connected. */
+/* An account with other rights may be an application's, whatever the grant calls it, and so may one that is at work
+ * without any. People still own the tables that they leave behind, so tables count only while somebody is connected. */
 #define HAS_OTHER_RIGHTS                                                                                               \
     "(a.rolcreaterole OR a.rolcreatedb OR a.rolreplication OR a.rolbypassrls OR EXISTS (SELECT FROM pg_auth_members "  \
     "m JOIN pg_roles g ON g.oid = m.grantor WHERE m.member = a.oid AND g.rolname <> current_user) OR EXISTS (SELECT "  \
@@ -473,7 +473,7 @@ static lapse_result find_other_servers(struct server *server, struct faults *fau
     return lapse_is_ok(result) ? report_each(server, pg_pooler, process, "", "", faults, error) : result;
 }
 
-/* Who works as a role may give it a password, with which they log in as the role itself. */
+/* A user who works as a role can give it a password, and then log in as the role itself. */
 static const char open_roles[] =
     "SELECT format('whoever had the role %I may log in as it: ALTER ROLE %I NOLOGIN', rolname, rolname) FROM pg_roles "
     "WHERE rolname = ANY ($1::text[]) AND rolcanlogin AND (rolvaliduntil IS NULL OR rolvaliduntil > now())";
@@ -517,7 +517,8 @@ static const char left_behind[] =
     "g.rolname, a.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.grantor JOIN pg_roles g ON g.oid = "
     "m.roleid JOIN pg_roles a ON a.oid = m.member WHERE r.rolname = ANY ($1::text[])";
 
-/* Who works as a table's owner may give rights for it away, which stay. To everybody counts while the account can connect. */
+/* A user who works as a table's owner can grant rights on it, and those remain. A grant to PUBLIC counts while the
+ * account can connect. */
 static const char given_away[] =
     "SELECT DISTINCT format('%I has given away rights for %s: REVOKE ALL ON %s FROM %s', r.rolname, t.id::regclass, "
     "t.id::regclass, CASE x.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(a.rolname) END) FROM pg_roles a, pg_roles r, "

@@ -64,7 +64,7 @@ struct server_kind {
      * concerns all, such as another server that nobody looks after. NOT_FOUND: the account is gone, or has another name. */
     lapse_result (*elsewhere)(struct server *server, const struct server_access *access, server_fault_cb each,
                               void *arg, struct lapse_error *error);
-    /* Who has a role that this provisioner may have given. */
+    /* Lists the accounts that have a role which this provisioner may have granted. */
     lapse_result (*list)(struct server *server, server_access_cb each, void *arg, struct lapse_error *error);
     /* What would keep the provisioner from doing its work there, as sentences that say what to do. */
     lapse_result (*check)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);

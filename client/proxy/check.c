@@ -61,7 +61,8 @@ static const char *const of_role[] = {
     " from pg_auth_members m join pg_roles r on r.oid = m.roleid, to_jsonb(m) j where r.rolname = $1 and $2 <> ''"
     " and coalesce((j->>'set_option')::bool or (j->>'inherit_option')::bool, true)",
 };
-/* What somebody creates as role $1 stays when their access has ended: right for an action that is meant to create. */
+/* Objects created as role $1 remain when their creator's access has ended. That is right for an action that is meant to
+ * create. */
 static const char *const of_what_stays[] = {
     "select 'what is created as ' || $1 || ' stays, in ' || string_agg(place, ', ') ||"
     " ': unless its action is meant to create, REVOKE CREATE there from it and from PUBLIC'"

@@ -59,7 +59,7 @@ static void on_grant(void *point, const struct lapse_grant *grant)
 
 /* ---- Databases */
 
-/* What an earlier proxy had left behind is ended when each watchdog has reached its server. */
+/* The sessions that an earlier proxy left behind have been ended once each watchdog has reached its server. */
 static void look_whether_settled(struct proxy *proxy)
 {
     const char *trouble;

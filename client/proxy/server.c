@@ -84,8 +84,9 @@ static void add_place(struct parameters *parameters, const struct proxy_database
 
 /* ---- How */
 
-/* Of the proxy's own connections: whatever has been set for the database or the role is meant for people. Who is
- * serializable may wait for others' transactions before a SELECT begins, and a COMMIT for a standby that is gone. */
+/* Settings for the proxy's own connections: whatever has been set for the database or the role is meant for people. A
+ * serializable transaction may wait for other transactions before a SELECT begins, and a COMMIT may wait for a standby
+ * that is gone. */
 static const struct proxy_setting own[] = {{"search_path", "pg_catalog"},
                                            {"statement_timeout", "0"},
                                            {"lock_timeout", "0"},

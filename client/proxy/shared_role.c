@@ -45,7 +45,7 @@ static const char reset[] = "begin read write; set local lock_timeout = '3s'; do
                             " alter role current_user reset all;"
                             " alter role current_user in database %s reset all; commit%c";
 
-/* Who has changed them in a transaction that stays open would keep everybody else out. */
+/* A session that has changed them in a transaction that stays open would keep everybody else out. */
 static const char end_who_holds_them[] =
     "rollback; do $$begin perform pg_terminate_backend(a.pid, 1000) from pg_locks l join pg_stat_activity a using (pid)"
     " where l.relation = 'pg_db_role_setting'::regclass and l.mode = 'RowExclusiveLock' and a.usename = current_user"

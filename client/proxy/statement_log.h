@@ -4,11 +4,12 @@
  *    "application":"psql","grant":"01J...","statement":"select $1","us":180,"result":"SELECT 1","missing":["values"]}
  *
  * The digest of a session's own lines goes into its end in the audit log, so that nobody can change or remove them
- * unseen; and with it how much isn't in them. What can't be written ends the session: who fills the disk must not go on
+ * unseen; and with it how much isn't in them. A failed write ends the session: a user who fills the disk must not go on
  * unseen. Nobody is let in meanwhile.
  *
- * Each person has a share of the file that grows with time. Who has used half of it has the same statement again and
- * again counted ("again", of the line before), and who has used all of it every statement ("skipped"). */
+ * Each person has a share of the file that grows with time. Once a person has used half of it, repeats of the same
+ * statement are only counted ("again", of the line before). Once all of it is used, every statement is only counted
+ * ("skipped"). */
 #ifndef LAPSE_CLIENT_PROXY_STATEMENT_LOG_H
 #define LAPSE_CLIENT_PROXY_STATEMENT_LOG_H
 

@@ -21,14 +21,14 @@ struct grpc_connection {
     struct h2 h2; /* first */
     const struct grpc_method *methods;
     size_t n_methods;
-    struct grpc_server_limits limits; /* zeros replaced */
+    struct grpc_server_limits limits; /* zeros replaced by defaults */
     struct grpc_server_handler handler;
     void *owner;
     struct grpc_call *calls;    /* all */
-    struct grpc_call *writable; /* to be told in the next turn */
+    struct grpc_call *writable; /* calls that get on_writable in the next turn */
     uint32_t n_calls;
     size_t queued_bytes; /* in all outboxes */
-    uint64_t body_bytes; /* of requests in plain HTTP that aren't complete */
+    uint64_t body_bytes; /* of plain HTTP requests that aren't complete yet */
     int64_t opened_ms;
     int64_t shutdown_at_ms; /* INT64_MAX: not shutting down */
     bool settled;           /* the client's first SETTINGS arrived */
@@ -46,25 +46,25 @@ struct grpc_call {
     /* What the headers said. */
     bool is_post : 1, is_get : 1, is_grpc : 1, has_te : 1;
     bool bad_encoding : 1, bad_timeout : 1, flagged : 1;
-    /* How far the request is. */
+    /* Progress of the request. */
     bool headers_done : 1, request_done : 1, has_message : 1;
-    /* How far the answer is. */
+    /* Progress of the answer. */
     bool answering : 1, deferred : 1, finished : 1;
     bool reset_after : 1; /* the client need not go on sending */
-    bool app_knows : 1;   /* it is owed an on_close */
+    bool app_knows : 1;   /* the application must get an on_close */
     bool wants_writable : 1, in_writable : 1;
     int64_t begun_ms;
     int64_t admitted_us; /* when handler.admit was asked; 0: it was not */
-    int64_t message_ms;  /* when the message that is not complete yet began */
-    int64_t progress_ms; /* when something of the answer last left */
+    int64_t message_ms;  /* when the incomplete message began */
+    int64_t progress_ms; /* when bytes of the answer were last sent */
     int64_t deadline_ms; /* INT64_MAX: none */
     struct grpc_inbox inbox;
     struct grpc_outbox outbox;
-    struct grpc_http *http; /* grpc_http.h; NULL: the call is gRPC's */
+    struct grpc_http *http; /* grpc_http.h; NULL: it is a gRPC call */
     enum lapse_code status;
     char *status_text;             /* percent-encoded; NULL: none */
-    int64_t waited_ms;             /* for a turn, as the application says */
-    char id[LIMIT_REQUEST_ID + 1]; /* "": neither side has said it, and nobody has asked */
+    int64_t waited_ms;             /* how long it waited for its turn, as reported by the application */
+    char id[LIMIT_REQUEST_ID + 1]; /* "": neither side has set it, and it has not been generated yet */
 };
 
 struct grpc_call *grpc_call_new(struct grpc_connection *connection, int32_t stream_id);
@@ -80,7 +80,7 @@ void grpc_call_on_half_close(struct grpc_call *call);
 /* Output, for nghttp2's callbacks. */
 void grpc_call_on_data_sent(struct grpc_call *call, size_t len);
 
-/* For grpc_http.c, which does the same in another form. */
+/* For grpc_http.c, which does the same for plain HTTP. */
 const struct grpc_method *grpc_call_find_method(const struct grpc_connection *connection, struct slice path);
 void grpc_call_refuse_message(struct grpc_call *call, enum lapse_code code, const char *message);
 /* Takes over the caller's reference; as grpc_call_send, but nothing is sent yet. */
@@ -93,7 +93,8 @@ void grpc_call_continue(struct grpc_call *call);
 /* Drops what is queued. */
 void grpc_call_clear(struct grpc_call *call);
 
-/* When something is due on this call, and acting on it. False when the connection had to be ended. */
+/* The first returns when something is next due on this call. The second acts on it, and returns false if it had to end
+ * the connection. */
 int64_t grpc_call_due_ms(const struct grpc_call *call);
 bool grpc_call_act(struct grpc_call *call, int64_t now_ms);
 

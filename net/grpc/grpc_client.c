@@ -1,5 +1,5 @@
 /* The client's connection. Requests live in grpc_request.c; here are HTTP/2's callbacks, the deadlines of all requests
- * under one timer, and keepalive: with calls open, silence is answered with a PING, and an unanswered PING ends the
+ * under one timer, and keepalive: with calls open, a silent server is sent a PING, and an unanswered PING ends the
  * connection. */
 #include "net/grpc/grpc_client.h"
 

@@ -14,7 +14,7 @@ struct grpc_channel_handler {
     void (*on_open)(struct grpc_channel *channel, const struct stream_peer *peer);
     /* The server is going away: no new calls here (GOAWAY). */
     void (*on_goaway)(struct grpc_channel *channel);
-    /* Last callback; every call was ended before with UNAVAILABLE. Freed when this returns. */
+    /* Last callback; every call has already ended with UNAVAILABLE. Freed when this returns. */
     void (*on_close)(struct grpc_channel *channel, const struct lapse_error *why);
 };
 
@@ -31,7 +31,7 @@ struct grpc_channel_options {
     const char *authority;         /* ":authority", for example "127.0.0.1:7400"; copied */
     const char *flag;              /* a key of metadata that goes with every call; NULL: none. Static */
     uint32_t message_in_max;       /* 0: LIMIT_MESSAGE_OUT + some */
-    uint32_t keepalive_ms;         /* PING when nothing was received for so long while calls are open; 0: 2000 */
+    uint32_t keepalive_ms;         /* PING when nothing was received for this long while calls are open; 0: 2000 */
     uint32_t keepalive_timeout_ms; /* 0: 2000; then the connection is closed */
 };
 
@@ -43,9 +43,9 @@ void *grpc_channel_owner(const struct grpc_channel *channel);
 bool grpc_channel_is_ready(const struct grpc_channel *channel); /* open, no GOAWAY, below the server's stream limit */
 void grpc_channel_close(struct grpc_channel *channel);
 
-/* Starts a call. `trace`: the id by which the server is to know it (grpc_trace.h); NULL: none. `timeout_ms` < 0: none; it is sent as grpc-timeout and kept here, too. With `more` the request side
- * stays open for grpc_request_send. UNAVAILABLE when the channel is not ready (no callback then). Messages are copied.
- */
+/* Starts a call. `trace`: the call's id for the server (grpc_trace.h); NULL: none. `timeout_ms` < 0: none; it is sent
+ * as grpc-timeout and kept here, too. With `more` the request side stays open for grpc_request_send. UNAVAILABLE when
+ * the channel is not ready (no callback then). Messages are copied. */
 lapse_result grpc_channel_call(struct grpc_channel *channel, const char *path, const char *trace, struct slice message,
                                bool more, int64_t timeout_ms, const struct grpc_request_handler *handler, void *owner,
                                struct grpc_request **request) LAPSE_MUST_USE;
@@ -57,7 +57,7 @@ void grpc_request_cancel(struct grpc_request *request);
 /* Flow control by the reader: while paused, messages wait at the sender. */
 void grpc_request_pause(struct grpc_request *request, bool paused);
 void *grpc_request_owner(const struct grpc_request *request);
-/* By which the server knows the call, as soon as it has begun to answer; NULL: it hasn't, or didn't say. */
+/* Returns the server's id for the call, once the server has begun to answer. NULL: it hasn't yet, or sent no id. */
 const char *grpc_request_id(const struct grpc_request *request);
 
 #endif

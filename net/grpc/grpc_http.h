@@ -1,8 +1,8 @@
 /* Inside of the server: a call that came as plain HTTP, from its headers to the end of its answer (grpc_transcoder.h).
- * grpc_call.c owns the call and asks here wherever gRPC's own form ends.
+ * grpc_call.c owns the call and calls this file wherever plain HTTP differs from gRPC.
  *
  * A unary answer begins with its status, so its message waits in the outbox until the call is finished. A stream begins
- * with its first message; ends it before, its status is HTTP's. */
+ * with its first message; if it ends before that, its status is sent as the HTTP status. */
 #ifndef LAPSE_NET_GRPC_GRPC_HTTP_H
 #define LAPSE_NET_GRPC_GRPC_HTTP_H
 
@@ -12,21 +12,21 @@
 struct grpc_http {
     struct grpc_http_request request;
     struct buf body;
-    int64_t alive_ms;    /* a stream: when to look whether it is idle */
+    int64_t alive_ms;    /* for a stream: when to check whether it is idle */
     max_align_t state[]; /* the transcoder's */
 };
 
-/* While it is open whether the call is gRPC's: the path, when it is not a method's as it stands, and each header that
- * gRPC has no use for. */
+/* Called while it is not yet known whether this is a gRPC call: with the path, if it does not exactly match a method's,
+ * and with each header that gRPC doesn't use. */
 void grpc_http_on_path(struct grpc_call *call, struct slice path);
 void grpc_http_on_header(struct grpc_call *call, struct slice name, struct slice value);
-/* It is gRPC's, or over: forgets what was noted, if anything was. */
+/* The call is a gRPC call, or has ended: forgets anything that was recorded. */
 void grpc_http_forget(struct grpc_call *call);
 
-/* It is not. False: refused. */
+/* The call is plain HTTP. Returns false if it was refused. */
 bool grpc_http_begin(struct grpc_call *call);
 void grpc_http_on_data(struct grpc_call *call, struct slice bytes);
-/* The request is complete: its message stands in the inbox. False: refused. */
+/* The request is complete: puts its message into the inbox. Returns false if the call was refused. */
 bool grpc_http_read(struct grpc_call *call);
 
 /* As grpc_call_send. */

@@ -1,4 +1,4 @@
-/* One call's incoming bytes, cut into messages. A length is judged before anything is kept for it. */
+/* One call's incoming bytes, cut into messages. A message's length is checked before any memory is allocated for it. */
 #ifndef LAPSE_NET_GRPC_GRPC_INBOX_H
 #define LAPSE_NET_GRPC_GRPC_INBOX_H
 
@@ -12,7 +12,7 @@ struct grpc_inbox {
     struct buf body;      /* of the message being received */
 };
 
-/* What a piece of input led to. */
+/* The result of feeding a piece of input. */
 enum grpc_inbox_step {
     GRPC_INBOX_MORE,       /* all input taken; the message isn't complete */
     GRPC_INBOX_MESSAGE,    /* grpc_inbox_message is complete; call grpc_inbox_next before feeding on */

@@ -1,8 +1,9 @@
-/* Messages of one call on their way out: a ring of shared blobs, each sent with gRPC's prefix before it, or without one.
+/* Messages of one call on their way out: a ring of shared blobs, each sent with gRPC's prefix before it, or without
+ * one.
  *
- * nghttp2 asks how much there is to send (`bytes`) and frames it. Then the bytes are written straight from the blobs into
- * the connection's output (grpc_outbox_next, grpc_outbox_consume): an event that goes to thousands of calls is never
- * copied per call before that. A message is dropped from the ring with its last byte. */
+ * nghttp2 asks how much there is to send (`bytes`) and frames it. Then the bytes are written straight from the blobs
+ * into the connection's output (grpc_outbox_next, grpc_outbox_consume): an event that goes to thousands of calls is
+ * never copied per call before that. A message is dropped from the ring with its last byte. */
 #ifndef LAPSE_NET_GRPC_GRPC_OUTBOX_H
 #define LAPSE_NET_GRPC_GRPC_OUTBOX_H
 
@@ -17,7 +18,7 @@ struct grpc_outbox {
     uint32_t capacity; /* of the ring; a power of two */
     uint32_t head;     /* index of the first message */
     uint32_t count;
-    uint32_t sent; /* bytes of the first message with its prefix that are gone */
+    uint32_t sent; /* bytes of the first message, prefix included, that are already sent */
     size_t bytes;  /* left to send, prefixes included */
     bool bare;     /* messages are sent without a prefix; set before the first */
 };

@@ -1,4 +1,4 @@
-/* One request of a client: what the application hears of it, and how an answer is judged (doc/PROTOCOL-HTTP2.md,
+/* One request of a client: the application's callbacks, and how an answer is validated (doc/PROTOCOL-HTTP2.md,
  * "Responses"). */
 #include "net/grpc/grpc_request.h"
 

@@ -17,15 +17,15 @@
 
 struct grpc_channel {
     struct h2 h2;                        /* first */
-    struct grpc_channel_options options; /* zeros replaced; authority is ours */
+    struct grpc_channel_options options; /* zeros replaced by defaults; we own the copy of authority */
     struct grpc_channel_handler handler;
     void *owner;
     struct grpc_request *requests; /* all */
-    struct grpc_request *due;      /* to be looked at in the next turn */
+    struct grpc_request *due;      /* to be handled in the next turn */
     uint32_t n_requests;
     bool goaway; /* the server's */
     bool goaway_told;
-    bool ping_is_late;    /* once more, and the server counts as gone */
+    bool ping_is_late;    /* if it is late once more, the server counts as gone */
     int64_t ping_sent_ms; /* INT64_MAX: none is unanswered */
 };
 
@@ -63,7 +63,7 @@ lapse_result grpc_request_submit(struct grpc_request *request, const char *path,
 void grpc_request_free(struct grpc_request *request);
 /* Ends it with this side's own verdict: resets the stream, calls on_end, frees. Only from the loop. */
 void grpc_request_end(struct grpc_request *request, enum lapse_code code, const char *message);
-/* What the turn owes the application. May free the request. */
+/* Runs the application's callbacks that are due in this turn. May free the request. */
 void grpc_request_on_turn(struct grpc_request *request);
 
 /* Input, in HTTP/2's order. Each may free the request, except on_header. */
@@ -71,7 +71,7 @@ void grpc_request_on_header(struct grpc_request *request, struct slice name, str
 void grpc_request_on_data(struct grpc_request *request, struct slice bytes);
 void grpc_request_on_stream_closed(struct grpc_request *request, uint32_t error_code);
 
-/* A message's bytes left. */
+/* Bytes of a message were sent. */
 void grpc_request_on_data_sent(struct grpc_request *request);
 
 #endif

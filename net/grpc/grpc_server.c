@@ -1,5 +1,5 @@
-/* The server's connection: HTTP/2's callbacks are sorted to their calls, one timer looks after them all, and what the
- * application is to be told later is told in the next turn. */
+/* The server's connection: dispatches HTTP/2's callbacks to their calls, runs one timer for all of them, and runs the
+ * application's deferred callbacks in the next turn. */
 #include "net/grpc/grpc_server.h"
 
 #include <stdatomic.h>

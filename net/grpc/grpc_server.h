@@ -26,7 +26,7 @@ struct grpc_method {
     void (*on_message)(struct grpc_call *call, struct slice message);
     /* Streaming clients only: the client will send no more. */
     void (*on_half_close)(struct grpc_call *call);
-    /* What was queued has been sent and more is wanted (only after grpc_call_send returned false). */
+    /* The queued messages have been sent, and more may be queued (only after grpc_call_send returned false). */
     void (*on_writable)(struct grpc_call *call);
     /* Exactly once for every call for which on_message or on_half_close was called: finished, cancelled by the client,
      * past its deadline, or the connection is gone. The call is freed when this returns. */
@@ -37,15 +37,16 @@ struct grpc_method {
 };
 
 struct grpc_server_limits {
-    uint32_t streams_max;        /* 0: LIMIT_STREAMS_PER_CONNECTION */
-    uint32_t message_in_max;     /* 0: LIMIT_MESSAGE_IN */
-    uint32_t header_bytes_max;   /* 0: LIMIT_HEADER_BYTES */
-    uint32_t frames_per_second;  /* control and empty frames; 0: LIMIT_CONTROL_FRAMES_PER_SECOND */
-    uint32_t resets_per_second;  /* sent or received */
-    uint32_t idle_timeout_ms;    /* no stream open and no frame: 0: 300000 */
-    uint32_t request_timeout_ms; /* headers begun, but not complete: the request, or of a stream of messages the first
-                                  * and each that has begun. 0: LIMIT_REQUEST_MS */
-    uint32_t call_queue_max;     /* bytes a call may have queued before grpc_call_send says false: 0: 64 KiB */
+    uint32_t streams_max;       /* 0: LIMIT_STREAMS_PER_CONNECTION */
+    uint32_t message_in_max;    /* 0: LIMIT_MESSAGE_IN */
+    uint32_t header_bytes_max;  /* 0: LIMIT_HEADER_BYTES */
+    uint32_t frames_per_second; /* control and empty frames; 0: LIMIT_CONTROL_FRAMES_PER_SECOND */
+    uint32_t resets_per_second; /* sent or received */
+    uint32_t idle_timeout_ms;   /* no stream open and no frame: 0: 300000 */
+    /* Time for an incomplete request, from the start of its headers; in a stream of messages, for the first message and
+     * for each that has begun. 0: LIMIT_REQUEST_MS. */
+    uint32_t request_timeout_ms;
+    uint32_t call_queue_max; /* bytes a call may have queued before grpc_call_send says false: 0: 64 KiB */
 };
 
 /* Why the application wants to refuse a call before it begins; see grpc_server_handler.admit. */
@@ -57,10 +58,11 @@ struct grpc_server_handler {
                           struct lapse_error *error);
     /* Last callback; all calls were closed before. The connection is freed when this returns. */
     void (*on_close)(struct grpc_connection *connection, const struct lapse_error *why);
-    /* NULL, or: a call that `admit` was asked about is over, with this status; CANCELLED when the client left before. */
+    /* May be NULL. A call that `admit` was asked about has ended with this status; CANCELLED if the client left
+     * first. */
     void (*on_end)(struct grpc_connection *connection, const struct grpc_method *method, enum lapse_code code,
                    int64_t took_us);
-    /* NULL, or: takes the calls that are not gRPC's. Else they are refused. */
+    /* Handles the calls that are not gRPC. NULL: they are refused. */
     const struct grpc_transcoder *transcoder;
 };
 
@@ -74,8 +76,8 @@ const struct stream_peer *grpc_connection_peer(const struct grpc_connection *con
 /* NULL once it has closed: the connection itself lives until on_close. */
 struct stream *grpc_connection_stream(const struct grpc_connection *connection);
 uint32_t grpc_connection_calls(const struct grpc_connection *connection);
-/* Graceful end: GOAWAY now, new calls refused, closes when the open ones are done or after `grace_ms`. Called again it may
- * shorten that. */
+/* Graceful end: GOAWAY now, new calls refused, closes when the open ones are done or after `grace_ms`. A second call
+ * can shorten that time. */
 void grpc_connection_shutdown(struct grpc_connection *connection, uint32_t grace_ms);
 
 const struct grpc_method *grpc_call_method(const struct grpc_call *call);
@@ -84,24 +86,24 @@ struct grpc_connection *grpc_call_connection(const struct grpc_call *call);
  * DEADLINE_EXCEEDED. */
 int64_t grpc_call_remaining_ms(const struct grpc_call *call);
 bool grpc_call_is_flagged(const struct grpc_call *call);
-/* How much memory an answer takes whose message has so many bytes: more when it doesn't go out as gRPC. */
+/* Returns how much memory an answer with a message of `message_size` bytes takes: more if it is not sent as gRPC. */
 uint64_t grpc_call_answer_size(const struct grpc_call *call, uint64_t message_size);
-/* By which the call is known in logs, and which its answer has as "x-request-id": the trace of the client's traceparent,
- * or a random one, unless the application knows a better one before it answers. */
+/* The call's id, used in logs and sent as "x-request-id" in its answer. It is the trace id of the client's traceparent,
+ * or a random one, unless the application sets another before it answers. */
 const char *grpc_call_id(struct grpc_call *call);
 void grpc_call_set_id(struct grpc_call *call, const char *id);
-/* How long a limit on its caller held the call up: what its answer has as "x-lapse-waited-ms", unless it is 0. Before it
- * is answered. */
+/* Sets how long a limit on its caller delayed the call. Unless it is 0, the answer carries it as "x-lapse-waited-ms".
+ * Call this before answering. */
 void grpc_call_set_waited(struct grpc_call *call, int64_t ms);
 void grpc_call_set_data(struct grpc_call *call, void *data);
 void *grpc_call_data(const struct grpc_call *call);
 
 /* Queues one message (takes its own reference of the blob: shared, not copied; a fan-out of one event to many calls
- * costs no copies). True while more may be queued; false when the queue is full now: wait for on_writable. A message
- * given is always queued, the caller stops at false. No-op on a call that ended. */
+ * costs no copies). True while more may be queued; false when the queue is full now: wait for on_writable. The message
+ * is always queued; the caller must stop after false. No-op on a call that ended. */
 bool grpc_call_send(struct grpc_call *call, struct blob *message);
 /* Sends what is queued now, not in the connection's next turn. Only from the loop, outside of all callbacks of the
- * connection; callbacks may run, and the call may be gone behind it. */
+ * connection; callbacks may run, and the call may have been freed when this returns. */
 void grpc_call_flush(struct grpc_call *call);
 /* Ends the call with a status and, if not OK, a message (percent-encoded in the trailers). Messages queued before go
  * out first. Once. */

@@ -1,4 +1,4 @@
-/* By which id a call is known to both sides and to whoever stands between them: W3C's trace context
+/* The id by which both sides, and any proxy between them, know a call: W3C's trace context
  * (https://www.w3.org/TR/trace-context/) on its way in, "x-request-id" on the way back. */
 #ifndef LAPSE_NET_GRPC_GRPC_TRACE_H
 #define LAPSE_NET_GRPC_GRPC_TRACE_H
@@ -13,10 +13,11 @@
 #define GRPC_TRACE_ID_SIZE 33
 void grpc_trace_make(char id[GRPC_TRACE_ID_SIZE]);
 
-/* What a client sends for a trace that begins with this call, and that nobody records. */
+/* The traceparent that a client sends for a new, unsampled trace that begins with this call. */
 #define GRPC_TRACEPARENT_SIZE 56
 void grpc_trace_format(const char id[GRPC_TRACE_ID_SIZE], char text[GRPC_TRACEPARENT_SIZE]);
-/* Its trace, also in a later version of the format. False: malformed, and to be ignored. */
+/* Extracts the trace id, also from a later version of the format. Returns false if the text is malformed and must be
+ * ignored. */
 bool grpc_trace_parse(struct slice text, char id[GRPC_TRACE_ID_SIZE]);
 
 #endif

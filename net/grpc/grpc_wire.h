@@ -17,8 +17,8 @@ void grpc_timeout_format(int64_t ms, char text[GRPC_TIMEOUT_TEXT_SIZE]);
 /* Percent-encodes everything but printable ASCII and the percent sign; cut at a whole character when `size` (with the
  * NUL) is too small. Returns the length. */
 size_t grpc_message_encode(const char *message, char *out, size_t size);
-/* The inverse, for messages of others: what isn't %XX stays as it is, and what isn't text afterwards becomes '?'. Cut
- * to `size`. */
+/* The inverse, for received messages: what isn't %XX stays as it is, and what isn't text afterwards becomes '?'. Cut to
+ * `size`. */
 void grpc_message_decode(struct slice encoded, char *out, size_t size);
 
 /* "0" to "16" exactly; false otherwise. */
@@ -27,8 +27,8 @@ bool grpc_status_parse(struct slice text, enum lapse_code *code);
 /* application/grpc, application/grpc+proto, either with parameters. */
 bool grpc_content_type_is_ours(struct slice value);
 
-/* What a client makes of an answer that isn't gRPC's (doc/http-grpc-status-mapping.md) and of a stream's reset
- * (doc/PROTOCOL-HTTP2.md). */
+/* The code that a client reports for an answer that isn't gRPC (doc/http-grpc-status-mapping.md), and for a stream's
+ * reset (doc/PROTOCOL-HTTP2.md). */
 enum lapse_code grpc_code_of_http(unsigned status);
 enum lapse_code grpc_code_of_reset(uint32_t h2_error);
 

@@ -1,10 +1,10 @@
-/* Where the cost of a hostile peer is bounded on this layer: every frame that asks for work but carries no message
- * (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA, unknown types) takes from one budget, every stream reset from
- * another; header bytes are counted as they are decompressed. nghttp2 bounds the rest by itself (CONTINUATION, unread
- * acknowledgements, streams).
+/* This file bounds the work that a hostile peer can cause on this layer: every frame that asks for work but carries no
+ * message (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, empty DATA, unknown types) takes from one budget, every stream
+ * reset from another; header bytes are counted as they are decompressed. nghttp2 bounds the rest by itself
+ * (CONTINUATION, unread acknowledgements, streams).
  *
- * Answers earn frames back: a reader's WINDOW_UPDATEs and its PINGs for measuring bandwidth grow with what it is sent.
- */
+ * Answers earn frames back: a reader's WINDOW_UPDATEs and its PINGs for measuring bandwidth grow with what it is
+ * sent. */
 #include "net/http2/h2.h"
 
 #include <stdarg.h>
@@ -354,7 +354,7 @@ static void on_stream_close(struct stream *stream, const struct lapse_error *why
  * written: headers are short, and messages don't pass through it (on_send_data). Recycled from elsewhere, though, it would
  * bind pages that hold nothing but what somebody left there: 12 KiB of each idle connection. They are given back, and come
  * again, zeroed, should a frame need them. */
-/* HTTP/2's smallest maximum of a frame: who asks for more wants the buffer. */
+/* HTTP/2's smallest maximum frame size: a larger allocation is for nghttp2's frame buffer. */
 #define FRAME_BYTES 16384
 
 static void *memory_alloc(size_t size, void *user_data)

@@ -4,12 +4,12 @@
  *   submissions  --> nghttp2 --> one turn of the loop --> stream_write
  *
  * A *turn* runs from the loop after input or submissions, before the loop waits again: deferred callbacks first, then
- * all output is collected, so a fan-out costs one write a connection. One timer serves all deadlines of a connection.
+ * all output is collected, so a fan-out costs one write per connection. One timer serves all deadlines of a connection.
  *
  *   opening --> open --> ending --> down --> freed
  *       \_________________/ \________/
- * `ending`: the last frame (GOAWAY) is on its way, input is ignored. `down`: the stream is gone, handles are closing.
- */
+ * `ending`: the last frame (GOAWAY) is on its way, input is ignored. `down`: the stream is gone, handles are
+ * closing. */
 #ifndef LAPSE_NET_HTTP2_H2_H
 #define LAPSE_NET_HTTP2_H2_H
 
@@ -26,7 +26,7 @@ struct h2_output;
 
 enum h2_state { H2_OPENING, H2_OPEN, H2_ENDING, H2_DOWN };
 
-/* Why a peer was turned away, for counters. */
+/* Why a peer was refused, for counters. */
 enum h2_refusal { H2_REFUSED_FLOOD, H2_REFUSED_HEADERS, H2_REFUSED_PROTOCOL };
 
 /* What a server or client adds; all called from the loop. */
@@ -41,7 +41,7 @@ struct h2_role {
     /* Last; free it. */
     void (*on_freed)(struct h2 *h2);
     void (*on_refusal)(enum h2_refusal refusal); /* may be NULL */
-    /* A frame was sent, not at all to be acted on by sending on this stack. */
+    /* A frame was sent. The callback must not send anything on this stack. */
     void (*on_frame_sent)(struct h2 *h2, const nghttp2_frame *frame);
 };
 
@@ -65,7 +65,7 @@ struct h2 {
     uint8_t handles; /* open uv handles */
     uint32_t goaway_error;
     uint32_t header_bytes, header_bytes_max; /* of the block being received */
-    /* The next frame header: how far it is, and what of it has come. */
+    /* The next frame header: how many bytes away it is, and the part of it that has arrived. */
     size_t skip;
     uint8_t frame_header[H2_FRAME_HEADER_SIZE];
     uint8_t frame_header_len;
@@ -89,8 +89,9 @@ static inline int64_t h2_now(const struct h2 *h2)
 }
 /* Makes sure that a turn follows. Call after submitting anything to the session. */
 void h2_wake(struct h2 *h2);
-/* The turn that is due, if one is, at once: from the loop, outside of all callbacks of this connection. Who has
- * something for thousands of connections sends it out one by one, while what belongs to each is at hand. */
+/* Runs the pending turn, if there is one, at once. Call it from the loop, outside of all callbacks of this connection.
+ * A caller with output for thousands of connections can thus send to them one by one, while each one's data is still in
+ * the cache. */
 void h2_turn_now(struct h2 *h2);
 /* Makes sure that the timer fires at `due_ms` (of h2_now) at the latest. */
 void h2_timer_at(struct h2 *h2, int64_t due_ms);
@@ -99,12 +100,14 @@ void h2_timer_at(struct h2 *h2, int64_t due_ms);
 void h2_end(struct h2 *h2, uint32_t h2_error, enum lapse_code code, const char *format, ...) LAPSE_PRINTF(4, 5);
 /* The peer broke a limit: ENHANCE_YOUR_CALM, counted. Returns what an nghttp2 callback must return then. */
 int h2_refuse(struct h2 *h2, enum h2_refusal refusal, const char *what);
-/* Counts a header field, as on_header callbacks must first: 0 or what to return. */
+/* Counts a header field; on_header callbacks must call this first. Returns 0, or the error that the callback must
+ * return. */
 int h2_count_header(struct h2 *h2, size_t name_len, size_t value_len);
 /* Counts one frame that only costs work. */
 int h2_count_frame(struct h2 *h2);
 
-/* Within nghttp2's send_data callback: bytes of the frame, in order; then what the callback must return. */
+/* Within nghttp2's send_data callback: h2_put appends the frame's bytes, in order; h2_put_done then gives the value
+ * that the callback must return. */
 void h2_put(struct h2 *h2, struct slice bytes);
 int h2_put_done(const struct h2 *h2);
 

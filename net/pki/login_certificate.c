@@ -14,7 +14,7 @@
 #include "net/tls/pem_file.h"
 #include "net/tls/tls.h"
 
-/* For clocks that run a little late. */
+/* For clocks that are a little slow. */
 #define BACKDATE_S 60
 /* Larger keys cost the node more than they protect. */
 #define RSA_BITS_MIN 2048
@@ -166,7 +166,7 @@ static lapse_result life_of(const struct login_signer *signer, const struct logi
     return lapse_ok();
 }
 
-/* Who it is stands in the URI name and nowhere else: other programs shall not find a second truth in a common name. */
+/* The identity is in the URI name and nowhere else: other programs must not find a second one in a common name. */
 static bool fill(X509 *leaf, const struct login_signer *signer, EVP_PKEY *key, const char *uri, struct validity life,
                  int64_t login_end_s)
 {

@@ -1,12 +1,13 @@
-/* The small certificate authority: a P-256 key that signs P-256 leafs. And the one of logins, which signs signers.
+/* The small certificate authority: a P-256 key that signs P-256 leafs. Also the login authority, which signs login
+ * signers.
  *
  *   pki_init                 self-signed, URI SAN spiffe://DOMAIN           -> DIR/ca.key, DIR/ca.pem
  *   pki_issue                leaf signed by ca.key, URI SAN = principal     -> DIR/NAME.key, DIR/NAME.pem
  *   pki_init_logins          self-signed and marked, otherwise the same     -> DIR/login-ca.key, DIR/login-ca.pem
  *   pki_issue_login_signer   authority signed by login-ca.key, the same SAN -> DIR/login-signer-NODE.key, .pem
  *
- * Files are made with O_EXCL and never overwritten; a pair of which the second file fails is taken back. Certificates
- * begin five minutes ago, so that a clock that runs a little late accepts them. */
+ * Files are made with O_EXCL and never overwritten; if the second file of a pair fails, the first is removed.
+ * Certificates are valid from five minutes ago, so that a slightly slow clock accepts them. */
 #include "net/pki/pki.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* A small certificate authority for development and small deployments: `lapse pki` and `lapsed --dev` use it. ECDSA
- * P-256, SHA-256, X.509 v3. Larger places bring their own (SPIRE, step-ca, Vault): Lapse only needs leafs with one URI
+ * P-256, SHA-256, X.509 v3. Larger sites bring their own (SPIRE, step-ca, Vault): Lapse only needs leafs with one URI
  * SAN. */
 #ifndef LAPSE_NET_PKI_PKI_H
 #define LAPSE_NET_PKI_PKI_H
@@ -22,16 +22,17 @@ struct pki_request {
  */
 lapse_result pki_issue(const char *dir, const struct pki_request *request, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Writes DIR/login-ca.pem and DIR/login-ca.key: the root of all logins' certificates (net/pki/login_certificate.h). Nodes
- * and enforcement points get its certificate among their authorities; its key stays offline. Otherwise as pki_init. */
+/* Writes DIR/login-ca.pem and DIR/login-ca.key: the root of all logins' certificates (net/pki/login_certificate.h).
+ * Nodes and enforcement points get its certificate among their authorities; its key stays offline. Otherwise as
+ * pki_init. */
 lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes DIR/login-signer-NODE.pem and .key: with them that node signs logins' certificates. FAILED_PRECONDITION without
- * a login authority in DIR. */
+/* Writes DIR/login-signer-NODE.pem and .key: with them that node signs logins' certificates. FAILED_PRECONDITION
+ * without a login authority in DIR. */
 lapse_result pki_issue_login_signer(const char *dir, uint64_t node, uint32_t days,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 /* Puts the certificate in the file `path` on the list of revoked ones in DIR/ca.pem. NOT_FOUND: no certificate there;
- * FAILED_PRECONDITION: another authority's; ALREADY_EXISTS: it is on the list. */
+ * FAILED_PRECONDITION: another authority issued it; ALREADY_EXISTS: it is on the list. */
 lapse_result pki_revoke(const char *dir, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,4 +1,4 @@
-/* The authorities that `lapse pki` makes, as their files have them. */
+/* The authorities that `lapse pki` creates, as loaded from their files. */
 #ifndef LAPSE_NET_PKI_PKI_AUTHORITY_H
 #define LAPSE_NET_PKI_PKI_AUTHORITY_H
 
@@ -7,7 +7,7 @@
 #include "base/limits.h"
 #include "base/result.h"
 
-/* What it is for: `file`.pem and `file`.key, made by `command`. */
+/* A kind of authority: its files are `file`.pem and `file`.key, created by `command`. */
 struct pki_kind {
     const char *file, *name, *constraints, *command;
 };
@@ -19,7 +19,8 @@ struct pki_authority {
     char domain[LIMIT_PRINCIPAL + 1];
 };
 
-/* From its files in DIR. FAILED_PRECONDITION: there is none, or it can't sign. To be released in any case. */
+/* Loads an authority from its files in DIR. FAILED_PRECONDITION: there is none, or it can't sign. Release it also on
+ * failure. */
 lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, struct pki_authority *authority,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts a zeroed struct. */

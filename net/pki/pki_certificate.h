@@ -1,4 +1,5 @@
-/* Certificates in the making, the same for authorities and leafs. All return false with the reason in OpenSSL's queue. */
+/* The steps that build a certificate, the same for authorities and leafs. All return false with the reason in OpenSSL's
+ * queue. */
 #ifndef LAPSE_NET_PKI_PKI_CERTIFICATE_H
 #define LAPSE_NET_PKI_PKI_CERTIFICATE_H
 
@@ -6,13 +7,14 @@
 
 #include "net/stream.h"
 
-/* Version, a random serial number, dates, key, and who it is for. A common name has at most 64 characters; NULL: none. */
+/* Sets the version, a random serial number, the dates, the key and the subject. A common name has at most 64
+ * characters; NULL: none. */
 bool pki_certificate_begin(X509 *certificate, EVP_PKEY *key, const char *common_name, struct validity validity);
-/* `value` as in openssl.cnf: nothing from outside may stand there. */
+/* Adds an extension. `value` is written as in openssl.cnf, and must never contain outside input. */
 bool pki_certificate_extend(X509 *certificate, X509 *issuer, int nid, const char *value);
 /* `hosts`: DNS names and IP addresses, NULL-terminated; may be NULL. */
 bool pki_certificate_name(X509 *certificate, const char *uri, const char *const *hosts);
-/* Below this authority nobody is called by a DNS name, an address or a mail address (name constraints). */
+/* Adds name constraints: no certificate below this authority may have a DNS name, an IP address or a mail address. */
 bool pki_certificate_exclude_hosts(X509 *authority);
 /* The last step. `issuer` is `certificate` itself for a root. */
 bool pki_certificate_sign(X509 *certificate, X509 *issuer, EVP_PKEY *key);

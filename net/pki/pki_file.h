@@ -1,4 +1,4 @@
-/* Files with keys and certificates, as `lapse pki` makes them: synced, and never written over what is there. */
+/* Files with keys and certificates, as `lapse pki` makes them: synced, and never overwriting an existing file. */
 #ifndef LAPSE_NET_PKI_PKI_FILE_H
 #define LAPSE_NET_PKI_PKI_FILE_H
 
@@ -11,7 +11,7 @@
 
 #define PKI_PATH_SIZE 4096
 
-/* INTERNAL, with what OpenSSL says. */
+/* Returns INTERNAL, with OpenSSL's message. */
 lapse_result pki_failed(struct lapse_error *error, const char *what) LAPSE_MUST_USE;
 /* DIR/NAMESUFFIX. INVALID_ARGUMENT: too long. */
 lapse_result pki_file_path(const char *dir, const char *name, const char *suffix, char out[PKI_PATH_SIZE],

@@ -1,5 +1,5 @@
-/* pki_revoke: the list of revoked certificates (a CRL) stands beside the authority's certificate in DIR/ca.pem, so that who
- * trusts the one has the other, and one file is to be brought to all machines. */
+/* pki_revoke: the list of revoked certificates (a CRL) is stored beside the authority's certificate in DIR/ca.pem. So
+ * whoever trusts the authority also has the list, and only one file must be copied to all machines. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>

@@ -1,6 +1,6 @@
-/* What certificates say beyond OpenSSL's reach: an authority's trust domain, and the two extensions of logins
- * (net/pki/login_certificate.h). Their object identifiers lie below a UUID (2.25, ITU-T X.667); neither is critical, so
- * other programs may show and take these certificates. */
+/* The contents of certificates that OpenSSL doesn't interpret: an authority's trust domain, and the two extensions of
+ * logins (net/pki/login_certificate.h). Their object identifiers lie below a UUID (2.25, ITU-T X.667); neither is
+ * critical, so other programs can present and accept these certificates. */
 #ifndef LAPSE_NET_TLS_CERTIFICATE_H
 #define LAPSE_NET_TLS_CERTIFICATE_H
 
@@ -10,9 +10,9 @@
 #include "net/stream.h"
 
 #define CERTIFICATE_OID "2.25.276240262015322445480800813079893595891"
-/* Of a login authority: UTF8String. That it is there counts, not what it says. */
+/* Marks a login authority: UTF8String. Only its presence counts, not its text. */
 #define CERTIFICATE_OID_LOGIN_AUTHORITY CERTIFICATE_OID ".1"
-/* Of a login's certificate, the login's end: GeneralizedTime. */
+/* In a login's certificate, the login's end: GeneralizedTime. */
 #define CERTIFICATE_OID_LOGIN_END CERTIFICATE_OID ".2"
 
 struct validity certificate_validity(const X509 *certificate);
@@ -24,7 +24,7 @@ bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINC
 bool certificate_mark_login_authority(X509 *authority);
 bool certificate_is_login_authority(const X509 *authority);
 bool certificate_set_login_end(X509 *certificate, int64_t end_s);
-/* Unix seconds; 0: it says none, or nothing that can be read. */
+/* Returns the login's end in Unix seconds; 0 if it is missing or unreadable. */
 int64_t certificate_login_end(const X509 *certificate);
 
 #endif

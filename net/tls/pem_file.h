@@ -7,10 +7,10 @@
 
 #include "base/bytes.h"
 
-/* Initialises `out`, also when it fails; at most LIMIT_TLS_FILE bytes. `secret`: refused when others can read the file (a
- * group may if root owns it). INVALID_ARGUMENT. */
+/* Initialises `out`, also when it fails; at most LIMIT_TLS_FILE bytes. `secret`: refused when others can read the file
+ * (a group may if root owns it). INVALID_ARGUMENT. */
 lapse_result pem_file_read(const char *path, bool secret, struct buf *out, struct lapse_error *error) LAPSE_MUST_USE;
-/* A private key, as secret; the caller frees it. INVALID_ARGUMENT. */
+/* Reads a private key, with the checks for a secret file; the caller frees it. Fails with INVALID_ARGUMENT. */
 lapse_result pem_file_key(const char *path, EVP_PKEY **key, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reads from `bytes`, which must outlive it. */
 BIO *pem_bio(const struct buf *bytes);

@@ -24,8 +24,9 @@ struct tls_identity;
 struct tls_files {
     const char *certificate; /* PEM, leaf first */
     const char *key; /* PEM, no passphrase; refused when others can read it (a group may if root owns the file) */
-    const char *authorities; /* PEM bundle; lists of revoked certificates (CRL) may stand in it, too */
-    /* Optional: one lower-case hex SHA-256 certificate thumbprint (an authority's, too) or principal a line, # comments. */
+    const char *authorities; /* PEM bundle; lists of revoked certificates (CRL) may be in it, too */
+    /* Optional: one lower-case hex SHA-256 certificate thumbprint (an authority's, too) or principal per line, #
+     * comments. */
     const char *deny_list;
 };
 
@@ -38,18 +39,18 @@ void tls_identity_unref(struct tls_identity *identity);
 /* Our own principal and the trust domain ("example.org") it lies in. Borrowed. */
 const char *tls_identity_principal(const struct tls_identity *identity);
 const char *tls_identity_domain(const struct tls_identity *identity);
-/* Of our own certificate, and of that trusted authority which ends first. */
+/* The validity of our own certificate, and of the trusted authority that expires first. */
 struct validity tls_identity_validity(const struct tls_identity *identity);
 struct validity tls_identity_authority_validity(const struct tls_identity *identity);
-/* Whether both show the same certificate. */
+/* Whether both have the same certificate. */
 bool tls_identity_same_certificate(const struct tls_identity *a, const struct tls_identity *b);
 
-/* The time by which certificates are judged, in milliseconds since the Unix epoch: the machine's wall clock, until a
- * program says what time it is. From then on steps of that clock make no difference. Any thread. */
+/* The time against which certificates are checked, in milliseconds since the Unix epoch. It is the machine's wall clock
+ * until the program calls tls_set_time; after that, steps of the wall clock have no effect. Any thread. */
 int64_t tls_time_ms(void);
 void tls_set_time(int64_t now_ms);
-/* It may be as late as this: a certificate that begins before has begun. When it ends is judged by the time above. For
- * whoever knows that their clock may be slow. Any thread. */
+/* Sets an upper bound for the current time: a certificate that begins before it counts as begun. Expiry is still
+ * checked against the time above. For a program that knows that its clock may be slow. Any thread. */
 void tls_set_latest(int64_t latest_ms);
 
 /* "spiffe://DOMAIN/PATH": the one parser of URI SANs. INVALID_ARGUMENT unless well-formed (https://spiffe.io SPIFFE-ID,
@@ -58,31 +59,33 @@ void tls_set_latest(int64_t latest_ms);
 lapse_result spiffe_id_parse(struct slice text, struct slice *domain, struct slice *path,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
-/* What is said in clear before TLS begins (STARTTLS). `bytes` is what arrived: takes what belongs to the beginning from
- * its front, all of it when it is to go on, and appends to `answer` what is to be sent in clear. Refused: the connection
- * ends behind the answer. Called from the loop, until it is over; the stream may not be written to or closed meanwhile. */
+/* Handles the clear-text exchange before TLS begins (STARTTLS). `bytes` is what arrived: the callback takes the bytes
+ * of that exchange from its front (all of them if the exchange goes on), and appends to `answer` what is to be sent in
+ * clear. If it refuses, the connection ends after the answer. Called from the loop until the exchange is over; the
+ * stream must not be written to or closed meanwhile. */
 enum tls_opening { TLS_OPENING_GOES_ON, TLS_OPENING_IS_OVER, TLS_OPENING_REFUSED };
 typedef enum tls_opening (*tls_opening_cb)(struct stream *stream, struct slice *bytes, struct buf *answer);
 
 struct tls_options {
     const char *alpn; /* "h2", "lapse-peer/1" */
-    /* For ports where programs call that Lapse did not write; server's side only. */
+    /* For ports whose clients are not Lapse's own programs; server side only. */
     tls_opening_cb opening; /* NULL: TLS begins with the first byte */
-    bool foreign_clients;   /* they may name no protocol (ALPN), and show no certificate: the principal is "" then */
+    bool foreign_clients;   /* clients may omit the protocol (ALPN) and the certificate; the principal is then "" */
     uint32_t handshake_timeout_ms; /* 0: 5000 */
-    uint32_t connect_timeout_ms; /* 0: 1000, for each address of a name; a dialled connection's TCP_USER_TIMEOUT too, so
-                                  * a dead (or for so long not reading) server is noticed within it */
-    /* 0: 10000: queued bytes that do not move for so long (up to a quarter more) end the stream; an accepted
+    /* 0: 1000, for each address of a name. Also a dialled connection's TCP_USER_TIMEOUT, so a server that is dead (or
+     * doesn't read for this long) is noticed within it. */
+    uint32_t connect_timeout_ms;
+    /* 0: 10000: queued bytes that do not move for this long (up to a quarter more) end the stream; an accepted
      * connection's TCP_USER_TIMEOUT too; keepalive probes start after half of it. */
     uint32_t stall_timeout_ms;
     uint32_t drain_timeout_ms; /* for what is still queued when the owner closes; 0: as long as it moves */
     size_t send_max;           /* 0: 8 MiB */
-    /* Accepted connections that the owner has not welcomed yet (tls_stream_welcome), handshakes included. One more gets
-     * the place of one of them; and each has LIMIT_STRANGER_MS. 0: all are welcome. */
+    /* The most accepted connections that the owner has not welcomed yet (tls_stream_welcome), handshakes included. One
+     * more evicts one of them, and each may stay for LIMIT_STRANGER_MS. 0: all are welcome. */
     uint32_t strangers_max;
-    uint32_t stranger_talk_ms; /* 0: 250: for so long nobody takes the place of one who talks */
-    /* What arrives is read at once. The other streams of a loop share LIMIT_TURN_NS in each of its iterations; whoever
-     * has more takes turns. Such a stream is few and busy, and keeps its buffers. */
+    uint32_t stranger_talk_ms; /* 0: 250; a connection that has sent something is not evicted for this long */
+    /* Input is read at once. The other streams of a loop share LIMIT_TURN_NS in each of its iterations, and take turns
+     * when they have more input. Urgent streams are few and busy, and keep their buffers. */
     bool urgent;
 };
 
@@ -94,8 +97,8 @@ typedef bool (*tls_accept_cb)(void *arg, struct stream *stream, const char *addr
 struct tls_listener;
 enum tls_port {
     TLS_PORT_ALONE, /* the only listener on its port */
-    TLS_PORT_FIRST, /* of several of this process (SO_REUSEPORT); nobody else listens there when it begins */
-    TLS_PORT_NEXT   /* the others of this process */
+    TLS_PORT_FIRST, /* the first of several in this process (SO_REUSEPORT); the port must be free */
+    TLS_PORT_NEXT   /* a further listener of this process */
 };
 /* `port` 0: any; ask tls_listener_port. UNAVAILABLE when somebody else has the port. */
 lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum tls_port use,
@@ -106,7 +109,7 @@ void tls_listener_set_identity(struct tls_listener *listener, struct tls_identit
 /* Stops accepting; streams live on. `closed` from the loop. */
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg);
 
-/* The owner of an open, accepted stream knows who it is and bounds it by limits of its own. */
+/* Tells that the owner of an open, accepted stream knows the peer, and applies its own limits from now on. */
 void tls_stream_welcome(struct stream *stream);
 
 /* Connects. `host` may be a name (resolved) or an address. `expect` is the principal that the server must have, or a

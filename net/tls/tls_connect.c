@@ -1,6 +1,6 @@
 /* How a stream that we dial begins: a name is resolved on libuv's thread pool, its addresses are tried one after
- * another, each for the connect timeout. An answer of the resolver that nobody waits for any more only frees its
- * question. */
+ * another, each for the connect timeout. If nobody waits for the resolver's answer any more, the answer only frees the
+ * request. */
 #include "net/tls/tls_internal.h"
 
 #include <netinet/tcp.h>

@@ -1,4 +1,4 @@
-/* What OpenSSL says, for a person who has to do something about it. The only place that knows its reason codes. */
+/* Turns OpenSSL's errors into messages that a person can act on. The only place that knows its reason codes. */
 #include "net/tls/tls_internal.h"
 
 #include <openssl/err.h>

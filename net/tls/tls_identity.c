@@ -1,4 +1,4 @@
-/* A process's identity: its certificate and key, the authorities it trusts, whom it denies.
+/* A process's identity: its certificate and key, the authorities it trusts, and its deny list.
  *
  * The files are read whole, with a bound, and parsed from memory; what comes out is one SSL_CTX that serves both roles
  * and never changes. All rules of the protocol that are fixed for Lapse are set here, in new_context. */

@@ -4,7 +4,7 @@
  *   tls_loop.c       one per loop: buffers, turns       tls_error.c    OpenSSL's words -> ours
  *   tls_stream.c     one connection's life              tls_connect.c, tls_listen.c   how it begins
  *   tls_bio.c        OpenSSL's view of it               tls_socket.c   options of the socket, addresses
- *   tls_strangers.c  who has to make place          certificate.c, login_uri.c   what certificates say */
+ *   tls_strangers.c  whom to evict                  certificate.c, login_uri.c   what certificates say */
 #ifndef LAPSE_NET_TLS_TLS_INTERNAL_H
 #define LAPSE_NET_TLS_TLS_INTERNAL_H
 
@@ -30,7 +30,7 @@ struct tls_identity {
     char domain[LIMIT_PRINCIPAL + 1];
     char **denied; /* sorted: thumbprints and principals */
     size_t denied_count;
-    struct validity authority;    /* of the one that ends first */
+    struct validity authority;    /* of the authority that expires first */
     STACK_OF(X509_CRL) * revoked; /* the authorities' lists */
 };
 
@@ -74,8 +74,8 @@ struct tls_stream {
     uv_shutdown_t shutdown;
     struct stream_peer peer;
     struct lapse_error why;
-    bool refused; /* by the machine, at every address */
-    bool opened;  /* nothing more comes in clear */
+    bool refused; /* the server's machine refused the connection, at every address */
+    bool opened;  /* the clear-text opening is over */
 
     /* Accepted, and not welcome yet. */
     struct tls_strangers *strangers; /* NULL: it isn't among them */
@@ -88,11 +88,11 @@ struct tls_stream {
     struct slice input; /* ciphertext that OpenSSL may take now; only set during a call into it */
     struct buf held;    /* ciphertext that has to wait: paused, or not our turn */
     bool reading;
-    bool paused;  /* the owner's wish */
+    bool paused;  /* by the owner */
     bool resting; /* had its share of this turn */
     uint64_t turn;
     size_t turn_bytes;
-    int end; /* libuv's status, where the other side has ended the connection and that waits for its turn */
+    int end; /* libuv's status, if the other side has ended the connection and handling that waits for its turn */
 
     /* Writing. */
     struct buf plain; /* accepted by stream_write, not yet encrypted */
@@ -114,17 +114,17 @@ struct tls_stream {
 
     bool dirty;
     TAILQ_ENTRY(tls_stream) dirty_entry;
-    uint32_t turns_as; /* whose turns it shares: its principal's */
+    uint32_t turns_as; /* the owner whose turns it shares: its principal */
     struct fair_entry queue_entry;
 };
 
 TAILQ_HEAD(tls_stream_list, tls_stream);
 
-/* Of one listener. */
+/* One listener's connections that are not welcome yet. */
 struct tls_strangers {
     struct tls_stream_list all; /* oldest first */
     uint32_t n, max, talk_ms;
-    uint32_t by_network[PEER_NETWORKS]; /* how many; of several that fall together, the sum */
+    uint32_t by_network[PEER_NETWORKS]; /* connections per network; networks that share a slot are summed */
 };
 
 struct tls_listener {
@@ -151,13 +151,13 @@ struct tls_loop {
     uv_idle_t idle;
     unsigned handles;
     struct tls_stream_list dirty;
-    struct fair_queue queue; /* input is held that this turn had no time for; not urgent */
+    struct fair_queue queue; /* streams with input that this turn had no time for; not urgent ones */
     uint64_t turn;
-    uint64_t read_ns;         /* spent in this turn on what arrived, urgent streams apart */
+    uint64_t read_ns;         /* spent on input in this turn, not counting urgent streams */
     unsigned handshake_steps; /* left in this turn, as are: */
     unsigned accepts;
-    TAILQ_HEAD(, tls_listener) listeners; /* somebody waits there to be accepted */
-    uv_timer_t look_again;                /* for a place */
+    TAILQ_HEAD(, tls_listener) listeners; /* those with a connection that waits to be accepted */
+    uv_timer_t look_again;                /* for a free slot among the strangers */
     struct buf output; /* ciphertext of the call into OpenSSL that is under way; empty between calls */
     uint8_t input[TLS_READ_BYTES];
     uint8_t record[TLS_RECORD_BYTES];
@@ -167,28 +167,28 @@ struct tls_loop {
 /* tls_loop.c */
 struct tls_loop *tls_loop_get(uv_loop_t *loop);
 void tls_loop_put(struct tls_loop *loop);
-/* Has tls_stream_service run before the loop next sleeps. */
+/* Makes tls_stream_service run before the loop next sleeps. */
 void tls_loop_mark(struct tls_stream *stream);
-/* For a stream whose held input waits for time. */
+/* Queues a stream whose held input waits for reading time. */
 void tls_loop_queue(struct tls_stream *stream);
-/* A listener with a connection that this turn has no time for. */
+/* Queues a listener with a connection that this turn has no time for. */
 void tls_loop_wait(struct tls_listener *listener);
 void tls_loop_wait_no_more(struct tls_listener *listener);
 /* Whether what has arrived for this stream may be read in this turn. */
 bool tls_loop_has_time(const struct tls_stream *stream);
-/* This stream has the rest of the turn. */
+/* Charges the rest of this turn's reading time to this stream. */
 void tls_loop_take_rest(struct tls_stream *stream);
 
-/* tls_listen.c: accepts the one who waits, unless there is no place. */
+/* tls_listen.c: accepts the waiting connection, unless there is no room. */
 bool tls_listener_go_on(struct tls_listener *listener);
 
 /* tls_stream.c */
 struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity, const struct tls_settings *settings,
                                   bool server);
 void tls_stream_service(struct tls_stream *stream);
-/* Its turn among those in the loop's queue. */
+/* Runs the stream's turn in the loop's queue. */
 void tls_stream_take_turn(struct tls_stream *stream);
-/* The TCP connection stands: begins the handshake. */
+/* The TCP connection is established: begins the handshake. */
 void tls_stream_start(struct tls_stream *stream);
 /* Closes at once. `code` and text are kept only if no reason was recorded before. */
 void tls_stream_abort(struct tls_stream *stream, enum lapse_code code, const char *format, ...) LAPSE_PRINTF(3, 4);
@@ -204,11 +204,11 @@ void tls_address_print(const struct sockaddr *address, char *out, size_t size);
 
 /* tls_strangers.c */
 void tls_strangers_init(struct tls_strangers *strangers, const struct tls_settings *settings);
-/* For one more; somebody else may have to go. False: not now. */
+/* Makes room for one more connection, evicting another if necessary. Returns false if none can be evicted yet. */
 bool tls_strangers_make_place(struct tls_strangers *strangers);
 void tls_strangers_join(struct tls_strangers *strangers, struct tls_stream *stream, const struct sockaddr *address);
 void tls_strangers_leave(struct tls_stream *stream);
-/* Those who are there live on, until their time is over. */
+/* The remaining connections live on until they time out. */
 void tls_strangers_close(struct tls_strangers *strangers);
 
 /* tls_bio.c */
@@ -218,11 +218,11 @@ void tls_stream_attach_ssl(struct tls_stream *stream, bool server);
 void tls_dial_free(struct tls_dial *dial);
 /* The principal that a server must have; NULL: any node. */
 const char *tls_dial_expect(const struct tls_dial *dial);
-/* The connect deadline passed: the next address, or the end. */
+/* The connect deadline passed: tries the next address, or fails. */
 void tls_dial_timed_out(struct tls_stream *stream);
 
-/* tls_time.c: how late it may be, by what was given to tls_set_latest and by when our own certificate begins; at least
- * tls_time_ms. */
+/* tls_time.c: an upper bound for the current time, from what was given to tls_set_latest and from the start of our own
+ * certificate; at least tls_time_ms. */
 int64_t tls_latest_ms(void);
 void tls_note_own(int64_t begins_ms);
 

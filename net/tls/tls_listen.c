@@ -1,7 +1,7 @@
 /* A listening port. Each accepted connection becomes a stream under the identity that is current then.
  *
- * libuv accepts until nobody is left, and whoever connects fast enough could hold the loop there. So a turn takes some,
- * and leaves one unaccepted: libuv waits for that. */
+ * libuv accepts until nobody is left, so a client that connects fast enough could keep the loop there. So each turn
+ * accepts only some connections and leaves one unaccepted: libuv pauses until that one is accepted. */
 #include "net/tls/tls_internal.h"
 
 #include <errno.h>

@@ -9,11 +9,12 @@
  * marked an idle handle is active: it makes the poll return at once, which covers writes from the remaining places
  * (closing callbacks, later prepare and check handles, and outside of the loop).
  *
- * What arrives leads to work of the owners, and some KiB may hold a thousand messages: bytes say little of how long
- * they hold the loop, which may be the one that sends a leader's heartbeats. So reading is bounded in time, for all
- * streams together. When a turn's time is used up, who has input left queues; at each CHECK the time begins anew, and
- * the queue has it first. Each principal has its turn there, however many connections it has. An end has the rest of its turn: it may end a hundred calls, and all connections of a process
- * end at once. The cluster's own streams are urgent and don't take part. */
+ * Input causes work for the streams' owners, and a few KiB may hold a thousand messages. So bytes say little about how
+ * long they occupy the loop, which may be the one that sends a leader's heartbeats. Reading is therefore bounded in
+ * time, for all streams together. When a turn's time is used up, streams with input left are queued. At each CHECK the
+ * time starts again, and the queue is served first. There each principal gets one turn, however many connections it
+ * has. A connection that ends uses up the rest of the turn: it may end a hundred calls, and all connections of a
+ * process end at once. The cluster's own streams are urgent and exempt from this. */
 #include "net/tls/tls_internal.h"
 
 #include <pthread.h>

@@ -1,14 +1,15 @@
-/* Connections of whom nobody knows yet who they are: a few places for all of them, for a short time.
+/* Connections whose peer is not known yet ("strangers"): all of them share a few slots, each for a short time.
  *
  *   accepted --> handshake --> open --tls_stream_welcome--> known: counts for its owner's limits, not here
- *        \___________\___________\____> its time is over, or it has to make place
+ *        \___________\___________\____> it times out, or is evicted
  *
- * A newcomer is never refused. When all places are taken it gets one of the address that has most of them, so that
- * whoever opens thousands of connections only takes them from himself; and among those, of the one that has shown
- * least: silence before a handshake, a handshake before a valid certificate. Of equals the oldest goes.
+ * A new connection is never refused. When all slots are taken, it evicts a connection of the network that has the most,
+ * so a client that opens thousands only evicts its own. Among those, the one that has made the least progress is
+ * evicted: a silent one before one in its handshake, and that before one with a valid certificate. Among equals it is
+ * the oldest.
  *
- * When all clients of a node that died come at once, they must not push each other out: who talks has a moment, and
- * nobody goes who waits for us. Meanwhile the others wait in the kernel, unaccepted. */
+ * When all clients of a dead node arrive at once, they must not evict each other: a connection that has sent something
+ * is safe for a moment, and so is one that waits for us. Meanwhile the others wait in the kernel, unaccepted. */
 #include "net/tls/tls_internal.h"
 
 /* The first word comes right behind the connection: it has this part of the time to talk. */

@@ -1,4 +1,5 @@
-/* By whose clock certificates are judged: the machine's, until the program knows a better one (tls_set_time). */
+/* The clock against which certificates are checked: the machine's, until the program knows a better one
+ * (tls_set_time). */
 #include <stdatomic.h>
 
 #include "base/clock.h"

@@ -1,10 +1,11 @@
-/* Whether a certificate is let in.
+/* Decides whether a certificate is accepted.
  *
  *   chain, dates, purpose (OpenSSL) -> leaf, not CA -> one URI SAN, a SPIFFE ID -> extended key usage
  *     -> our trust domain -> the rules of logins -> not revoked, not denied -> (a server:) the principal we expect
  *
- * A login's certificate only has to be in its dates when a connection begins. The connection goes on until the login ends,
- * which the certificate says, too; whoever takes calls on it refuses new ones after the certificate's own end.
+ * A login's certificate only has to be valid when a connection begins. The connection goes on until the login ends,
+ * which the certificate says, too; the code that takes calls on it refuses new ones after the certificate itself has
+ * expired.
  *
  * Every refusal is written for whoever reads the log of this side. */
 #include "net/tls/tls_internal.h"

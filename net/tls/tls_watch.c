@@ -1,6 +1,6 @@
-/* See tls_watch.h. Certificate and key are two files, so for a moment they don't belong together: they are read when none
- * of them has changed for a while. Files are looked at by name, not by inotify: secrets are often mounted as links that
- * are exchanged (Kubernetes), and who renews a file often puts a new one in its place. */
+/* See tls_watch.h. Certificate and key are two files, so for a moment they don't belong together: they are read when
+ * none of them has changed for a while. Files are polled by name, not by inotify: secrets are often mounted as links
+ * that are exchanged (Kubernetes), and a renewal often replaces the file with a new one. */
 #include "net/tls/tls_watch.h"
 
 #include <stdlib.h>

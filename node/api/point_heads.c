@@ -6,8 +6,8 @@
  *                                               |                  '--FORGED----> INVALID_ARGUMENT
  *                                               '-- no answer in CHECK_MS: the stream is served meanwhile
  *
- * The audit log is there to find out, not to let in: a database that lags, or is gone, keeps no point from enforcing.
- * But what it finds ends the stream, also later. */
+ * The audit log serves to detect, not to admit: a database that lags, or is gone, keeps no point from enforcing. But a
+ * mismatch that it finds ends the stream, even later. */
 #include <inttypes.h>
 
 #include "base/check.h"

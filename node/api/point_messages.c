@@ -1,6 +1,6 @@
-/* What an enforcement point says on its stream, one function for each kind of message: what it may say, and to whom it
- * goes. Promises, watermarks and goodbyes go to the leases (core_point.h), sessions and uses to the log
- * (point_writes.c). */
+/* Handles the messages that an enforcement point sends on its stream, with one function for each kind: each checks the
+ * message and passes it on. Promises, watermarks and goodbyes go to the leases (core_point.h), sessions and uses to the
+ * log (point_writes.c). */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -167,8 +167,8 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
     return result;
 }
 
-/* What the log or a report to the leader will carry is a request of its principal like any other, so that a thousand
- * streams are allowed no more than one. */
+/* A message that the log or a report to the leader will carry counts as a request of its principal like any other, so
+ * that a thousand streams are allowed no more than one. */
 static lapse_result count_request(const struct point_stream *stream, struct lapse_error *error)
 {
     return admission_request(stream->subscription.edge->admission, stream->subscription.entry, clock_boot_ms(), error);

@@ -1,6 +1,6 @@
-/* A stream of an enforcement point on its edge: what service_enforcement.c (its life), point_messages.c (what the
- * point says), point_writes.c (what of that goes into the log) and point_heads.c (heads of the audit log) share. Nobody
- * else includes this. */
+/* A stream of an enforcement point on its edge: what service_enforcement.c (its lifecycle), point_messages.c (the
+ * point's messages), point_writes.c (those that go into the log) and point_heads.c (heads of the audit log) share.
+ * Nobody else includes this. */
 #ifndef LAPSE_NODE_API_POINT_STREAM_H
 #define LAPSE_NODE_API_POINT_STREAM_H
 
@@ -41,64 +41,66 @@ struct point_stream {
 
     uint64_t received, enforced; /* as acknowledged on this stream */
     bool in_revocation;          /* the last event was a revocation or what it ended along with it */
-    bool owes_mark;              /* events that a barrier may wait for have passed by the point unsent */
-    bool left, left_open;        /* it has said goodbye, and that something goes on, */
-    int64_t left_ms;             /* then; */
-    bool gone;                   /* and its instance is ended */
+    bool owes_mark;              /* events that a barrier may wait for were skipped, not sent to the point */
+    bool left, left_open;        /* it has said goodbye; and that something it let in goes on */
+    int64_t left_ms;             /* when it said goodbye */
+    bool gone;                   /* its instance has ended */
 
-    /* One answer to pings waits while the stream isn't writable, the newest. */
+    /* While the stream isn't writable, only the answer to the newest ping is kept. */
     bool owes_pong;
     uint64_t pong_sequence;
     uint32_t pong_ttl_ms;
     int64_t pong_time_us;
 
-    struct audit_job check;   /* `claim`: the head that it has brought */
-    bool claims;              /* it has brought one */
+    struct audit_job check;   /* `claim`: the head that the point presented */
+    bool claims;              /* the point presented a head */
     struct audit_place known; /* how far it has seen the history; revision 0: not at all */
-    bool known_by_hash;       /* `known.head` was told, too */
-    struct buf history;       /* until Registered is sent: what the point judges the cluster's by */
+    bool known_by_hash;       /* the point sent `known.head`, too */
+    struct buf history;       /* until Registered is sent: what the point checks the cluster's history with */
     bool checking;            /* the audit was asked */
-    bool check_holds;         /* and nothing is served before the answer */
-    int64_t check_ms;         /* since then */
+    bool check_holds;         /* nothing is served until the audit answers */
+    int64_t check_ms;         /* when it was asked */
     uint64_t head_revision;   /* of the head that was sent last; 0: none */
-    int64_t head_ms;          /* then */
+    int64_t head_ms;          /* when that head was sent */
 
     bool has_batch; /* of use: not answered yet */
     struct h2_budget pings, messages, refusals;
     struct point_write_list asked;   /* at the core, LIMIT_POINT_WRITES at most together with `results` */
     struct point_write_list waiting; /* for their turn */
     struct point_write_list results; /* of uses, for the stream to be writable */
-    struct fair_entry in_line;       /* among those of its edge whose next write waits for a place at the core */
+    struct fair_entry in_line;       /* in its edge's queue of streams whose next write waits for a slot at the core */
 };
 
 /* service_enforcement.c */
-/* What the point did to end its stream, or what it reported in vain: a line in the log, at most one a second. */
+/* Logs why the point's stream was ended, or a report of it that was refused; at most one line a second. */
 void point_complain(const struct point_stream *stream, const char *what, const char *message);
-/* The registration is committed, since `revision`; or it is refused. */
+/* The registration was committed at `revision`; or it was refused. */
 void point_registered(struct point_stream *stream, uint64_t revision);
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error);
 
-/* Registered and the events, if everything that must come before is there. */
+/* Sends Registered and the events, if everything that must come first is there. */
 void point_serve_when_ready(struct point_stream *stream);
 
 /* point_heads.c */
-/* The head of a registration. INVALID_ARGUMENT. */
+/* Parses the head in a registration. Fails with INVALID_ARGUMENT. */
 lapse_result point_parse_head(struct point_stream *stream, const lapse_v1_SignedHead *head,
                               struct lapse_error *error) LAPSE_MUST_USE;
-/* How far the point has seen the history. INVALID_ARGUMENT. */
+/* Parses how far the point has seen the history. Fails with INVALID_ARGUMENT. */
 lapse_result point_parse_known(struct point_stream *stream, const lapse_v1_Registration *registration,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Whether the cluster's history, as far as a quorum knows it, goes on from there. False: the stream is ended. */
+/* Checks that the cluster's history, as far as a quorum knows it, continues from there. If not, ends the stream and
+ * returns false. */
 bool point_history_goes_on(struct point_stream *stream);
 /* Asks the audit about both, once the registration is committed; its answer may end the stream. */
 void point_check_head(struct point_stream *stream);
 void point_check_tick(struct point_stream *stream, int64_t now_ms);
-/* The newest head, if it is new, and time for one. */
+/* Sends the newest head, if it is new and one is due. */
 void point_send_head(struct point_stream *stream, int64_t now_ms);
 
-/* point_messages.c: a message of the point behind its registration. Ends the stream for what it must not say. */
+/* point_messages.c: handles a message that follows the point's registration. Ends the stream if the message is not
+ * allowed. */
 void point_handle(struct point_stream *stream, struct slice message);
-/* The first one, into the opening question and `write`. INVALID_ARGUMENT, OUT_OF_RANGE. */
+/* Parses the first message into the opening question and `write`. Fails with INVALID_ARGUMENT or OUT_OF_RANGE. */
 lapse_result point_parse_registration(struct point_stream *stream, struct slice message, struct point_write *write,
                                       struct lapse_error *error) LAPSE_MUST_USE;
 bool point_tell(struct point_stream *stream, const struct core_point_tell *tell);
@@ -107,12 +109,12 @@ void point_send_pong(struct point_stream *stream);
 /* point_writes.c */
 struct point_write *point_write_new(struct point_stream *stream, enum point_write_kind kind);
 void point_write_free(struct point_write *write);
-/* Takes `write` over: in its turn it goes to the core, and what becomes of it is told: to the point (USE), to
- * point_registered (REGISTER; a refusal ends the stream) or to the log. Ends the stream when too many wait. */
+/* Takes over `write` and sends it to the core in its turn. The outcome goes to the point (USE), to point_registered
+ * (REGISTER; a refusal ends the stream) or to the log. Ends the stream when too many writes wait. */
 void point_write_begin(struct point_stream *stream, struct point_write *write);
 /* The stream is writable: sends the outcomes of uses, and goes on with what waited for that. */
 void point_writes_go_on(struct point_stream *stream);
-/* Forgets what waits; what is at the core comes back and is dropped. */
+/* Drops the waiting writes; those at the core are dropped when they come back. */
 void point_writes_drop(struct point_stream *stream);
 
 #endif

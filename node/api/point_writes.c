@@ -4,13 +4,13 @@
  *                            |                                     '-> log (refused sessions), point_registered
  *                            '--too many: the stream ends
  *
- * Turns are taken in order, but several writes are under way at once; the two about one session never, so that its end
- * can't overtake its beginning when a leader changes in between.
+ * Writes start in order, but several are under way at once. The two writes about one session never are, so that its end
+ * can't overtake its beginning when the leader changes in between.
  *
- * The streams of an edge share LIMIT_EDGE_POINT_WRITES places at the core. When all are taken, the streams stand in
- * line for the next free one. Each principal has its turn there, each of its streams in that turn, and gets one at a
- * time: a thousand streams with fifty reports each hold up neither a stream with one report nor anybody else's write.
- */
+ * The streams of an edge share LIMIT_EDGE_POINT_WRITES slots at the core. When all are taken, the streams queue for the
+ * next free one. Principals take turns there, a principal's streams take turns among themselves, and each gets one slot
+ * at a time. So a thousand streams with fifty reports each delay neither a stream with one report nor anybody else's
+ * write. */
 #include <stdio.h>
 #include <stdlib.h>
 

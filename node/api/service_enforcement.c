@@ -1,18 +1,18 @@
 /* Enforcement.Subscribe: the life of an enforcement point's stream (docs/decisions/0010-enforcement-leases.md).
  *
- *   registration --CORE_GUARD_OPEN: it may guard this scope, its cursor is no lie--> COMMAND_REGISTER --committed-->
+ *   registration --CORE_GUARD_OPEN: it may guard this scope, its cursor is valid--> COMMAND_REGISTER --committed-->
  *   core_point_open --admitted at R, the ring has reached R, its head was looked at (point_heads.c)--> Registered
  *     |
  *     | events behind its cursor, or a snapshot and events
  *     |
  *     | goodbye --> told to the leases --> its end is committed, or LIMIT_POINT_LEAVE_MS --> OK
  *     | the leases say that the instance is over --> PointEnded --> ABORTED
- *     '-- a false word, its role is gone, the node stops --> that status
+ *     '-- a false claim, its role is gone, the node stops --> that status
  *
- * What the point gets is a subscription (subscription.h) of the grants in its scope that may be used, of what happens
- * to them, and of all locks on subjects and resources: who is locked is so everywhere. The promises come beside it, as
- * pongs. Nothing piles up for a point that doesn't read: events wait in the ring, one pong is kept, and who reports
- * more without reading its answers is cut off. */
+ * The point gets a subscription (subscription.h) to the usable grants in its scope, to their events, and to all locks
+ * on subjects and resources: a lock applies everywhere. The promises are sent alongside, as pongs. Nothing piles up for
+ * a point that doesn't read: events wait in the ring, only one pong is kept, and a point that keeps reporting without
+ * reading its answers is disconnected. */
 #include <stdatomic.h>
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
-/* lapse.v1.Policies, Locks, Eligibilities, Reviews, Lifecycle and Logins: changing and listing what governs.
+/* lapse.v1.Policies, Locks, Eligibilities, Reviews, Lifecycle and Logins: the methods that change and list these objects.
  *
- * What is kept (a policy, a lock, ...) goes through as the bytes that the caller sent: the store decodes them strictly,
- * and command_validate has done so before they leave this node. */
+ * A stored object (a policy, a lock, ...) is passed on as the bytes that the caller sent: the store decodes them
+ * strictly, and command_validate has done so before they leave this node. */
 #include <stdlib.h>
 
 #include "base/check.h"

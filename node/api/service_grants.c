@@ -1,4 +1,4 @@
-/* lapse.v1.Grants but for its streams (Watch, RevokeAndFollow): each method turns its message into a question to the
+/* lapse.v1.Grants except for its streams (Watch, RevokeAndFollow): each method turns its message into a question to the
  * core. */
 #include <stdlib.h>
 

@@ -277,7 +277,7 @@ lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "wait_ms: say what to wait for, with wait RECEIVED or ENFORCED");
     call->wait = wait;
-    /* Who follows wants to see how it ends. */
+    /* A caller that follows a revocation wants to see how it ends. */
     if (wait == lapse_v1_WaitLevel_COMMITTED && call->op == CORE_REVOKE_FOLLOW)
         call->wait = lapse_v1_WaitLevel_ENFORCED;
     call->wait_until_us = clock_boot_us() + revoke_wait_ms(call->timeout_ms, call->open_ended, wait_ms) * 1000;

@@ -1,5 +1,5 @@
-/* From the generated messages of a call to what the core understands: shared by the services. Each fails with
- * INVALID_ARGUMENT (or OUT_OF_RANGE) and a message that names the field. */
+/* Converts the generated messages of a call into what the core understands; shared by the services. Each function fails
+ * with INVALID_ARGUMENT (or OUT_OF_RANGE) and a message that names the field. */
 #ifndef LAPSE_NODE_API_SERVICE_PARSE_H
 #define LAPSE_NODE_API_SERVICE_PARSE_H
 
@@ -14,18 +14,18 @@
     type_ *message_ = mem_calloc(1, sizeof *(message_));                                                               \
     lapse_result result = proto_decode_zeroed(type_##_fields, (bytes_), (message_), (error_))
 
-/* Completes the command (principal, request key, grant id unless `grant_id` is NULL), gives all names in it their one
- * form, validates it and encodes it into the call. An empty request_id gets a random key: such a call can't be repeated
- * by its caller, but still by this node. */
+/* Completes the command (principal, request key, grant id unless `grant_id` is NULL), puts all names in it into
+ * canonical form, validates it and encodes it into the call. An empty request_id gets a random key: such a call can't
+ * be repeated by its caller, but this node can still retry it. */
 lapse_result parse_command(struct core_call *call, struct command *command, const char *request_id,
                            const char *grant_id, struct lapse_error *error) LAPSE_MUST_USE;
-/* The bytes of a message within a well-formed message. Protobuf would merge one that stands there twice: what such a
- * caller means nobody can check, and no encoder writes it. */
+/* Gets the bytes of a message nested in a well-formed message. Refuses one that occurs twice: protobuf would merge the
+ * two, but nobody can check what such a caller means, and no encoder writes that. */
 lapse_result parse_nested(struct slice bytes, uint32_t number, const char *name, struct slice *value,
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_grant_id(const char *text, struct grant_id *id, struct lapse_error *error) LAPSE_MUST_USE;
-/* The key of a command that a principal may repeat under this text. What begins with a control character can't be a
- * caller's own request_id. */
+/* Returns the key under which a principal may repeat a command with this text. A text that begins with a control
+ * character can't be a caller's own request_id. */
 struct request_key parse_request_key(const char *principal, const char *text);
 /* Patterns as the store wants them: sorted, each once, one space between each. Kept in the call. */
 lapse_result parse_scope(struct core_call *call, const char patterns[][LIMIT_RESOURCE + 1], uint32_t n,
@@ -52,9 +52,9 @@ lapse_result parse_revoke_matching(struct core_call *call, const lapse_v1_Revoke
 lapse_result parse_wait(struct core_call *call, uint32_t wait, uint32_t wait_ms,
                         struct lapse_error *error) LAPSE_MUST_USE;
 
-/* How long a call waits for a barrier that has `timeout_ms` in all (`open_ended`: since its caller set no deadline) and
- * asks for `asked_ms` (0: as long as it may): it ends a little before the call's own deadline, so that its caller hears
- * who is waited for. */
+/* Returns how long a call waits for a barrier. The call has `timeout_ms` in all (`open_ended`: because its caller set
+ * no deadline) and asks for `asked_ms` (0: as long as it may). The wait ends a little before the call's own deadline,
+ * so that the caller learns which points are still missing. */
 int64_t revoke_wait_ms(int64_t timeout_ms, bool open_ended, uint32_t asked_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* lapse.v1.Enforcement but for Subscribe: who is registered, who is connected, and what became of a revocation. */
+/* lapse.v1.Enforcement except for Subscribe: who is registered, who is connected, and what became of a revocation. */
 #include <stdlib.h>
 
 #include "base/check.h"

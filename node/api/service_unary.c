@@ -3,8 +3,8 @@
  *   message --> rate and in-flight limits --> prepare (decode, validate) --> core_ask --> answered --> reply
  *                                                                    \--waits for its turn--^
  *
- * Whoever asks for more access than a second's share is slowed down, not refused. A unary_call lives until both of its
- * ends are done with it: the client's stream (on_close) and the core's answer, or the timer of its turn. */
+ * A caller that asks for access faster than its rate limit is slowed down, not refused. A unary_call lives until both
+ * of its ends are done with it: the client's stream (on_close) and the core's answer, or the timer of its turn. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -151,8 +151,8 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     call->turn.data = call;
 }
 
-/* In flight means: its stream is open. What the core still does for a stream that is gone is bounded by its timeout and
- * by the core's mailbox; what waits there is told. */
+/* A call is in flight while its stream is open. The core's remaining work for a closed stream is bounded by its timeout
+ * and by the core's mailbox; a call that waits there is told. */
 void unary_on_close(struct grpc_call *grpc)
 {
     struct unary_call *call = grpc_call_data(grpc);

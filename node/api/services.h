@@ -16,8 +16,8 @@ const struct grpc_method *service_governance_methods(size_t *n);
 const struct grpc_method *service_enforcement_methods(size_t *n);
 const struct grpc_method *service_audit_methods(size_t *n);
 
-/* service_unary.c: what every unary method shares. `prepare` decodes and validates a request into `call`; on failure the
- * call ends with its error. */
+/* service_unary.c: what every unary method shares. `prepare` decodes and validates a request into `call`; on failure
+ * the call ends with its error. */
 struct unary_request;
 typedef lapse_result (*unary_prepare)(const struct unary_request *request, struct core_call *call,
                                       struct lapse_error *error);
@@ -26,7 +26,7 @@ struct unary_method {
     unary_prepare prepare;
     enum command_type command; /* for a `prepare` that makes several commands, or several lists */
     enum object_kind list;
-    bool takes_turns; /* writes, and ends no access: no faster than `writes-per-second` */
+    bool takes_turns; /* it writes, and does not end access: limited to `writes-per-second` */
 };
 struct unary_request {
     const struct unary_method *method;
@@ -35,7 +35,8 @@ struct unary_request {
 };
 void unary_on_message(struct grpc_call *call, struct slice message);
 void unary_on_close(struct grpc_call *call);
-/* Of a table at file scope. Behind `prepare_` come the other members that the method sets. */
+/* An entry of a table at file scope. The variable arguments are `prepare` and then the other members that the method
+ * sets. */
 #define UNARY_METHOD(path_, op_, ...)                                                                                  \
     {                                                                                                                  \
         .path = (path_), .on_message = unary_on_message, .on_close = unary_on_close,                                   \

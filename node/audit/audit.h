@@ -1,17 +1,17 @@
-/* The audit database of one node: every event of the store as a record, hash-chained, signed, and answered from
+/* The audit database of one node: every event of the store as a record, hash-chained, signed, and available for queries
  * (docs/decisions/0013-audit.md).
  *
  *   core loop --audit_event--> queue --> writer thread --> audit/ <-- reader thread <--audit_ask-- edges, core
  *                                          |      ^                          |
  *                     ranges of peers, heads      frames of peers <----------+
  *
- * The core never waits for it: what the queue has no room for becomes a gap, and gaps are closed from other nodes,
+ * The core never waits for it: events for which the queue has no room become a gap. Gaps are filled from other nodes,
  * from their end backwards, so that every piece is verified by a hash that is known already. Nothing that a peer says
  * ever replaces what is in the database.
  *
  * Files in the data directory: audit/ (the database, db/audit_db.h), audit.key (Ed25519, PEM, 0600), audit.pub (its
- * public key, PEM), audit.reserve (given up when the disk is full). What did not verify is kept aside as FILE.bad-TIME.
- */
+ * public key, PEM), audit.reserve (released when the disk is full). A file that did not verify is kept aside as
+ * FILE.bad-TIME. */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_H
 #define LAPSE_NODE_AUDIT_AUDIT_H
 
@@ -39,12 +39,12 @@ struct audit_options {
     const char *cluster; /* its id */
     uint64_t node_id;
     uint64_t reserve_bytes;
-    uint64_t cache_bytes;     /* of all SQLite databases of this process together; 0: as they like */
+    uint64_t cache_bytes;     /* of all SQLite databases of this process together; 0: no limit is set */
     int64_t gather_us;        /* how long records gather for one transaction; 0: 20 ms */
     uint64_t segment_records; /* of a new database; 0: LIMIT_AUDIT_SEGMENT */
     int64_t keep_ms;          /* closed segments whose records are all older are removed; 0: none is */
-    uint64_t keep_bytes;      /* and the oldest ones, while all take more; 0: no limit */
-    struct audit_place start; /* of the store, before anything is applied in this life */
+    uint64_t keep_bytes;      /* the oldest are also removed while the total is larger; 0: no limit */
+    struct audit_place start; /* the store's, before this process applies anything */
 };
 
 struct audit_handler {
@@ -53,52 +53,52 @@ struct audit_handler {
 };
 
 /* Loads or makes the key and starts the threads. A database that can't be opened now is tried again later; one that
- * does not verify is put aside. Fails (FAILED_PRECONDITION, UNAVAILABLE) only over the key. */
+ * does not verify is put aside. Fails (FAILED_PRECONDITION, UNAVAILABLE) only because of the key. */
 lapse_result audit_open(const struct audit_options *options, const struct audit_handler *handler, void *arg,
                         struct audit **audit, struct lapse_error *error) LAPSE_MUST_USE;
-/* Writes what is queued, answers what is asked with UNAVAILABLE, ends the threads. `handler` is not called any more.
+/* Writes what is queued, answers pending jobs with UNAVAILABLE, ends the threads. `handler` is not called any more.
  * Nobody may ask during or after it. Accepts NULL. */
 void audit_close(struct audit *audit);
 
-/* How long, and how much, is kept from now on (struct audit_options). Any thread. */
+/* Sets how long, and how much, is kept from now on (struct audit_options). Any thread. */
 void audit_set_keep(struct audit *audit, int64_t keep_ms, uint64_t keep_bytes);
 
 /* --- the core loop ------------------------------------------------------------------------------------------------ */
 
-/* The event at `place`, right behind the last one that was told. Its bytes lie in `holder`, which is held until they
- * are written. Handed over by audit_flush. */
+/* Adds the event at `place`, which directly follows the previous one. Its bytes lie in `holder`, which is held until
+ * they are written. audit_flush hands it over. */
 void audit_event(struct audit *audit, const struct audit_place *place, struct blob *holder, struct slice event);
-/* Never waits: false leaves it for the next time, which must come soon. */
+/* Never blocks. If it returns false, nothing was handed over: call it again soon. */
 bool audit_flush(struct audit *audit);
-/* The store was replaced by a snapshot: what lies between is a gap. */
+/* The store was replaced by a snapshot: the skipped revisions are a gap. */
 void audit_replaced(struct audit *audit, const struct audit_place *place);
-/* Whether the log may be dropped up to `revision`: everything up to it is on the disk, but for gaps. False asks the
- * writer to make it so. */
+/* Whether the log may be dropped up to `revision`: everything up to it is on the disk, except for gaps. If not, it asks
+ * the writer to make that durable. */
 bool audit_is_durable(struct audit *audit, uint64_t revision);
 /* Cluster time, for heads. */
 void audit_set_time(struct audit *audit, int64_t time_ms);
-/* Those that may be asked for records; not ourselves. */
+/* Sets the nodes that may be asked for records; not this node. */
 void audit_set_peers(struct audit *audit, const uint64_t *ids, uint32_t n);
 /* A frame of node `from`: authenticated, but untrusted in form. */
 void audit_receive(struct audit *audit, uint64_t from, struct slice frame);
 
 /* --- any thread --------------------------------------------------------------------------------------------------- */
 
-/* What is known without asking; for metrics, status and the leader's refusals. */
+/* What is known without a query; for metrics, status and the leader's refusals. */
 struct audit_status {
-    uint64_t revision;     /* all records up to it are in the database */
-    uint64_t newest;       /* the newest record's */
-    uint64_t gaps_total;   /* that have come about since the start */
-    uint64_t corrupt;      /* databases put aside since the start */
-    uint64_t turns;        /* of the writer: ten a second at least, unless its disk hangs or it closes a segment */
+    uint64_t revision;   /* all records up to it are in the database */
+    uint64_t newest;     /* the newest record's */
+    uint64_t gaps_total; /* gaps that have arisen since the start */
+    uint64_t corrupt;    /* databases put aside since the start */
+    uint64_t turns;      /* of the writer's loop: at least ten a second, unless its disk hangs or it closes a segment */
     uint64_t queued_bytes; /* that wait to be written */
-    bool full;             /* the disk is: only what ends or denies access should be done */
+    bool full;             /* the disk is full: only commands that end or deny access should run */
 };
 void audit_get_status(const struct audit *audit, struct audit_status *status);
-/* How full the queue is, in percent: whoever makes events should slow down before it is full on all nodes. 0 while the
- * database can't be written at all: then waiting doesn't help. */
+/* How full the queue is, in percent: the producer of events should slow down before it is full on all nodes. 0 while
+ * the database can't be written at all: then waiting doesn't help. */
 uint32_t audit_pressure(const struct audit *audit);
-/* So it is, too, from the moment when somebody has noticed that the writer hangs, until it goes on. */
+/* Reports that the writer hangs: audit_pressure() then also returns 0, until the writer goes on. */
 void audit_set_stuck(struct audit *audit);
 
 /* The newest signed head of this node as the bytes of a lapse.v1.SignedHead, and a reference for the caller; NULL:
@@ -115,16 +115,17 @@ enum audit_op {
     AUDIT_CHECK     /* `claim`, `seen`, `upto` -> `verdict` */
 };
 
-/* All that is set must hold. The slices point into the caller's memory, which lives as long as the job. */
+/* A record must match every field that is set. The slices point into the caller's memory, which lives as long as the
+ * job. */
 struct audit_filter {
     uint8_t grant[16]; /* all zero: any */
     struct slice subject, resource, actor;
-    bool covering;          /* `resource`: also what covers it */
+    bool covering;          /* also match what covers `resource` */
     event_types types;      /* 0: all */
     int64_t from_ms, to_ms; /* to: exclusive; 0: none */
 };
 
-/* A head that somebody outside has kept; revision 0: none. */
+/* A signed head that an outside party has kept; revision 0: none. */
 struct audit_claim {
     uint64_t epoch, revision;
     int64_t time_ms;
@@ -137,7 +138,7 @@ enum audit_verdict {
     AUDIT_AGREES = 1,
     AUDIT_UNKNOWN, /* of an older epoch, or not in this database (yet), or by a key that this node doesn't know */
     AUDIT_FORGED,  /* its signature is not that of its key: it proves nothing about us */
-    AUDIT_ROLLBACK /* the cluster once signed it, or told it, and has lost or changed it since: logged and counted */
+    AUDIT_ROLLBACK /* the cluster once signed or sent it, and has lost or changed it since: logged and counted */
 };
 
 /* A question and its answer. The asker owns the struct before audit_ask and from `mail.run` on. */
@@ -149,15 +150,16 @@ struct audit_job {
     struct audit_filter filter;
     uint64_t cursor;
     uint64_t last;      /* TAIL: the last revision wanted; 0: no end */
-    uint64_t head_seen; /* TAIL: of the newest head that was told; goes on */
+    uint64_t head_seen; /* TAIL: revision of the newest head that was sent; updated */
     uint32_t page;      /* records at most */
     bool descending;
     bool in_force; /* QUERY: with filter.from_ms also the ACTIVATED of each grant that was in force then */
-    /* QUERY, EVIDENCE: whoever may read only of grants that they requested or are the subject of; empty: everything. */
+    /* QUERY, EVIDENCE: a caller that may read only about grants that it requested or is the subject of; empty: no
+     * restriction. */
     struct slice viewer;
     uint64_t upto;            /* answered once the database has everything up to it */
     int64_t deadline_us;      /* boot time; UNAVAILABLE after it */
-    struct audit_claim claim; /* CHECK; `upto`: what was applied when the claimant's registration had been */
+    struct audit_claim claim; /* CHECK; `upto` is the revision applied after the claimant's registration */
     struct audit_place seen;  /* CHECK: what the claimant has seen without a signature; revision 0: nothing */
     uint64_t epoch;           /* CHECK: the cluster's */
     /* The answer: `error.code` LAPSE_OK, or why not. QUERY: QueryResponse fields 4 and 5; TAIL and EVIDENCE:
@@ -165,9 +167,10 @@ struct audit_job {
     struct lapse_error error;
     struct buf response;
     enum audit_verdict verdict;
-    uint64_t revision; /* TAIL: everything up to it has been told, or (OUT_OF_RANGE) is not kept any more. HEAD,
-                        EVIDENCE: the head's */
-    bool more;         /* QUERY, EVIDENCE: `cursor` says where it goes on */
+    /* TAIL: everything up to it has been sent, or (OUT_OF_RANGE) is not kept any more. HEAD, EVIDENCE: the head's
+     * revision. */
+    uint64_t revision;
+    bool more; /* QUERY, EVIDENCE: `cursor` says where to continue */
     /* private */
     uint64_t *found; /* EVIDENCE: the revisions */
     uint32_t n_found;

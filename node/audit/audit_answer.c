@@ -1,4 +1,4 @@
-/* What else the reader answers: ranges for other nodes, heads signed on demand, and whether a head that was kept
+/* The reader's other answers: ranges for other nodes, heads signed on demand, and whether a head that was kept
  * elsewhere is one of ours. */
 #include <inttypes.h>
 #include <sqlite3.h>

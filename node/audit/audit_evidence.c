@@ -8,8 +8,9 @@
  *
  * All of it lies in the segments from the grant's request on, and not long after the longest that a grant can last.
  *
- * Records of the time before ends named their barrier: its id is the last revision of what it is about, the REVOKED of
- * the grant and those of what was below it, one behind the other: each one's parent is among those before. */
+ * In older records an end doesn't name its barrier. The barrier's id is then the last revision of what it covers: the
+ * REVOKED of the grant, and those of the grants below it. These follow one another, and each one's parent is among the
+ * earlier ones. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>

@@ -6,8 +6,9 @@
  *     --> they are added, the gap is shorter, and the hash before them is the known one now
  *
  * So each piece is verified at once, by a hash that goes back to what the log said: nobody can make up records that
- * lead to it. What doesn't verify is dropped whole, the peer is named in the log, and the next one is asked. When a gap
- * is closed, what lies before it must have the hash that the piece began with: otherwise that is damaged. */
+ * lead to it. A piece that doesn't verify is dropped whole, the peer is named in the log, and the next one is asked.
+ * When a gap is closed, the record before it must have the hash that the piece began with; otherwise the earlier
+ * records are damaged. */
 #include "node/audit/audit_internal.h"
 
 #include "base/check.h"
@@ -107,8 +108,8 @@ static lapse_result add_all(struct audit_db *db, const struct audit_frame_record
     return result;
 }
 
-/* What lies before a gap that is closed now is verified by the gap: it must lead to what the piece began with. If that is
- * missing, too, it is fetched by this hash. */
+/* Verifies the records before a gap that is now closed: they must lead to the hash that the piece began with. If they
+ * are missing, too, they are fetched by this hash. */
 static lapse_result check_joint(struct audit_db *db, struct audit_gaps *tracker, uint32_t at,
                                 const struct audit_frame_records *frame, struct lapse_error *error)
 {
@@ -166,8 +167,8 @@ static void take_piece(struct audit *audit, const struct audit_frame_records *fr
         log_info("the audit database is complete", LOG_U64("revision", tracker.newest));
 }
 
-/* No node keeps these records any more: this one begins where the others do. What it still has from before is put
- * aside, not removed: they may not say the truth. */
+/* No node keeps these records any more, so this node's records begin where the others' do. Its older records are put
+ * aside, not removed: the other nodes may be lying. */
 static lapse_result forget(struct audit *audit, const struct audit_gap *gap, struct lapse_error *error)
 {
     struct audit_writer *writer = &audit->writer;

@@ -1,9 +1,9 @@
 /* What nodes say to each other about the audit: frames inside of MESSAGE_AUDIT (raft/peers/message.h). Schema:
  * proto/lapse/peer/v1/audit.proto.
  *
- *   RANGE     who lacks records --> any node   `first` to `last`, please
+ *   RANGE     node with a gap --> any node     asks for `first` to `last`
  *   RECORDS   the answer                       as many as fit, the last ones: they end at `last`, without a gap; `hash`
- *                                              is that before the first of them. None: they are not here
+ *                                              is the hash before the first. None: the node lacks them
  *   HEAD      any node --> all others          its newest signed head
  *
  * Frames come from authenticated nodes but are untrusted in form: audit_frame_decode takes what is written here and
@@ -15,7 +15,7 @@
 #include "node/audit_codecs.h"
 
 #define AUDIT_FRAME_MAX LIMIT_SNAPSHOT_CHUNK
-/* Of a frame without its records. */
+/* The size of a frame without its records. */
 #define AUDIT_FRAME_REST 256u
 
 enum audit_frame_kind { AUDIT_RANGE = 1, AUDIT_RECORDS = 2, AUDIT_HEAD_TOLD = 3 };
@@ -36,7 +36,7 @@ lapse_result audit_frame_add(uint64_t epoch, struct slice event, struct buf *out
 /* Records are read with audit_frame_record_next. */
 lapse_result audit_frame_decode(struct slice bytes, struct audit_frame *frame,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* What the first of the records follows from. */
+/* Returns the chain's head before the first of the records. */
 struct chain_head audit_frame_head(const struct audit_frame_records *records);
 
 #endif

@@ -1,6 +1,6 @@
 /* Where the records end and which are missing. Everything from `oldest` to `newest` is in the database or in one of the
  * gaps; each gap knows the hash of its last record, by which it can be closed from its end backwards. A new gap is
- * written at once, what fills one after its records were committed (audit_commit). */
+ * written at once; a gap is shortened only after its records were committed (audit_commit). */
 #include <inttypes.h>
 
 #include "base/check.h"

@@ -1,8 +1,9 @@
-/* Signed heads. Every 5 s, if something has happened: the head of what is whole in the database is signed, held ready
- * for enforcement points, and told to the other nodes.
+/* Signed heads. Every 5 s, if something has happened: the head of the database's gap-free part is signed, kept ready
+ * for enforcement points, and sent to the other nodes.
  *
- * What other nodes tell is compared: two nodes with different records at one revision is what the chain is there to
- * show. Their keys are remembered, also after they have left, for whoever brings one of their heads. */
+ * The heads of other nodes are compared with ours: the chain exists to reveal two nodes with different records at one
+ * revision. Their keys are remembered, even after they have left, to verify heads of theirs that somebody presents
+ * later. */
 #include "node/audit/audit_internal.h"
 
 #include "base/check.h"
@@ -26,8 +27,8 @@ static void hold_ready(struct audit *audit, uint64_t revision, struct slice byte
     atomic_store_explicit(&audit->head_revision, revision, memory_order_release);
 }
 
-/* What is signed is in the database, without a gap, and the log has said so: not what lies there from an earlier life.
- */
+/* Only records that are in the database without a gap, and that the log has confirmed, are signed; not those that an
+ * earlier process left there. */
 static lapse_result find_place(struct audit_writer *writer, struct chain_statement *statement,
                                struct lapse_error *error)
 {

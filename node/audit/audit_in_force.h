@@ -18,9 +18,10 @@ struct audit_in_force {
     uint32_t n, capacity;
 };
 
-/* An ACTIVATED record; those whose deadline lay before the moment are left out. False: there is no room for another. */
+/* Adds an ACTIVATED record, unless the grant's deadline had passed at the moment. Returns false if there is no room for
+ * another. */
 bool audit_in_force_add(struct audit_in_force *in_force, const struct audit_record *record, struct slice grant);
-/* Finds who had ended before the record `begin`. Errors: sqlite_file.h. */
+/* Marks the grants that had ended before the record `begin`. Errors: sqlite_file.h. */
 lapse_result audit_in_force_sift(struct audit_in_force *in_force, struct audit_db *db, uint64_t begin,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 void audit_in_force_clear(struct audit_in_force *in_force);

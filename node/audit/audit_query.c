@@ -1,8 +1,8 @@
 /* Query and Tail: records that match, in the order of their revisions.
  *
- * Whatever is asked, it is looked for slice by slice, each within one segment, until the page is full or half a second
- * is over; what there is by then is the answer, with the place where it goes on. Cluster time never runs backwards, so
- * that a time is a place among the revisions. */
+ * Every search goes slice by slice, each within one segment, until the page is full or half a second has passed. The
+ * answer has the records found by then, and a cursor for the rest. Cluster time never runs backwards, so a time
+ * corresponds to a position among the revisions. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>

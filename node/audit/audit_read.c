@@ -1,6 +1,7 @@
 /* The reader thread: questions of clients and ranges for other nodes, on a connection of its own.
  *
- * A question is answered when the database has what it is about: until then it stays in line, and others pass it. */
+ * A question is answered when the database has the records that it needs. Until then it stays in the queue, and others
+ * overtake it. */
 #include "node/audit/audit_internal.h"
 
 #include <errno.h>

@@ -2,7 +2,7 @@
  *
  *   full, nothing missing, a signed head covers it --> indexes, one at a time --> closed --> too old, or too many: gone
  *
- * A step at a time, so that what happens meanwhile is written. */
+ * This goes one step at a time, so that new events are written in between. */
 #include <sqlite3.h>
 
 #include "base/clock.h"
@@ -12,8 +12,8 @@
 #define KEEP_US (60ll * 1000 * 1000)
 #define CLOSE_AGAIN_US (2ll * 1000 * 1000)
 #define PACE_US (1000ll * 1000)
-/* Indexes are half of what the database costs: while so many records come in a second, up to so many full segments wait
- * for theirs. Who asks meanwhile looks through them, as through the one that is written. */
+/* Indexes are half of the database's cost. While more than QUICK_RECORDS arrive per second, up to SEGMENTS_WAIT full
+ * segments wait for theirs. Meanwhile queries scan these, as they scan the segment that is being written. */
 #define QUICK_RECORDS 4096u
 #define SEGMENTS_WAIT 8u
 

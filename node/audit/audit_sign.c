@@ -80,7 +80,7 @@ static int no_passphrase(char *out, int size, int writing, void *arg)
     return -1;
 }
 
-/* Who else can read it can sign heads as this node. */
+/* Anybody else who can read the key can sign heads as this node. */
 static lapse_result check_mode(FILE *file, const char *path, struct lapse_error *error)
 {
     struct stat about;

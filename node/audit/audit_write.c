@@ -1,11 +1,11 @@
-/* The writer thread: takes what the core has told, in batches, and does the audit's other work in between.
+/* The writer thread: writes the core's events, in batches, and does the audit's other work in between.
  *
- *   wait --> take --> [open] --> write a batch --> a peer's frame --> verify a bit --> fetch --> sign --> close --> space?
- *    ^                                                                                                              |
- *    '--------------------------------------------------------------------------------------------------------------'
+ *   wait --> take --> [open] --> write a batch --> a peer's frame --> verify --> fetch --> sign --> close --> space?
+ *    ^                                                                                                        |
+ *    '--------------------------------------------------------------------------------------------------------'
  *
- * What a failed transaction was about stays in `batch` and is tried again; meanwhile the queue fills up, and what it
- * has no room for is a gap. */
+ * The items of a failed transaction stay in `batch` and are tried again. Meanwhile the queue fills up, and events for
+ * which it has no room become a gap. */
 #include "node/audit/audit_internal.h"
 
 #include <errno.h>
@@ -114,7 +114,7 @@ void audit_publish(struct audit *audit)
 {
     const struct audit_gaps *tracker = &audit->writer.tracker;
     struct audit_gaps shown = *tracker;
-    /* What lies behind, from an earlier life, is shown and signed when the log has said it again. */
+    /* Later records, left by an earlier process, are shown and signed only when the log has repeated them. */
     if (shown.newest > audit->writer.told.revision)
         shown.newest = audit->writer.told.revision;
     while (shown.n_gaps > 0 && shown.gaps[shown.n_gaps - 1].first > shown.newest)

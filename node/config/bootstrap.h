@@ -4,8 +4,8 @@
  *   name, members, operator, token, recovery key --> canonical text --> SHA-256 --> cluster id "NAME-16 hex digits"
  *                                  --> the first two log entries (raft/replica/replica.h), equal on all members
  *
- * Nodes of different ids refuse each other, so a slip in one member's arguments shows at once instead of making two
- * halves. */
+ * Nodes with different cluster ids refuse each other, so a typo in one member's arguments shows at once instead of
+ * splitting the cluster. */
 #ifndef LAPSE_NODE_CONFIG_BOOTSTRAP_H
 #define LAPSE_NODE_CONFIG_BOOTSTRAP_H
 
@@ -40,7 +40,7 @@ struct cluster_plan {
  * tells clusters apart that are otherwise made alike. INVALID_ARGUMENT names the flag; `plan` is then unspecified. */
 lapse_result cluster_plan_make(const char *name, const char *members, const char *operator, const char * token,
                                struct cluster_plan *plan, struct lapse_error *error) LAPSE_MUST_USE;
-/* The public half of the key pair that a restore is signed with (`lapse pki recovery-key`), from that file.
+/* Reads the public half of the key pair that a restore is signed with (`lapse pki recovery-key`), from that file.
  * INVALID_ARGUMENT. */
 lapse_result cluster_plan_take_recovery_key(struct cluster_plan *plan, const char *file,
                                             struct lapse_error *error) LAPSE_MUST_USE;
@@ -48,9 +48,9 @@ void cluster_plan_id(const struct cluster_plan *plan, char id[CLUSTER_PLAN_ID_SI
 /* A node's number as it was typed. INVALID_ARGUMENT unless 1 .. INT64_MAX. */
 lapse_result node_id_parse(const char *text, uint64_t *id, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* Makes the directory if it isn't there and opens it, empty. ALREADY_EXISTS when there is anything in it; `disk` is the
- * caller's, also then, unless it is still NULL. */
 struct disk;
+/* Makes the directory if it isn't there and opens it, empty. ALREADY_EXISTS when there is anything in it; the caller
+ * owns `*disk`, also on failure, unless it is still NULL. */
 lapse_result bootstrap_directory(const char *data_dir, struct disk **disk, struct lapse_error *error) LAPSE_MUST_USE;
 /* Makes the data directory (0700; its parent must exist) of one of the plan's members, or of a newcomer that joins
  * later. ALREADY_EXISTS when there is anything in it; INVALID_ARGUMENT when `node_id` is not in the plan; UNAVAILABLE,
@@ -60,7 +60,7 @@ lapse_result bootstrap_member(const struct cluster_plan *plan, uint64_t node_id,
 /* `cluster`: the id that `lapsed init` printed; a newcomer takes part in no other one. */
 lapse_result bootstrap_newcomer(const char *cluster, uint64_t node_id, const char *data_dir,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* "1=host:port,2=host:port" into plan->members, which is all of `plan` that is used. INVALID_ARGUMENT. */
+/* Parses "1=host:port,2=host:port" into plan->members; the rest of `plan` is not used. Fails with INVALID_ARGUMENT. */
 lapse_result cluster_members_parse(const char *members, struct cluster_plan *plan,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -1,4 +1,4 @@
-/* What no setting can know alone. */
+/* Checks that go beyond one setting's value: the files that settings name, and settings that must agree. */
 #include "node/config/config.h"
 
 #include <errno.h>

@@ -14,7 +14,7 @@ extern const size_t n_settings;
 #define SETTING_NAME_SIZE 64
 #define SETTING_VALUE_SIZE (CONFIG_PATH_SIZE + 16)
 
-/* Into a struct host_port. */
+/* Parses into a struct host_port. */
 lapse_result setting_address(const struct setting *setting, const char *value, void *config,
                              struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result setting_address_or_off(const struct setting *setting, const char *value, void *config,
@@ -23,7 +23,7 @@ lapse_result setting_address_or_off(const struct setting *setting, const char *v
 /* "raft-heartbeat-ms" and "LAPSED_RAFT_HEARTBEAT_MS". */
 void setting_flag(const struct setting *setting, char name[SETTING_NAME_SIZE]);
 void setting_variable(const struct setting *setting, char name[SETTING_NAME_SIZE]);
-/* The member as text that is read back to the same value. */
+/* Formats the setting's value as text that parses back to the same value. */
 void setting_format(const struct setting *setting, const struct config *config, char value[SETTING_VALUE_SIZE]);
 
 #endif

@@ -2,7 +2,7 @@
  *
  *   127.0.0.1:7400   node1.example.org:7400   [::1]:7400
  *
- * An IPv6 address stands in brackets; the host is never empty (0.0.0.0 and [::] mean all addresses). */
+ * An IPv6 address is written in brackets; the host is never empty (0.0.0.0 and [::] mean all addresses). */
 #ifndef LAPSE_NODE_CONFIG_HOST_PORT_H
 #define LAPSE_NODE_CONFIG_HOST_PORT_H
 
@@ -23,7 +23,7 @@ struct host_port {
  */
 lapse_result host_port_parse(const char *text, struct host_port *address, struct lapse_error *error) LAPSE_MUST_USE;
 void host_port_format(const struct host_port *address, char text[HOST_PORT_SIZE]);
-/* Whether the host means all addresses of the machine, or only itself. */
+/* Whether the host means all addresses of the machine; and whether it is a loopback address. */
 bool host_is_wildcard(const char *host);
 bool host_is_loopback(const char *host);
 

@@ -23,7 +23,7 @@
 #define STEP_DOWN_POLL_MS 10
 #define FLUSH_ROUNDS 4
 #define CORE_MAILBOX_MAX 65536u
-/* Of housekeeping: ten seconds. */
+/* In rounds of housekeeping: ten seconds. */
 #define JOIN_AFTER_ROUNDS 100
 
 /* --- what the replica asks for --------------------------------------------------------------------------------- */

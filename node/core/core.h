@@ -17,7 +17,7 @@ struct audit;
 struct core;
 
 struct core_handler {
-    /* New events are in the ring. On the core loop, at most once an iteration. */
+    /* New events are in the ring. On the core loop, at most once per iteration. */
     void (*on_events)(void *arg);
     /* The replica has stopped for good; the process must end. On the core loop. */
     void (*on_fatal)(void *arg, const struct lapse_error *error);
@@ -37,7 +37,7 @@ struct ring *core_ring(struct core *core);
 int64_t core_time_ms(const struct core *core);
 /* Any thread: the cluster's feature level, as this node has last seen it. */
 uint32_t core_level(const struct core *core);
-/* Any thread: brings a copy, zeroed at first, up to the present list of own domains. Cheap when it is. */
+/* Any thread: updates a copy (zeroed at first) to the current list of own domains. Cheap if it is up to date. */
 void core_own_domains(struct core *core, struct own_domains *copy);
 struct mailbox *core_mailbox(struct core *core);
 /* Any thread: the audit, until core_close. */
@@ -46,26 +46,28 @@ struct audit *core_audit(struct core *core);
 /* On the core loop. */
 uint16_t core_peer_port(const struct core *core);
 void core_set_identity(struct core *core, struct tls_identity *identity);
-/* Those of the login port, whose ends are watched with this node's own. Before the loop runs, too. */
 struct issuer;
-/* What asks an issuer's provider, then core_issuer_tried(); NULL: nobody logs in at this node. Core loop, all of it. */
+/* The function that tests an issuer's provider and then calls core_issuer_tried(); NULL: nobody logs in at this node.
+ * All on the core loop. */
 typedef void (*core_issuer_trial)(void *arg, const struct issuer *issuer, struct core_call *call);
 void core_on_try_issuer(struct core *core, core_issuer_trial trial, void *arg);
-/* `fault`: why nobody could log in by it; empty: they could. */
+/* `fault`: why logins through this issuer would fail; empty: they would work. */
 void core_issuer_tried(struct core_call *call, const char *fault);
+/* Sets the login port's certificates, whose expiry is watched along with this node's own. May be called before the loop
+ * runs. */
 void core_set_login_certificates(struct core *core, struct validity signer, struct validity shown);
 void core_set_scim_certificate(struct core *core, struct validity shown);
 /* Calls back on the core loop, now and whenever the store's SCIM senders may have changed; NULL: no longer. */
 typedef void (*core_senders_cb)(void *arg, const struct store *store);
 void core_on_senders(struct core *core, core_senders_cb changed, void *arg);
-/* What a running node can change (config_take_live). */
+/* Applies the settings that a running node can change (config_take_live). */
 void core_reload(struct core *core, const struct config *fresh);
-/* The end begins: calls that wait for a barrier go to other nodes, and so does leadership if this node has it; `done`
- * is called when it is gone or after an election timeout or two. */
+/* Begins the shutdown: calls that wait for a barrier go to other nodes, and so does leadership if this node has it;
+ * `done` is called when leadership is handed over, or after an election timeout or two. */
 void core_step_down(struct core *core, void (*done)(void *arg), void *arg);
-/* The disk hangs, and core_close would wait for it. */
+/* Whether the disk hangs, so that core_close would wait for it. False after a fatal error. */
 bool core_disk_hangs(const struct core *core);
-/* Ends everything; what waits is answered with UNAVAILABLE. `closed` is called when the last handle of the core is
+/* Ends everything; waiting calls are answered with UNAVAILABLE. `closed` is called when the last handle of the core is
  * closed; then core_free. */
 void core_close(struct core *core, void (*closed)(void *arg), void *arg);
 void core_free(struct core *core);

@@ -1,5 +1,5 @@
-/* The core's side of the audit (node/audit/audit.h): what it tells, what it passes on, and what depends on it. On the
- * core loop, but for core_audit() (core.h). */
+/* The core's side of the audit (node/audit/audit.h): the events and frames that the core passes on, and what depends on
+ * the audit. On the core loop, except for core_audit() (core.h). */
 #ifndef LAPSE_NODE_CORE_CORE_AUDIT_H
 #define LAPSE_NODE_CORE_CORE_AUDIT_H
 
@@ -8,7 +8,7 @@
 lapse_result core_audit_open(struct core *core, const struct store *store, struct lapse_error *error) LAPSE_MUST_USE;
 /* How long records are kept has changed in the configuration. */
 void core_audit_reload(struct core *core);
-/* Nothing is applied any more. Ends its threads. */
+/* Ends the audit's threads. Nothing is applied after this. */
 void core_audit_close(struct core *core);
 void core_audit_free(struct core *core);
 
@@ -20,7 +20,7 @@ void core_audit_members(struct core *core, const struct replica_member *members,
 /* For the replica's observer, which knows no `struct core`; likewise elsewhere. */
 void core_audit_frame(void *core, uint64_t from, struct slice frame);
 bool core_audit_may_drop(void *core, uint64_t revision);
-/* Once an iteration, after everything was applied. */
+/* Once per iteration, after everything was applied. */
 void core_audit_flush(struct core *core);
 /* Whether its disk is full. */
 bool core_audit_is_full(const struct core *core);

@@ -2,11 +2,11 @@
  *
  *   BACKUP: a quorum answers --> the replica saves --> READ, READ, ... --silence--> the file goes
  *
- * Each piece is a call of its own: a client may take its time, or ask again for what was lost on the way. One at a time;
- * who is silent keeps the backup until another one is wanted, but not for ever.
+ * Each piece is a call of its own: a client may take its time, or ask again for what was lost on the way. There is one
+ * backup at a time. A silent client keeps its backup until another one is wanted, but not for ever.
  *
- * When a backup was last kept somewhere is what its client says, after it was written there and synced. The file
- * `backup` in the data directory remembers that: "lapse backup 1 TIME-MS". */
+ * The client reports when it has written and synced a backup; that is the time of the last backup. The file `backup` in
+ * the data directory remembers that: "lapse backup 1 TIME-MS". */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@
 #define SECOND_US (1000ll * 1000)
 /* For so long a call waits for the replica to save: shorter than any client's patience. */
 #define WAIT_US (1 * SECOND_US)
-/* Who hasn't asked for so long must give way, and be forgotten. */
+/* A client that is silent for SILENT_US must give way to another; after FORGOTTEN_US it is forgotten. */
 #define SILENT_US (3 * SECOND_US)
 #define FORGOTTEN_US (300 * SECOND_US)
 #define FILE_BYTES_MAX 64
@@ -75,7 +75,7 @@ static struct core_call *take_call(struct core_backup *backup)
     return call;
 }
 
-/* What waits is answered, as soon as there is an answer. */
+/* Answers the waiting call as soon as there is an answer. */
 static void go_on(struct core_backup *backup)
 {
     if (backup->call == NULL || backup->reading)

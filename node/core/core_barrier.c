@@ -11,8 +11,8 @@
 #include "proto/lapse/v1/grants.pb.h"
 
 #define BUCKETS 4096u
-/* A followed barrier's progress is kept for so long behind its last question: the edge asks again when the client has
- * read. */
+/* A followed barrier's progress is kept for this long after the last question about it: the edge asks again when the
+ * client has read. */
 #define LINGER_US (2 * 1000 * 1000ll)
 /* Messages of one follower are at least so far apart. */
 #define FOLLOW_US (20 * 1000ll)
@@ -345,7 +345,7 @@ void core_barriers_progress(void *arg, const struct lease_progress *progress)
 
 /* --- nobody waits any more ---------------------------------------------------------------------------------------- */
 
-/* One mail for any number of calls: who is meant is seen by their marks. */
+/* One mail serves any number of calls: their marks show which are meant. */
 static void run_abandoned(struct mail *mail)
 {
     struct core_barriers *barriers = CONTAINER_OF(mail, struct core_barriers, abandoned);

@@ -1,5 +1,5 @@
-/* What callers are told about a barrier: the messages, in which the names come before what to do, since that is what an
- * operator reads first; and the messages of RevokeAndFollow. */
+/* What callers are told about a barrier: the error messages, and the messages of RevokeAndFollow. An error message
+ * gives the names before the advice, since an operator reads them first. */
 #include <inttypes.h>
 #include <stdio.h>
 

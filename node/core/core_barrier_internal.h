@@ -5,7 +5,7 @@
 
 #include "node/core/core_barrier.h"
 
-/* Points that a message names; a follower of progress is told all that the leader tells. */
+/* How many points a message names. A follower of progress gets all that the leader reports. */
 #define NAMED_MAX 8u
 
 /* A barrier that somebody here waits for. */
@@ -16,10 +16,10 @@ struct tracked {
     bool changed; /* in that list */
     uint64_t barrier;
     struct core_call *waits;
-    int64_t idle_us; /* since when nobody waits */
+    int64_t idle_us; /* when the last waiting call left */
     bool streamed;   /* somebody follows its progress */
 
-    /* What the leader told last. */
+    /* The leader's last report. */
     uint64_t version; /* 0: nothing yet */
     int64_t told_us;
     bool all_received;

@@ -1,4 +1,5 @@
-/* What the core does with a question: who may ask, does it need a quorum first, and the answer as a lapse.v1 message.
+/* How the core handles a question: it checks who may ask, waits for a quorum if one is needed, and writes the answer as
+ * a lapse.v1 message.
  *
  *   run --> [allowed?] --> write: replica_write --> on_written --+
  *                      \-> read:  replica_read  --> on_read    --+--> core_call_answer
@@ -312,7 +313,8 @@ static const struct {
     [CORE_SCAN_LOCKS] = {core_locks_scan, .is_long = true},
 };
 
-/* Who is locked may still end what is theirs; the log takes nothing else from them, and nothing from a stranger. */
+/* A locked caller may still end what is its own. The log takes nothing else from it, and nothing from a caller without
+ * a role. */
 static bool may_write(const struct core_call *call)
 {
     const struct store *store = core_call_store(call);

@@ -1,4 +1,4 @@
-/* When the certificates end that this node has, and those that other nodes have shown. */
+/* Watches the expiry of this node's certificates, and of those that other nodes have presented. */
 #include <inttypes.h>
 #include <stdio.h>
 

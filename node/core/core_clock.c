@@ -1,6 +1,6 @@
-/* Where cluster time stood, by this machine's boot clock, kept in the file `clock`: a node that is started again within
- * the same boot goes on from there, also when all were down, and asks no wall clock. After a reboot only REACHED means
- * anything: cluster time had come so far, though nothing was written to the log then.
+/* Keeps cluster time, relative to this machine's boot clock, in the file `clock`. A node that restarts within the same
+ * boot continues from there, even if all nodes were down, and asks no wall clock. After a reboot only REACHED is
+ * meaningful: cluster time had reached that value, even if nothing was written to the log then.
  *
  *   lapse clock 2 BOOT-ID ERA LOWER UPPER REACHED      offsets to CLOCK_BOOTTIME, in microseconds; milliseconds */
 #include <inttypes.h>

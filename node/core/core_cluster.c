@@ -1,4 +1,4 @@
-/* The core's answers about the cluster itself: state, roles, and changes of who leads and who belongs. */
+/* The core's answers about the cluster itself: state, roles, and changes of leadership and membership. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* The data directory as this node's own: that it is not a copy, and how far the log in it has come, which the other
- * nodes are told. What is done with that: raft/peers/directory_ids.h; why: docs/decisions/0034-copies.md. */
+/* Checks that the data directory is not a copy, and tracks its log's position, which is sent to the other nodes. How
+ * they use it: raft/peers/directory_ids.h; why: docs/decisions/0034-copies.md. */
 #include <inttypes.h>
 
 #include "base/check.h"

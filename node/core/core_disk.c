@@ -1,5 +1,5 @@
-/* A disk that hangs is no fault that the log could report: nothing comes back. The replica notices and acts
- * (raft/replica/replica_disk.c); here it is told to those who can help. So it is with disks that are full
+/* The log can't report a hanging disk as a fault, since nothing comes back. The replica notices and acts
+ * (raft/replica/replica_disk.c); this file tells the operators. It does the same for full disks
  * (raft/replica/replica_space.c). */
 #include "base/clock.h"
 #include "node/core/core_internal.h"

@@ -1,5 +1,5 @@
-/* Whether a name concerns anybody, and who is called nearly so: for commands that would otherwise succeed without an
- * effect. */
+/* Finds out whether a name matches anybody, and which names are similar: for commands that would otherwise succeed
+ * without an effect. */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
-/* Webhooks: events told to chat, ticket and identity systems, from the leader's audit database, each at least once and
- * in order, while leaders die.
+/* Webhooks: events sent to chat, ticket and identity systems, from the leader's audit database, each at least once and
+ * in order, even when leaders die.
  *
  *            leads                        records                     taken
  *   RESTS ----------> ASKS the database ----------> DELIVERS one ----------+
@@ -7,12 +7,12 @@
  *     |                     |  the batch is done       |      '-- waits, doubling, and tries again
  *     '-- leads no more     COMMITS how far it is <----'------- next of the batch
  *
- * A chat is told all that waits in one message, and then nothing for a moment (hook_chat.h): the records that there are
+ * A chat gets all waiting events in one message, and then nothing for a moment (hook_chat.h): the records that exist
  * when it begins are gathered, batch by batch, before anything is delivered.
  *
  * The queue is the database; its length is bounded by nothing but what the log keeps, and a webhook that hangs holds
- * one thread and one batch. How far each has come is state of the cluster (COMMAND_HOOK_DONE), so a new leader goes on
- * there: what was delivered and not committed is delivered again, under the same id. On the core loop. */
+ * one thread and one batch. Each webhook's progress is cluster state (COMMAND_HOOK_DONE), so a new leader continues
+ * from there: what was delivered and not committed is delivered again, under the same id. On the core loop. */
 #ifndef LAPSE_NODE_CORE_CORE_HOOKS_H
 #define LAPSE_NODE_CORE_CORE_HOOKS_H
 
@@ -20,7 +20,7 @@
 
 /* Reads webhooks.file, if one is set. FAILED_PRECONDITION. */
 lapse_result core_hooks_open(struct core *core, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reads them again. They take the place of the present ones as soon as nothing is under way by these. */
+/* Reads the webhooks again. They replace the current ones as soon as those have nothing under way. */
 void core_hooks_reload(struct core *core);
 /* Every now and then, and when leadership has changed. */
 void core_hooks_housekeep(struct core *core);

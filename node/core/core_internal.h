@@ -16,8 +16,8 @@
 struct core {
     uv_loop_t *loop;
     struct config config;
-    char
-        identity[CLUSTER_ID_SIZE]; /* what nodes compare when they meet: the cluster, and its epoch but for the first */
+    /* What nodes compare when they meet: the cluster, and its epoch unless it is the first. */
+    char identity[CLUSTER_ID_SIZE];
     char cluster[CLUSTER_ID_SIZE];
     struct core_handler handler;
     void *handler_arg;
@@ -37,7 +37,7 @@ struct core {
     struct directory_ids directory_ids;
     struct {
         struct log_position position; /* of our log */
-        bool untold, heard;           /* it has grown; others have said that theirs has */
+        bool untold, heard;           /* ours has grown; others have reported that theirs has */
         int64_t told_ms, saved_ms;
         struct side_file latest;
     } directory;                       /* core_directory.c */
@@ -45,10 +45,10 @@ struct core {
     uint32_t n_dialled;
     bool knows_members;                   /* since its start */
     bool met_member, has_joined;          /* core_join_housekeep */
-    uint64_t turned_away_by[LIMIT_PEERS]; /* core_removal.c: who says that it was removed, or is too old */
+    uint64_t turned_away_by[LIMIT_PEERS]; /* core_removal.c: the nodes that say this one was removed, or is too old */
     uint32_t n_turned_away_by;
     struct ring *ring;
-    struct buf told; /* an event on its way there */
+    struct buf told; /* an event on its way into the ring */
     struct mailbox mailbox;
     struct {
         pthread_mutex_t lock;
@@ -64,26 +64,26 @@ struct core {
 
     struct mail *run_queue_head, **run_queue_tail; /* calls whose answers are long, in the order in which they came */
     uint32_t run_queue_length;
-    uv_idle_t run_queue; /* runs while somebody stands in line */
+    uv_idle_t run_queue; /* runs while calls are queued */
 
     struct core_audit *audit;       /* core_audit.c */
     struct core_lease *lease;       /* core_lease.c */
-    bool leases_gave;               /* the replica something that it has not flushed yet */
+    bool leases_gave;               /* the leases gave the replica something that it has not flushed yet */
     struct core_barriers *barriers; /* core_barrier.c */
     struct {
         struct core_call *first;
         uint32_t n;
-        int64_t due_us; /* nobody's time is over before */
+        int64_t due_us; /* no call times out before this */
         bool ended;
     } endings;                      /* core_sessions.c: calls that wait for the end of a session */
     struct core_clock *clock;       /* core_clock.c */
     struct core_backup *backup;     /* core_backup.c */
-    bool wall_is_set;               /* likewise: the kernel says that the machine's wall clock is kept right */
+    bool wall_is_set;               /* the kernel says that the machine's wall clock is synchronized */
     struct core_uses *uses;         /* core_uses.c; NULL: no check was counted yet */
     struct core_refusals *refusals; /* core_refusals.c; NULL: it stops, or has not begun */
     struct core_hooks *hooks;       /* core_hooks.c; NULL: there are none */
     struct {
-        struct core_point *first;   /* whose streams are open */
+        struct core_point *first;   /* the points whose streams are open */
         struct core_point *waiting; /* admitted at a revision that is not applied here yet */
     } points;                       /* core_point.c */
 
@@ -93,8 +93,8 @@ struct core {
     bool events_waiting; /* the ring has grown since the edges were last woken */
     bool closing;
     bool disk_hangs;          /* core_disk.c */
-    int64_t low_ms;           /* core_disk.c: when this node's disk was last full, and that was said; 0: it isn't */
-    int64_t no_room_ms;       /* likewise most nodes' */
+    int64_t low_ms;           /* core_disk.c: when this node's full disk was last logged; 0: it isn't full */
+    int64_t no_room_ms;       /* likewise for the disks of most nodes */
     struct lapse_error fatal; /* code LAPSE_OK: none */
 
     int64_t watchdog_us, watchdog_fed_us; /* systemd's; 0: not asked for */
@@ -102,7 +102,7 @@ struct core {
     struct replica_read probe; /* readiness: a linearizable read every now and then */
     bool probe_waits;
     bool has_served;        /* since it started: what is applied from now on is new */
-    uint32_t silent_rounds; /* of housekeeping since a quorum answered one */
+    uint32_t silent_rounds; /* rounds of housekeeping since a quorum last answered a probe */
 
     struct core_call *transfer; /* waits until another node leads; NULL: none */
     int64_t transfer_until_ms;
@@ -123,10 +123,10 @@ struct core {
 /* housekeeping.c: gauges, readiness, watchdog, newcomers: everything that is looked at every now and then. */
 void core_housekeeping_start(struct core *core);
 bool core_is_leader(const struct core *core);
-/* When leadership that is handed over now has arrived, or hasn't been taken. */
+/* Returns the time by which a handover of leadership that starts now has either succeeded or failed. */
 int64_t core_handover_until_ms(const struct core *core);
-/* False when no quorum has answered for longer than elections take: what needs one is refused at once, so that clients
- * go on to another node. */
+/* False when no quorum has answered for longer than elections take: calls that need one are refused at once, so that
+ * clients go on to another node. */
 bool core_has_quorum(const struct core *core);
 /* `answered`: a quorum did. A node whose disk hangs isn't ready even so. */
 void core_set_ready(const struct core *core, bool answered);
@@ -136,38 +136,39 @@ void core_disk_look(struct core *core);
 /* Likewise, whether it is full (`low`), and whether most are. */
 void core_space_look(struct core *core, bool low);
 
-/* run_queue.c: calls that are answered when it is their turn. At the end those in line are refused; after that none
- * is added, and the handle may be closed. */
+/* run_queue.c: calls that are answered when it is their turn. core_run_queue_end refuses the queued calls; after that
+ * none is added, and the handle may be closed. */
 void core_run_queue_add(struct core_call *call);
 void core_run_queue_end(struct core *core);
 
 /* core_directory.c: FAILED_PRECONDITION when the data directory is a copy. Before anything in it is changed. */
 lapse_result core_directory_open(struct core *core, struct lapse_error *error) LAPSE_MUST_USE;
-/* From here on it is this node's own. `state` as the log was found. */
+/* From here on the directory counts as this node's own. `state` is the log as it was found. */
 lapse_result core_directory_begin(struct core *core, const struct log_state *state,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 void core_directory_housekeep(struct core *core);
-/* Listens to whom node.join names, once nobody else can say who belongs. */
+/* Accepts the nodes that node.join names, once no known member can say who belongs to the cluster. */
 void core_join_housekeep(struct core *core);
-/* Node `id` says how far its log has come. */
+/* Node `id` reports its log's position. */
 void core_directory_follow(void *core, uint64_t id, const struct directory_claim *claim);
-/* Node `id` comes with its directory: directory_ids_check, by all that this node knows. */
+/* Node `id` presents its directory: runs directory_ids_check with all that this node knows. */
 lapse_result core_directory_check(void *core, uint64_t id, const struct directory_claim *claim,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* Once nothing is written any more; the disk is still open. */
 void core_directory_close(struct core *core);
 
-/* core_removal.c: who was removed, and whether this node was. */
+/* core_removal.c: which nodes were removed, and whether this one was. */
 bool core_is_among(const struct replica_member *members, uint32_t n, uint64_t id);
-/* The members in force changed; before `dialled` does. */
+/* The members in force changed. Call it before `dialled` is updated. */
 void core_remember_members(struct core *core, const struct replica_member *members, uint32_t n);
-/* Whether a node that dials us belonged to the cluster once, and does no longer. */
+/* Whether `id` is among the peers that this node dials (`dialled`). */
 bool core_was_dialled(const struct core *core, uint64_t id);
-/* Whether it belonged to the cluster, with this data directory (0: any), and doesn't now. */
+/* Whether node `id` once belonged to the cluster, with this data directory (0: any), and no longer does. */
 bool core_was_removed(const struct core *core, uint64_t id, uint64_t directory_id);
-/* Node `by` says that this one was removed, or is too old: true, with the reason to end, when enough others do. */
+/* Node `by` says that this node was removed, or is too old. Returns true, with the reason to stop, when enough nodes
+ * say so. */
 bool core_turned_away(struct core *core, uint64_t by, bool removed, struct lapse_error *error);
-/* Node `by` takes our frames. */
+/* Node `by` accepts our frames. */
 void core_welcomed(struct core *core, uint64_t by);
 
 /* core_logins.c */
@@ -175,18 +176,18 @@ void core_issuer_try(struct core_call *call);
 
 /* core_call.c: runs on the core loop when a call's mail arrives. */
 void core_call_run(struct mail *mail);
-/* The turn of a call that stood in line has come: answers it as of `call->time_ms`. */
+/* A queued call has its turn: answers it as of `call->time_ms`. */
 void core_call_run_now(struct core_call *call);
-/* The one way back to the edge; the other two fill in the answer before. `encoded` is what its encoder said. */
+/* core_call_answer is the only way back to the edge; the other two fill in the answer and then call it. `encoded` is
+ * the encoder's result. */
 void core_call_answer(struct core_call *call);
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message);
 void core_call_finish(struct core_call *call, lapse_result encoded);
 const struct store *core_call_store(const struct core_call *call);
 struct position core_call_position(const struct core_call *call);
-/* The answer shows the store as it is now. */
+/* Stamps the answer with the store's current epoch and revision, and with `time_ms`. */
 void core_call_set_now(struct core_call *call, int64_t time_ms);
 
-/* visibility.c: roles of the caller, and what it may guard if it is an enforcer with a scope. */
 /* core_logins.c */
 void core_issuers_list(struct core_call *call);
 void core_login_find(struct core_call *call);
@@ -194,9 +195,11 @@ void core_login_begin(struct core_call *call);
 void core_login_answer(struct core_call *call);
 void core_login_refused(struct core_call *call);
 
-/* Carries out a call's command in that name; empty: the cluster's own. */
+/* Runs a call's command as `principal`; empty: as the cluster itself. */
 void core_call_write_as(struct core_call *call, struct slice principal);
-/* Of its caller, by the store as it is now. */
+
+/* visibility.c: roles of the caller, and what it may guard if it is an enforcer with a scope. */
+/* Returns the caller's roles in the store as it is now. */
 uint32_t core_call_roles(const struct core_call *call);
 void core_call_look_up_caller(struct core_call *call);
 /* What one enforcer may guard: every binding may be about it. */
@@ -207,21 +210,22 @@ void core_points_list(struct core_call *call);
 void core_points_barrier(struct core_call *call);
 void core_points_find(struct core_call *call);
 
-/* core_sessions.c: who is connected, and calls that wait until somebody isn't any more. */
+/* core_sessions.c: who is connected, and calls that wait for a session to end. */
 void core_sessions_list(struct core_call *call);
-/* END_SESSION was applied here, for a session under `grant`: its call is answered when the session is over, or can't be expected to be. */
+/* END_SESSION was applied here, for a session under `grant`: its call is answered when the session is over, or can't be
+ * expected to end. */
 void core_session_wait(struct core_call *call, struct grant_id grant);
 void core_sessions_event(struct core *core, const struct store_event *event);
-/* Answers those whose time is over. */
+/* Answers the calls that have timed out. */
 void core_sessions_flush(struct core *core);
-/* No quorum answers this node: all that wait are told so. */
+/* No quorum answers this node: tells that to all waiting calls. */
 void core_sessions_refuse(struct core *core);
-/* The node stops: answers all that wait, and all that would from now on, with UNAVAILABLE. */
+/* The node stops: answers all waiting calls, and all that would wait from now on, with UNAVAILABLE. */
 void core_sessions_end(struct core *core);
 
-/* core_locks.c: what enforcement points keep of them. */
+/* core_locks.c: the locks that enforcement points keep. */
 void core_locks_scan(struct core_call *call);
-/* core_objects.c: what governs, by name. */
+/* core_objects.c: policies, locks and the other governance objects, by name. */
 void core_objects_list(struct core_call *call);
 
 /* core_cluster.c: the operations about the cluster itself. */
@@ -245,27 +249,28 @@ void core_backup_kept(struct core_call *call);
 void core_upgrade(struct core_call *call);
 /* What is known of a member's program; level 0: nothing yet. */
 struct peer_program core_program_of(const struct core *core, uint64_t id);
-/* core_cluster.c: whether the caller may, and this node leads; `call->error` says why not. */
+/* core_cluster.c: whether the caller may change the cluster, and this node leads; `call->error` says why not. */
 bool core_may_change_cluster(struct core_call *call);
 
-/* core_clock.c. What an earlier life within this boot knew of cluster time; false: nothing. `reached_ms`: how far it had
- * come in any earlier life, unless that is not known. Blocking, for the start. */
+/* core_clock.c. Gets what an earlier process within this boot knew of cluster time; returns false if there is nothing.
+ * `reached_ms` gets the cluster time that any earlier process had reached, if that is known. Blocking, for the
+ * start. */
 bool core_clock_open(struct core *core, struct clock_memory *memory, int64_t *reached_ms) LAPSE_MUST_USE;
 void core_clock_housekeep(struct core *core);
 void core_clock_close(struct core *core); /* accepts one that was not opened */
 /* Answers a waiting TransferLeadership when it is decided: `leader` leads now (0: nobody yet). */
 void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms);
 
-/* core_certificates.c: tells of those that end soon, and how long all have left. */
+/* core_certificates.c: warns of certificates that expire soon, and reports how long all have left. */
 void core_certificates_look(struct core *core);
 
 /* What the store visits for one page of a list. */
 struct core_page {
     struct core_call *call;
-    uint32_t n; /* on it */
+    uint32_t n; /* items on the page */
     lapse_result result;
 };
-/* After one more was written: whether there is room for the next. */
+/* Call it after writing an item. Returns whether there is room for the next. */
 static inline bool core_page_takes_more(struct core_page *page)
 {
     return ++page->n < page->call->scan.page && lapse_is_ok(page->result) &&

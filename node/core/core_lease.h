@@ -15,7 +15,7 @@
 /* Between replica_new and replica_start: the replica tells its members and its leadership on its start. It has its
  * store only then: core_lease_on_store_replaced gives it to the leases. */
 void core_lease_open(struct core *core);
-/* Ends all streams and forgets all promises; the replica is still there. What is proposed comes back later. */
+/* Ends all streams and forgets all promises; the replica is still there. Pending proposals come back later. */
 void core_lease_close(struct core *core);
 void core_lease_free(struct core *core);
 
@@ -34,7 +34,7 @@ void core_lease_tick(struct core *core);
 int64_t core_lease_next_due_us(const struct core *core);
 /* Every 100 ms or so; also tells the log when this node has had no lease for a while. */
 void core_lease_set_gauges(struct core *core);
-/* Why enforcement points at this node deny everybody; NULL: they don't, or not for long. */
+/* Why enforcement points at this node deny everybody; NULL: they don't, or have only just begun to. */
 const char *core_lease_lack(const struct core *core);
 
 /* For the streams: the promises as of what the store holds now. NULL once closed. */
@@ -42,7 +42,8 @@ struct lease_node *core_lease_node(struct core *core);
 /* An upper bound of cluster time now, microseconds; 0: not known. */
 int64_t core_lease_time_us(const struct core *core);
 
-/* core_point.c: what lease_node says about a stream; admissions that had to wait for the store; the end of all. */
+/* core_point.c: lease_node's callbacks about a stream; admissions that had to wait for the store; ending all
+ * streams. */
 void core_point_on_admitted(struct core_point *point, uint64_t revision);
 void core_point_on_ended(struct core_point *point, enum lease_end why);
 void core_points_applied(struct core *core);

@@ -1,4 +1,4 @@
-/* What the login port asks: who is nobody yet has no role. */
+/* The login port's questions. Their callers are not logged in yet, and so have no role. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -165,7 +165,7 @@ static bool choose_groups(const struct core_call *call, struct login *login)
     return n_named <= LIMIT_LOGIN_GROUPS;
 }
 
-/* Who it is here: a person's account knows, whatever the issuer calls them. */
+/* Returns the login's subject in this cluster: a person's account decides, whatever the issuer calls them. */
 static struct slice subject_of(const struct store *store, const struct login *login)
 {
     struct account account;

@@ -52,7 +52,7 @@ static enum replica_memory judge(const struct core *core, uint64_t store_bytes)
                                               : REPLICA_MEMORY_ENOUGH;
 }
 
-/* What was freed and is still malloc's goes back to the system. */
+/* Returns freed memory that malloc still holds to the system. */
 static void trim(struct core_memory *memory)
 {
     int64_t now_ms = clock_boot_ms();

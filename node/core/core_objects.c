@@ -1,5 +1,5 @@
-/* The core's answers about what governs: policies, locks, eligibility, campaigns, reviews, page by page in the order of
- * their names. They are kept as the bytes of the messages that a list consists of. */
+/* The core's answers about governance objects: policies, locks, eligibility, campaigns, reviews, page by page in the
+ * order of their names. They are kept as the bytes of the messages that a list consists of. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,7 +9,7 @@
 #include "proto/model.h"
 #include "proto/policy/policy.h"
 
-/* Who may see all of a kind. */
+/* Returns the roles that may see all objects of a kind. */
 static uint32_t readers_of(enum object_kind kind)
 {
     bool for_approvers = kind == OBJECT_POLICY || kind == OBJECT_REVIEW;

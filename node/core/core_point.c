@@ -8,8 +8,8 @@
  *   close --close_mail------------------->  lease_node_close, unlinked
  *         <--the same, as the last mail---  freed by the edge: no mail of this point is under way any more
  *
- * What an edge sends is bounded by the core's mailbox (but close, of which there is one a point); what the core sends
- * is bounded by the pings that the edge let through, and by changes of the leader. */
+ * What an edge sends is bounded by the core's mailbox (except close, of which there is one per point); what the core
+ * sends is bounded by the pings that the edge let through, and by changes of the leader. */
 #include "node/core/core_point.h"
 
 #include <stdlib.h>

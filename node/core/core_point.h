@@ -4,7 +4,7 @@
  *     register: CORE_WRITE of COMMAND_REGISTER ------>   (as any write)
  *     core_point_open(instance) --------------------->   lease_node_open
  *                       <-------- admitted(revision)     lease_node's on_admitted
- *     snapshot or events from the ring, behind `revision`
+ *     snapshot or events from the ring, after `revision`
  *     core_point_tell(ping | ack | failure | goodbye) ->  lease_node_promise, _ack, ...
  *                       <-------- pong(sequence, ttl, cluster time)
  *                       <-------- ended(why)             then only core_point_close is left to do

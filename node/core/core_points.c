@@ -1,4 +1,5 @@
-/* The core's answers about enforcement points: who is registered, where they are reached, and what became of a revocation. */
+/* The core's answers about enforcement points: who is registered, where they are reached, and what became of a
+ * revocation. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -173,7 +174,8 @@ static bool find_barrier(const struct core_call *call, struct barrier *barrier)
                                          : store_barrier_of(store, call->grant, barrier);
 }
 
-/* Who sees the grant sees what became of its revocation; what ended many grants is for those who see all. */
+/* A caller that sees the grant sees what became of its revocation. A bulk revocation is visible only to callers that
+ * see everything. */
 static bool may_see_barrier(const struct core_call *call, const struct barrier *barrier)
 {
     struct grant grant;

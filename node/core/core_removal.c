@@ -1,4 +1,4 @@
-/* Who was removed from the cluster, and whether this node was, or is too old for it.
+/* Which nodes were removed from the cluster, and whether this node was removed or is too old for it.
  *
  * Nothing in its own log tells a node that it was removed: the others hang up at once. But it dials them again, and is
  * told so, since they remember the data directories of former members. It believes a majority of the voters that it
@@ -28,7 +28,8 @@ bool core_was_dialled(const struct core *core, uint64_t id)
 void core_remember_members(struct core *core, const struct replica_member *members, uint32_t n)
 {
     struct directory_ids *ids = &core->directory_ids;
-    /* Who is added again may come with another directory. At the start all are new to this process, and none is. */
+    /* A node that is added again may come with another directory. At the start all members are new to this process, but
+     * none of them was just added. */
     for (uint32_t i = 0; i < n && core->knows_members; i++)
         if (!core_was_dialled(core, members[i].id))
             directory_ids_forget(&core->directory_ids, members[i].id);

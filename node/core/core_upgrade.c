@@ -1,9 +1,11 @@
-/* Raising the feature level (proto/command/levels.h): who can follow, and the command.
+/* Raising the feature level (proto/command/levels.h): checks that all nodes and points support it, and issues the
+ * command.
  *
  *   nodes    said what they know when they met this one, the leader (raft/peers/peer_frame.h)
  *   points   said it when they registered; the store looks again when it applies the command
  *
- * A node that nobody has heard of since this one started stands in the way, too: it may be an old one that is down. */
+ * A node that has not been heard from since this one started also blocks the upgrade: it may be an old one that is
+ * down. */
 #include "base/check.h"
 #include "node/core/core_internal.h"
 #include "proto/command/levels.h"

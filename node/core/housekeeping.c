@@ -132,7 +132,7 @@ static void promote_newcomers(struct core *core)
     struct lapse_error error;
     uint32_t n = core_is_leader(core) ? replica_members(core->replica, &members) : 0;
     for (uint32_t i = 0; i < n; i++) {
-        /* Nobody else can come or go while one catches up: who isn't there has to wait. */
+        /* No other node can be added or removed while one catches up, so a spare that isn't connected has to wait. */
         if (members[i].role != REPLICA_SPARE || !peers_is_up(core->peers, members[i].id, true))
             continue;
         /* Refused while it is under way. */

@@ -1,6 +1,6 @@
-/* Long answers take turns. A page of grants costs milliseconds, and hundreds may be asked for at once; whoever computed
- * them all in one iteration of the core's loop would be silent for longer than an election timeout, and lose its
- * leadership to a reader. So they wait in a line, and each iteration spends only a little on it. */
+/* Long answers take turns. A page of grants costs milliseconds, and hundreds may be asked for at once; a node that
+ * computed them all in one iteration of the core's loop would be silent for longer than an election timeout, and lose
+ * its leadership to a reader. So they wait in a queue, and each iteration spends only a little on it. */
 #include "base/check.h"
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"

@@ -1,7 +1,7 @@
 /* Who sees what: one answer for Get, List, Check, snapshots and events.
  *
- * Looked up in the store when a question runs, kept in the question, and asked there again by its edge: a watch decides
- * about each event by what its last answer said, and asks anew when roles have changed. */
+ * The caller's rights are looked up in the store when a question runs, and kept in the question, where its edge can
+ * read them later. A watch decides about each event by its last answer, and asks again when roles have changed. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"

@@ -16,9 +16,9 @@
  *   |  operators  |  other roles  |      enforcers      |        whoever comes first        |
  *    an eighth each: theirs alone     a quarter: theirs                the rest
  *
- * So whoever fills what is free leaves places to the others: revocations get through and enforcement points come back.
- * And of what its kind may still have one principal leaves a part, too: the more is taken, the fewer it may hold. Who
- * has no role has no place here (net/tls/tls_strangers.c). */
+ * So a client that fills the free places leaves some to the others: revocations get through and enforcement points can
+ * reconnect. One principal also leaves a part of what its kind may still take: the more is taken, the fewer it may
+ * hold. A caller without a role has no place here (net/tls/tls_strangers.c). */
 struct places {
     uint32_t max;
     uint32_t taken[PLACES];

@@ -25,7 +25,7 @@ struct edge_options {
     struct admission *admission;
     uint16_t port; /* 0: any */
     enum tls_port use;
-    const edge_service *services; /* beside health and reflection */
+    const edge_service *services; /* besides health and reflection */
     size_t n_services;
 };
 

@@ -17,7 +17,7 @@ struct point_stream;
 /* What points report, over all streams of an edge (node/api/point_writes.c). */
 struct point_reports {
     uint32_t asked;         /* at the core: LIMIT_EDGE_POINT_WRITES at most */
-    struct fair_queue line; /* streams that wait for a place there; whoever gets one goes to the end */
+    struct fair_queue line; /* streams that wait for a slot there; one that gets a slot goes to the end */
 };
 
 /* Principals whose hashes are equal share a row. */
@@ -34,10 +34,10 @@ struct edge_connection {
     struct admission_entry *entry; /* NULL until the handshake is done */
     /* edge_places.c */
     enum place place;
-    struct core_call *asked; /* whose it is; NULL: nobody is asked */
+    struct core_call *asked; /* the pending question about its principal's roles; NULL: none */
     int64_t asked_ms;
     TAILQ_ENTRY(edge_connection) placed; /* while it has a place */
-    /* Who it is, in its one form by the list of that revision; empty: not made yet. */
+    /* The principal, in canonical form by the own domains of revision `names`; empty: not computed yet. */
     char principal[LIMIT_PRINCIPAL + 1];
     uint64_t names;
     struct edge_connection *next, *prev;
@@ -59,11 +59,11 @@ struct edge {
     struct grpc_method *methods;
     size_t n_methods;
     struct edge_connection *connections;
-    int64_t complains_ms;                    /* of a refused connection: not before */
-    struct edge_connections placed;          /* who was asked about longest ago comes first */
+    int64_t complains_ms;                    /* no refused connection is logged before then */
+    struct edge_connections placed;          /* the one whose roles were checked longest ago comes first */
     struct subscription_scheduler scheduler; /* watches and enforcement points */
     struct point_reports reports;
-    struct h2_budget refusals; /* that all points tell */
+    struct h2_budget refusals; /* budget for the refusals that all points report */
     struct refusals_logged refusals_logged[REFUSALS_LOGGED_ROWS];
     struct own_domains own; /* a copy of the core's */
     bool draining;
@@ -76,20 +76,21 @@ struct edge {
 struct edge_connection *edge_connection_of(const struct grpc_call *call);
 /* Milliseconds that the core may take for this call: what is left of its deadline, within the bounds above. */
 int64_t edge_timeout_of(const struct grpc_call *call);
-/* A question of that caller, with the list by which the names in it are to be made. */
+/* Makes a question for that call's caller, with the list of own domains by which the names in it are made canonical. */
 struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t timeout_ms);
 /* A fresh random grant id. */
 struct grant_id edge_new_grant_id(const struct edge *edge);
 
-/* The same for a connection that has no call. */
+/* As edge_ask_as, for a connection that has no call. */
 struct core_call *edge_ask(enum core_op op, struct edge_connection *connection, int64_t timeout_ms);
 
-/* Logs that a call has ended so, and is not at the core any more, unless it only reads. */
+/* Logs how a call has ended; it must not be at the core any more. A call that succeeded without writing is logged at
+ * debug level only. */
 void edge_log_call(const struct core_call *call, const struct lapse_error *error);
 
 /* edge_places.c: says in the log that a connection is refused, at most once a second. */
 void edge_complain(struct edge_connection *connection, const struct lapse_error *why);
-/* A connection is open; is closed; every now and then. */
+/* Called when a connection opens, when it closes, and periodically. */
 void edge_place_open(struct edge_connection *connection);
 void edge_place_close(struct edge_connection *connection);
 void edge_places_look(struct edge *edge);

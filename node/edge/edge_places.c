@@ -1,10 +1,11 @@
-/* Who may stay: a connection gets its place by the roles of its principal (admission.h), and the core says which.
+/* Decides which connections may stay: a connection gets its place by the roles of its principal (admission.h), which
+ * the core looks up.
  *
  *   open --CORE_CALLER--> a role: it has a place, and is looked at again every LOOK_AGAIN_MS
  *              \--------> none: it stays among the strangers, who have some seconds (net/tls/tls_strangers.c)
  *
- * Whose roles are taken away, or who is locked, loses the connections, too. While no majority answers, nobody can be
- * told from a stranger: then they are taken for somebody with a role until the next look. */
+ * A principal that loses its roles, or is locked, loses its connections, too. While no majority answers, a principal
+ * with a role can't be told from a stranger: each is then assumed to have a role until the next check. */
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/edge/edge_internal.h"

@@ -1,5 +1,5 @@
 /* A subscription: what one subscriber gets of the event ring, as a stream on one gRPC call (guarantee G7). Watches and
- * enforcement points are subscriptions with different tastes.
+ * enforcement points are subscriptions with different filters.
  *
  *             the opening question is answered
  *   OPENING ----------- handler.opened -----------> STREAMING <------------------------+
@@ -13,8 +13,8 @@
  * grant that is already newer than an event says so by its own revision. No message is ever pushed at a connection that
  * isn't writable: the subscription waits, and its place in the ring is all that it holds.
  *
- * The locks, few beside the grants, come behind these; who gets them must take a lock's event as void when what is
- * known of that lock is newer.
+ * The locks, which are few compared with the grants, follow the grants. A subscriber that gets them must ignore a
+ * lock's event if it already knows a newer state of that lock.
  *
  * A service embeds a subscription and frees it in handler.free: when the stream is closed and every hold is given back.
  * All on the edge's loop. */
@@ -31,17 +31,17 @@ struct subscription_handler {
     /* The opening question was answered (subscription->asked): go on with subscription_stream or subscription_snapshot,
      * now or later. */
     void (*opened)(struct subscription *subscription);
-    /* NULL, or: `asked` says (again) who asks and what they may see. */
+    /* May be NULL. `asked` has been updated with who asks and what they may see. */
     void (*judged)(struct subscription *subscription);
-    /* NULL, or: something is new in the ring, or the stream writable, while OPENING. */
+    /* May be NULL. Called while OPENING, when the ring has something new or the stream is writable. */
     void (*opening)(struct subscription *subscription);
     /* Whether the subscriber gets this event; asked once for each event, in order. */
     bool (*wants)(struct subscription *subscription, const struct ring_event *event);
-    /* NULL, or: all that could be sent for now has been. May send, and end. */
+    /* May be NULL. Everything that could be sent for now has been sent. May send more, and may end the subscription. */
     void (*pumped)(struct subscription *subscription);
-    /* NULL, or: every now and then, while not ENDED. */
+    /* May be NULL. Called periodically, while not ENDED. */
     void (*tick)(struct subscription *subscription, int64_t now_ms);
-    /* NULL, or: it is ENDED, for whatever reason. Once. */
+    /* May be NULL. Called once when it is ENDED, for whatever reason. */
     void (*ended)(struct subscription *subscription);
     void (*free)(struct subscription *subscription);
     bool is_point;                /* an enforcement point's */
@@ -65,17 +65,17 @@ struct subscription {
     bool recheck;             /* roles have changed */
     bool scans_locks;         /* SNAPSHOT: the grants are sent */
     uint64_t epoch, revision; /* the cursor */
-    uint64_t told;            /* the highest revision that the subscriber was brought to by this stream */
+    uint64_t told;            /* the highest revision to which this stream has brought the subscriber */
     uint64_t snapshot_revision;
-    uint32_t progress_ms; /* a mark after so long without an event */
+    uint32_t progress_ms; /* a mark is sent after this long without an event */
     int64_t since_us;     /* STREAMING since then: earlier events waited for the subscriber */
     int64_t sent_ms;      /* when the last event or mark went out */
     uint32_t holds;       /* the stream, a question at the core, and whatever the service has under way */
-    /* The edge's scheduler's: */
+    /* Owned by the edge's scheduler: */
     uint64_t place;
     TAILQ_ENTRY(subscription) in_line, in_slot;
     uint32_t slot;
-    int64_t due_ms; /* has its turn then, also when the ring stands still */
+    int64_t due_ms; /* it gets a turn then, even if the ring has nothing new */
 };
 
 /* Begins with a stream's first message. RESOURCE_EXHAUSTED: its principal has too many; in any case the subscription
@@ -85,19 +85,19 @@ lapse_result subscription_init(struct subscription *subscription, struct grpc_ca
 /* Asks the opening question; everything in `asked` is filled in. */
 void subscription_open(struct subscription *subscription);
 
-/* Whether the cursor that the subscriber brought (epoch, revision) connects: NULL, or why it doesn't. It becomes one of
- * this cluster's epoch either way. */
+/* Checks that the subscriber's cursor (epoch, revision) can be continued. Returns NULL if so, else the reason. Either
+ * way the cursor gets this cluster's epoch. */
 const char *subscription_resume(struct subscription *subscription);
-/* From the cursor on. */
+/* Starts streaming from the cursor. */
 void subscription_stream(struct subscription *subscription);
-/* A snapshot, and what follows it; `reason` NULL: the subscriber has nothing yet. */
+/* Sends a snapshot, and then the events after it. `reason` NULL: the subscriber has nothing yet. */
 void subscription_snapshot(struct subscription *subscription, const char *reason);
 
-/* A message in the order of the events: everything the subscriber wants up to `revision` has been sent. */
+/* Sends a mark, in order with the events: everything the subscriber wants up to `revision` has been sent. */
 void subscription_mark(struct subscription *subscription, uint64_t revision,
                        lapse_result (*encode)(const struct position *position, struct buf *out));
-/* Any other message; `encoded` is what its encoder said about `bytes`, which are freed. Only small ones, which always
- * fit. */
+/* Sends any other message; `encoded` is the encoder's result for `bytes`, which are freed. Only small ones, which
+ * always fit. */
 void subscription_send(struct subscription *subscription, lapse_result encoded, struct buf *bytes);
 /* How far the ring is, and what time it is, for the subscriptions of one slice (subscription_scheduler.h). */
 struct subscription_progress {
@@ -115,7 +115,7 @@ void subscription_end(struct subscription *subscription, enum lapse_code code, c
 void subscription_writable(struct subscription *subscription);
 void subscription_closed(struct subscription *subscription);
 
-/* Something of the service's refers to the subscription. */
+/* The service holds, or releases, a reference to the subscription. */
 void subscription_hold(struct subscription *subscription);
 void subscription_release(struct subscription *subscription);
 

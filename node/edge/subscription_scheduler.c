@@ -6,8 +6,9 @@
 #include "node/edge/subscription.h"
 
 /* What a slice may cost, in bytes' worth: 0.1 to 0.2 ms. To look at a subscription, or to queue a message, costs some
- * accesses to memory; to send what was queued, one message or a hundred, costs a system call. (Were it charged for each
- * message, who is behind by many would have a slice for himself, and the others would fall behind in turn.) */
+ * accesses to memory; to send what was queued, one message or a hundred, costs a system call. (If that were charged for
+ * each message, a subscriber that is many messages behind would use a whole slice, and the others would fall behind in
+ * turn.) */
 #define SLICE_COST ((size_t)128 * 1024)
 #define SEND_COST ((size_t)4 * 1024)
 #define LOOK_COST ((size_t)256)
@@ -31,7 +32,7 @@ static void leave_line(struct subscription_scheduler *scheduler, struct subscrip
     TAILQ_REMOVE(&line_of(scheduler, subscription)->subscriptions, subscription, in_line);
 }
 
-/* At most a round later: who is due after that is looked at in between. */
+/* At most one round of the slots later: a subscription that is due after that is also looked at in between. */
 static void look_again(struct subscription_scheduler *scheduler, struct subscription *subscription, int64_t now_ms)
 {
     int64_t ticks = subscription->due_ms > now_ms ? (subscription->due_ms - now_ms) / SUBSCRIPTION_TICK_MS : 0;

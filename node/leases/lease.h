@@ -1,5 +1,5 @@
 /* Enforcement leases: the figures, and the arithmetic of waiting. What rests on them is argued in
- * docs/decisions/0010-enforcement-leases.md; names P1 to P8 are those of that page. Pure; times are microseconds of a
+ * docs/decisions/0010-enforcement-leases.md; names P1 to P9 are those of that page. Pure; times are microseconds of a
  * node's own boot clock. */
 #ifndef LAPSE_NODE_LEASES_LEASE_H
 #define LAPSE_NODE_LEASES_LEASE_H
@@ -11,12 +11,13 @@
 
 #define LEASE_NODE_US (500 * 1000ll)     /* Ln: how long a node may promise after the sending of its ping */
 #define LEASE_EVIDENCE_US (100 * 1000ll) /* X: the oldest evidence of a majority on which all of Ln may rest */
-/* ... once the cluster has found that its nodes are far from each other, and has committed it (store_has_far_nodes). A
- * lease is a round trip old when it arrives there, and has to last until the next one does, also when a frame is lost. */
+/* The same two figures once the cluster has found that its nodes are far from each other, and has committed it
+ * (store_has_far_nodes). A lease is a round trip old when it arrives there, and has to last until the next one does,
+ * also when a frame is lost. */
 #define LEASE_NODE_FAR_US (900 * 1000ll)
 #define LEASE_EVIDENCE_FAR_US (300 * 1000ll)
-/* That is so where even new evidence is always so old, for so long. A round trip makes it so, and that is enough for
- * 270 ms. */
+/* The nodes count as far when even new evidence is always at least LEASE_FAR_AGE_US old, for LEASE_FAR_AFTER_US. New
+ * evidence is a round trip old, and the far figures suffice for a round trip of 270 ms. */
 #define LEASE_FAR_AGE_US (200 * 1000ll)
 #define LEASE_FAR_AFTER_US (3000 * 1000ll)
 #define LEASE_PING_US (100 * 1000ll)    /* nodes ping the leader this often, and at once when they have news */
@@ -26,22 +27,22 @@
 /* Failures of one stream, and so in one item of a report. */
 #define LEASE_FAILURES_MAX 16u
 
-/* How a point without a receipt stands, in progress: beside enum receipt_level, both by the numbers of
- * lapse.v1.ReceiptLevel. */
+/* The state of a point without a receipt, in progress reports. These complement enum receipt_level; both use the
+ * numbers of lapse.v1.ReceiptLevel. */
 enum lease_level { LEASE_RECEIVED = 5, LEASE_WAITING = 6 };
 
-/* Why a node may promise nothing: as the leader says, and what the node sees for itself. */
+/* Why a node may not promise: reasons that the leader gives, and reasons that the node sees itself. */
 enum lease_lack {
     LEASE_LACK_UNSAID = 0,
-    LEASE_LACK_EVIDENCE = 1, /* the leader's newest word from a majority is too old */
+    LEASE_LACK_EVIDENCE = 1, /* the leader's newest evidence of a majority is too old */
     LEASE_LACK_TIME = 2,     /* cluster time is in doubt */
     LEASE_LACK_BEHIND = 3,   /* the node has not applied what was revoked */
-    LEASE_LACK_LEADER,       /* there is none */
-    LEASE_LACK_ANSWER,       /* it doesn't answer */
-    LEASE_LACK_DISTANCE      /* leases are over when they arrive */
+    LEASE_LACK_LEADER,       /* there is no leader */
+    LEASE_LACK_ANSWER,       /* the leader doesn't answer */
+    LEASE_LACK_DISTANCE      /* leases have expired when they arrive */
 };
 
-/* How long after a promise something may still be let in or go on that has to be waited for. */
+/* How long after a promise the point may still let something in, or let it go on. That time has to be waited for. */
 static inline int64_t lease_hold_us(const struct point *point)
 {
     return ((int64_t)point->lease_ms + point->grace_ms) * 1000;
@@ -52,7 +53,8 @@ static inline int64_t lease_node_max_us(bool has_far_nodes)
     return has_far_nodes ? LEASE_NODE_FAR_US : LEASE_NODE_US;
 }
 
-/* X + Ln: on whatever evidence, the last promise is made so long after it at the latest. New leaders wait for that. */
+/* X + Ln: the last promise that rests on some evidence is made at most this long after that evidence. New leaders wait
+ * that long. */
 static inline int64_t lease_total_us(bool has_far_nodes)
 {
     return (has_far_nodes ? LEASE_EVIDENCE_FAR_US : LEASE_EVIDENCE_US) + lease_node_max_us(has_far_nodes);
@@ -65,13 +67,13 @@ static inline int64_t lease_node_us(int64_t age_us, bool has_far_nodes)
     return left_us <= 0 ? 0 : left_us < most_us ? left_us : most_us;
 }
 
-/* After waiting so long on one clock, `us` have passed on any other: each may be wrong by 1 %. */
+/* Returns how long to wait on one clock so that `us` have passed on any other: each may be wrong by 1 %. */
 static inline int64_t lease_wait_us(int64_t us)
 {
     return us + us / 48 + 1;
 }
 
-/* When `us` have passed on one clock, so many have on any other. */
+/* Returns how much time has surely passed on any other clock when `us` have passed on one. */
 static inline int64_t lease_surely_us(int64_t us)
 {
     return us - us / 48;

@@ -1,5 +1,5 @@
-/* What the leader says. Its frames may come late, twice and in any order: a lease counts from the ping that it answers,
- * an admission only for the request that it names, an older session's answer not at all. */
+/* Handles the leader's frames on a node. They may come late, twice and in any order: a lease counts from the ping that
+ * it answers, an admission only for the request that it names, an older session's answer not at all. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>

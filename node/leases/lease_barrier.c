@@ -3,10 +3,10 @@
  *   ack --> settle: a receipt for each barrier that waits for the point
  *           --> [ready] --proposed--> [in the log] --applied--> dropped here
  *
- * In the good case every point acknowledges within milliseconds: each of its words costs a look at the barriers it
+ * In the good case every point acknowledges within milliseconds: each acknowledgement costs a look at the barriers it
  * covers and nothing else. Only a barrier that is still open after BARRIER_LOOK_US makes us walk through the points to
- * see who is missing (lease_decide.c waits for those). The store decides what a receipt means; one too many is ignored
- * there. */
+ * see who is missing (lease_decide.c waits for those). The store decides what a receipt means; a superfluous one is
+ * ignored there. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
@@ -112,7 +112,7 @@ void lease_barriers_look(struct lease_leader *leader, int64_t now_us)
         leader->seen_revision = store_revision(leader->store);
         open_new(leader, now_us);
     }
-    /* A receipt that leaves its barrier open is no event: the revision stays. */
+    /* A receipt that leaves its barrier open makes no event: the revision stays. */
     drop_applied_receipts(leader);
 }
 

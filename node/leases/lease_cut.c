@@ -1,11 +1,11 @@
-/* Who gets no promise although admitted: points that have not received a barrier which this node has applied (P5), and
- * instances that the store no longer has or has fenced (P1).
+/* Points that get no promise although they are admitted: points that have not received a barrier which this node has
+ * applied (P5), and instances that the store no longer has or has fenced (P1).
  *
  *   barrier applied --> cut --received within CUT_REPORT_US--> promised to again, the leader never hears of it
  *                        '--else--> CUT: reported, with the end of the last promise; it needs another admission then
  *
- * The second way is what lets a leader wait the point out: its word counts for whatever comes, not only until the point
- * has received this barrier. */
+ * The second way is what lets a leader wait the point out: the node's report holds whatever happens next, not only
+ * until the point has received this barrier. */
 #include "node/leases/lease_node_internal.h"
 
 #define BARRIERS_AT_ONCE 64u

@@ -1,4 +1,4 @@
-/* Who is waited out, and when.
+/* Decides which points are waited out, and when.
  *
  *   a barrier waits for it, and it has not received     LAPSED   once its bound has passed
  *   ... has received, and does not confirm              FAILED   a lease later (it stays: its cache denies)

@@ -1,4 +1,4 @@
-/* What codecs don't say about lease frames: which values contradict each other. */
+/* The checks of lease frames that the codecs don't make: values that contradict each other. */
 #include "node/leases/lease_frame.h"
 
 #include "base/check.h"

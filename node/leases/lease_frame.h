@@ -5,8 +5,8 @@
  *   PROGRESS   leader --> node   how a barrier stands
  *
  * Frames come from authenticated nodes but are untrusted in form: lease_frame_decode takes what is written here and
- * nothing else, and the iterators over what it took can't fail. A frame has LEASE_FRAME_MAX bytes at most; whoever adds
- * to one looks at lease_frame_is_full and goes on in another. */
+ * nothing else, and the iterators over what it took can't fail. A frame has LEASE_FRAME_MAX bytes at most; a writer
+ * checks lease_frame_is_full and continues in a new frame. */
 #ifndef LAPSE_NODE_LEASES_LEASE_FRAME_H
 #define LAPSE_NODE_LEASES_LEASE_FRAME_H
 
@@ -45,7 +45,7 @@ void lease_frame_put_admission(struct buf *out, const struct lease_admission *ad
 void lease_frame_put_end(struct buf *out, const struct lease_ending *end);
 void lease_frame_put_waiting(struct buf *out, const struct lease_waiting *waiting);
 
-/* Whether lease_leader_receive or lease_node_receive is to have it. Looks at the beginning only. */
+/* Whether the frame is for lease_leader_receive rather than lease_node_receive. Looks at the beginning only. */
 bool lease_frame_for_leader(struct slice frame);
 /* False, and nothing changed, unless `bytes` are well-formed. */
 bool lease_frame_decode(struct slice bytes, struct lease_frame *frame) LAPSE_MUST_USE;

@@ -1,11 +1,11 @@
-/* A hash table of things that have a random id: chains through the things themselves. The id's first bytes are the
- * hash: a point that chooses its ids badly slows down nobody but by LIMIT_POINTS_PER_PRINCIPAL steps. */
+/* A hash table of items that have a random id, chained through the items themselves. The id's first bytes are the hash:
+ * a point that chooses its ids badly adds at most LIMIT_POINTS_PER_PRINCIPAL steps to a lookup. */
 #ifndef LAPSE_NODE_LEASES_LEASE_INDEX_H
 #define LAPSE_NODE_LEASES_LEASE_INDEX_H
 
 #include "proto/command/command.h"
 
-/* The first member of the thing. */
+/* The first member of each item. */
 struct lease_link {
     struct random_id id;
     struct lease_link *chain;
@@ -19,7 +19,7 @@ struct lease_index {
 void lease_index_free(struct lease_index *index);
 /* NULL when there is none. */
 void *lease_index_find(const struct lease_index *index, const struct random_id *id);
-/* There is none with its id. */
+/* The index must not have an item with this id yet. */
 void lease_index_add(struct lease_index *index, struct lease_link *link);
 void lease_index_remove(struct lease_index *index, struct lease_link *link);
 

@@ -5,7 +5,7 @@
  *                                        \                           /
  *   open barriers (store) -----------------> each point's receipt --> RECEIPTS, END_POINT (leader-only writes)
  *
- * One thread; pure but for the io. Callbacks run from _receive, _applied, _tick and _flush. */
+ * One thread; pure except for the io. Callbacks run from _receive, _applied, _tick and _flush. */
 #ifndef LAPSE_NODE_LEASES_LEASE_LEADER_H
 #define LAPSE_NODE_LEASES_LEASE_LEADER_H
 
@@ -18,7 +18,7 @@ struct lease_leader;
 struct lease_leader_io {
     void (*send)(void *arg, uint64_t to, struct slice frame);
     /* Proposes a command of the cluster's own in this term or not at all (replica_write with `leader_only`); borrowed
-     * for the call. What became of it shows in the store (lease_leader_applied), or comes by lease_leader_refused. */
+     * for the call. Its outcome shows in the store (lease_leader_applied), or comes by lease_leader_refused. */
     void (*propose)(void *arg, const struct command *command);
     /* The boot time since which a majority is known to have been in our term; INT64_MIN when not known. */
     int64_t (*evidence_us)(void *arg);
@@ -26,9 +26,9 @@ struct lease_leader_io {
     int64_t (*time_ms)(void *arg);
 };
 
-/* For tests, to show that their oracle would notice: a kind of waiting that is left out, by the rows of 0010's table (a
- * point's last promise; the node lease; earlier terms, at all or where nodes are far; earlier lives), or that admissions
- * are remembered and refused at all. LEASE_BROKEN_NOTHING in lapsed. */
+/* For tests, to show that their oracle would notice a bug. Each value leaves out one kind of waiting, by the rows of
+ * 0010's table (a point's last promise; the node lease; earlier terms, at all or where nodes are far; earlier lives),
+ * or the remembering and refusing of admissions. lapsed uses LEASE_BROKEN_NOTHING. */
 enum lease_broken {
     LEASE_BROKEN_NOTHING,
     LEASE_BROKEN_POINT,
@@ -64,7 +64,7 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader);
 
 struct lease_leader_status {
     uint32_t barriers_open;
-    int64_t oldest_barrier_ms; /* age of the oldest open one */
+    int64_t oldest_barrier_ms; /* age of the oldest open barrier */
     uint32_t points;
     uint64_t receipts_enforced, receipts_failed, receipts_lapsed, receipts_left; /* proposed by this process */
 };

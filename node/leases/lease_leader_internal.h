@@ -1,6 +1,6 @@
 /* The inside of lease_leader, shared by its files:
  *
- *   lease_leader.c     life, reports, admissions, answers
+ *   lease_leader.c     lifecycle, reports, admissions, answers
  *   lease_table.c      points x nodes: what is known of their promises, and the bounds that follow (0010's table)
  *   lease_barrier.c    open barriers, and receipts on their way into the log
  *   lease_decide.c     which points are waited out, and when
@@ -16,27 +16,27 @@
 
 #define NEVER INT64_MIN
 
-/* Barriers that are still open then have points that are worth a look; most are done before. */
+/* When a barrier is still open after this long, we look for the points that it waits for; most are done before. */
 #define BARRIER_LOOK_US (20 * 1000ll)
-/* Points that are waited for are looked at in one go, this far apart; as much longer for each more of so many, or the
- * leader would do little else. */
+/* Points that are waited for are checked together, at this interval. The interval grows by the same amount for every
+ * WATCHED_AT_ONCE points, or the leader would do little else. */
 #define WATCH_US (5 * 1000ll)
 #define WATCHED_AT_ONCE 1000u
-/* The store's points are compared with the table. */
+/* How often the store's points are compared with the table. */
 #define SYNC_US (1000 * 1000ll)
-/* ... at the earliest, when a barrier waits for points that the table may not have. */
+/* The shortest such interval, used when a barrier waits for points that the table may not have. */
 #define SYNC_SOON_US (200 * 1000ll)
-/* Receipts of barriers that are not complete wait so long for others. */
+/* Receipts of barriers that are not complete wait this long for others. */
 #define RECEIPTS_WAIT_US (20 * 1000ll)
-/* A proposal without effect is made again after this; one that was refused, after this. */
+/* A proposal that had no effect is repeated after PROPOSE_AGAIN_US; one that was refused, after REFUSED_US. */
 #define PROPOSE_AGAIN_US (1000 * 1000ll)
 #define REFUSED_US (50 * 1000ll)
-/* A node hears at least so often, while it pings. */
+/* A node's ping is answered if its last answer is at least this old. */
 #define ANSWER_US (50 * 1000ll)
 #define PROGRESS_US (20 * 1000ll)
-/* Near nodes commit receipts before that: then nobody needs to be told that all have received. */
+/* Nearby nodes commit receipts within this time: then nobody needs to be told that all points have received. */
 #define COMMIT_SOON_US (2 * 1000ll)
-/* One node's followed barriers, and progress frames in one go. */
+/* The most barriers that one node may follow, and the most progress frames sent at once. */
 #define FOLLOWS_MAX 4096u
 #define PROGRESS_AT_ONCE 50u
 /* Tables as small as this are walked through without waiting. */
@@ -57,17 +57,18 @@ struct lease_point {
     int64_t lease_us;
     int64_t hold_us; /* what bounds count: lease_hold_us */
     bool fenced;
-    bool of_earlier_epochs; /* it stands for points that only nodes of the cluster before can have promised anything */
-    bool seen;              /* by the sync under way */
+    /* It stands for points to which only nodes of the previous cluster can have promised anything. */
+    bool of_earlier_epochs;
+    bool seen; /* by the sync under way */
 
-    /* Where it has streams, where it is admitted (and not cut), what a complete report under way has not mentioned, and
-     * whose request waits to be answered. */
+    /* Masks of nodes: where it has streams; where it is admitted (and not cut); whose complete report, now under way,
+     * has not mentioned it yet; and whose request waits for an answer. */
     uint16_t present, admitted, unmentioned, asked;
     uint64_t request[LIMIT_PEERS]; /* 0: none */
     uint64_t granted[LIMIT_PEERS]; /* the request that was admitted last */
     int64_t bound_us[LIMIT_PEERS]; /* not admitted there: no promise of that node runs longer; NEVER: none runs */
     int64_t floor_us;              /* likewise for nodes that were removed */
-    int64_t absent_us;             /* since when it has no stream anywhere */
+    int64_t absent_us;             /* since when it has had no stream anywhere */
 
     uint64_t received, enforced;
     uint64_t settled; /* receipts of all barriers up to here are on their way */
@@ -76,7 +77,7 @@ struct lease_point {
     uint64_t blocks; /* the newest barrier's revision that was seen to wait for it */
     uint64_t failed; /* the last barrier for which it got a receipt FAILED */
     bool goodbye;
-    bool not_ended; /* with it: something that it had let in goes on */
+    bool not_ended; /* with the goodbye: something that it had let in goes on */
     uint32_t n_failures;
     STAILQ_HEAD(, leader_failure) failures;
 
@@ -94,7 +95,7 @@ struct lease_slot {
     uint64_t session;  /* that we gave it */
     uint64_t expected; /* the sequence of its next frame */
     bool reported;     /* the session's complete report is here */
-    bool complete;     /* one of this term was */
+    bool complete;     /* a complete report has arrived in this term */
     int64_t born_us;   /* its process began before this; counts once complete */
     int64_t session_born_us;
     int64_t grant_us; /* the newest node lease; NEVER: none in this term */
@@ -147,9 +148,9 @@ struct lease_leader {
     void *arg;
     enum lease_broken broken;
     int64_t born_us;
-    int64_t removed_us;  /* when a member went away last, as far as this process has seen; NEVER */
+    int64_t removed_us;  /* when this process last saw a member removed; NEVER: it has not */
     bool store_replaced; /* members may have come and gone without our seeing it */
-    /* After a restore the nodes of the cluster before may run, and promise, until an operator opens this one. */
+    /* After a restore the nodes of the previous cluster may run, and promise, until an operator opens this one. */
     bool closed;
     int64_t opened_us; /* when we saw that; NEVER */
 
@@ -157,8 +158,8 @@ struct lease_leader {
     uint64_t term;
     int64_t since_us;
     bool unknown_nodes; /* nodes that we know nothing of may have promised in earlier terms */
-    /* As the store says once we are ready; and since when all new evidence is so old that it should say so, the newest
-     * being `evidence_us`. */
+    /* `has_far_nodes` is as the store says, once we are ready. `far_since_us`: since when all new evidence has been so
+     * old that the store should say so. `evidence_us`: the newest evidence. */
     bool has_far_nodes;
     int64_t far_since_us, evidence_us;
     uint64_t last_session;
@@ -201,33 +202,33 @@ struct lease_leader {
 struct lease_slot *lease_slot_of(struct lease_leader *leader, uint64_t node);
 uint32_t lease_slot_index(const struct lease_leader *leader, const struct lease_slot *slot);
 void lease_slot_clear(struct lease_slot *slot);
-/* The slot is going to be used for another: what it knows becomes the points' own. */
+/* The slot will be reused for another node: moves its bounds into the points' `floor_us`. */
 void lease_table_retire(struct lease_leader *leader, uint32_t slot);
-/* A registered instance, new in the table if need be; NULL when the store has none. */
+/* Returns a registered instance, adding it to the table if necessary; NULL if the store doesn't have it. */
 struct lease_point *lease_table_point(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point);
 /* Makes the table hold what the store has. */
 void lease_table_sync(struct lease_leader *leader, int64_t now_us);
 /* When the last promise to the point has surely run out, on our clock. */
 int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_point *point);
-/* A report's word about one point; the frame was received at `now_us`. */
+/* Handles a report's item about one point; the frame was received at `now_us`. */
 void lease_table_report(struct lease_leader *leader, struct lease_point *point, uint32_t slot,
                         const struct lease_item *item, int64_t now_us);
 void lease_table_begin_report(struct lease_leader *leader, uint32_t slot);
 void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t now_us);
-/* The node begins anew: nothing it says counts but a complete report under this number. */
+/* Starts a new session for the node: nothing it says counts until it sends a complete report under the new number. */
 void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot);
 
 /* --- lease_barrier.c --- */
 void lease_barriers_clear(struct lease_leader *leader);
 /* Notes barriers that are new in the store, and receipts that have come into it. */
 void lease_barriers_look(struct lease_leader *leader, int64_t now_us);
-/* Makes the points known that barriers wait for; drops done barriers. */
+/* Finds the points that barriers wait for; drops done barriers. */
 void lease_barriers_tick(struct lease_leader *leader, int64_t now_us);
-/* Receipts for all barriers up to `upto` that wait for the point. */
+/* Makes receipts for all barriers up to `upto` that wait for the point. */
 void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t upto, enum receipt_level level,
                   int64_t now_us);
-/* FAILED for those barriers that a failure of the point falls in. */
+/* Makes FAILED receipts for the barriers that a failure of the point covers. */
 void lease_settle_failure(struct lease_leader *leader, struct lease_point *point, const struct leader_failure *failure,
                           uint64_t received, int64_t now_us);
 /* The oldest open barrier that waits for the point and that it has not received; NULL when there is none. */
@@ -237,12 +238,12 @@ uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_u
 void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrier, struct lease_point *point,
                        enum receipt_level level, const char *reason, int64_t now_us);
 void lease_receipts_propose(struct lease_leader *leader, int64_t now_us);
-/* What was proposed may be lost. */
+/* The proposed receipts may be lost. */
 void lease_receipts_refused(struct lease_leader *leader, int64_t now_us);
 int64_t lease_barriers_due_us(const struct lease_leader *leader);
 
 /* --- lease_decide.c --- */
-/* Has the point looked at soon. */
+/* Schedules a check of the point. */
 void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t due_us);
 void lease_unwatch(struct lease_leader *leader, struct lease_point *point);
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us);
@@ -254,7 +255,7 @@ void lease_progress_follow(struct lease_leader *leader, uint64_t node, uint64_t 
 void lease_progress_unfollow(struct lease_leader *leader, uint64_t node, uint64_t barrier /* 0: all */);
 void lease_progress_tick(struct lease_leader *leader, int64_t now_us);
 
-/* Room for one more in a growing array. */
+/* Makes room for one more element in a growing array. */
 void *lease_grow(void *array, uint32_t n, uint32_t *capacity, size_t size);
 
 #endif

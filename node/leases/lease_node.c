@@ -5,8 +5,8 @@
  *            '---------------- stream closed or ended -----------------------'--> GONE --promise over, told--> freed
  *   another session or term: all but GONE are REQUESTED again
  *
- * Every state but ADMITTED is a word that this node gives to its leader: "no promise from me, until you admit the
- * request that I have told you since". A promise needs ADMITTED, the lease of this term, and everything received
+ * Every state but ADMITTED is a commitment of this node to its leader: "no promise from me, until you admit the request
+ * that I have told you since". A promise needs ADMITTED, the lease of this term, and everything received
  * (lease_cut.c). */
 #include "node/leases/lease_node_internal.h"
 

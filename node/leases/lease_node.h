@@ -12,8 +12,8 @@
  *     + progress of barriers that this node follows
  *
  * It makes no promise without a node lease of the present term (P4), to a stream that is not admitted in it (P2), or to
- * a point that has not received a barrier which this node has applied (P5). One thread; pure but for the io; callbacks
- * run from lease_node_receive, _applied, _tick and _flush, never on the stack of the calls about streams. */
+ * a point that has not received a barrier which this node has applied (P5). One thread; pure except for the io;
+ * callbacks run from lease_node_receive, _applied, _tick and _flush, never on the stack of the calls about streams. */
 #ifndef LAPSE_NODE_LEASES_LEASE_NODE_H
 #define LAPSE_NODE_LEASES_LEASE_NODE_H
 
@@ -30,7 +30,7 @@ enum lease_end {
     LEASE_END_REPLACED /* by a newer stream of the same instance */
 };
 
-/* How a barrier stands, as the leader last told. */
+/* A barrier's state, as the leader last reported it. */
 struct lease_progress {
     uint64_t barrier;
     bool done;
@@ -46,7 +46,7 @@ struct lease_progress {
 };
 #define LEASE_PROGRESS_MAX 100u
 
-/* Whether an instance of the point `id` is registered and not fenced that is newer than `revision`. */
+/* Whether the point `id` has an instance that is registered, not fenced, and newer than `revision`. */
 bool lease_has_successor(const struct store *store, struct slice id, uint64_t revision);
 
 struct lease_node_io {
@@ -57,13 +57,13 @@ struct lease_node_io {
     void (*on_admitted)(void *arg, void *owner, uint64_t revision, bool again);
     /* The stream is over; lease_node has forgotten it. */
     void (*on_ended)(void *arg, void *owner, enum lease_end why);
-    /* Progress of a barrier that lease_node_follow asked for. Lent. */
+    /* Progress of a barrier that lease_node_follow asked for. Borrowed. */
     void (*on_progress)(void *arg, const struct lease_progress *progress);
 };
 
 /* `life`: of this process, the replica's (replica_life); `now_us` is taken as the beginning of the process, and must
- * not be before it really made its last promise in an earlier life: create it after the data directory is locked.
- * `store` may change with lease_node_set_store (a snapshot was installed). */
+ * not be earlier than the last promise of any earlier process of this node: create it after the data directory is
+ * locked. `store` may change with lease_node_set_store (a snapshot was installed). */
 struct lease_node *lease_node_new(uint64_t node_id, uint64_t life, const struct store *store, int64_t now_us,
                                   const struct lease_node_io *io, void *arg);
 void lease_node_free(struct lease_node *node); /* open streams are forgotten without a callback */
@@ -79,17 +79,17 @@ void lease_node_receive(struct lease_node *node, uint64_t from, uint64_t term, s
  * REPLACED. */
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us);
 void lease_node_close(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
-/* For the answer to a ping that has arrived: how long the point may decide, from its sending on; 0: no promise. The
- * promise counts as made. `now_us` was read from the clock after the ping had been taken. */
+/* Answers a ping that has arrived. Returns how long the point may decide, counted from when it sent the ping; 0: no
+ * promise. The promise counts as made. `now_us` was read from the clock after the ping had been taken. */
 uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
 /* Watermarks never go back; smaller ones are ignored. The caller has checked that they are not above what was sent. */
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced);
 void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, struct slice reason);
-/* It said goodbye: it decides nothing any more. `not_ended`: something that it had let in goes on. */
+/* The point said goodbye: it decides nothing any more. `not_ended`: something that it had let in goes on. */
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended);
 
-/* A caller here wants to see how a barrier stands: on_progress comes now and then until it is done or unfollowed.
- * Counted: as many unfollows as follows. */
+/* A caller here wants to see how a barrier stands: on_progress comes now and then until it is done or unfollowed. Calls
+ * are counted: each follow needs its own unfollow. */
 void lease_node_follow(struct lease_node *node, uint64_t barrier);
 void lease_node_unfollow(struct lease_node *node, uint64_t barrier);
 

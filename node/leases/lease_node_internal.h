@@ -13,7 +13,7 @@
 #define CUT_REPORT_US (20 * 1000ll)
 /* A request that was not answered by then is lost, or the leader can't admit yet. */
 #define REQUEST_AGAIN_US (1000 * 1000ll)
-/* A leader that has not answered for so long doesn't. */
+/* A leader that has not answered for this long counts as not answering. */
 #define ANSWERED_US (2000 * 1000ll)
 /* How often followed barriers are looked up, and streams compared with the store. */
 #define LOOK_US (20 * 1000ll)
@@ -24,7 +24,7 @@ struct lease_stream {
     struct lease_entry *entry;
     void *owner;
     bool admitted_note, again; /* on_admitted is due */
-    enum lease_end ended;      /* 0: not; on_ended is due */
+    enum lease_end ended;      /* not 0: on_ended is due */
     TAILQ_ENTRY(lease_stream) noted;
 };
 
@@ -43,9 +43,9 @@ struct lease_entry {
     uint64_t request;         /* REQUESTED: its number; the answer names it */
     int64_t asked_us;         /* when it was sent */
     uint64_t revision;        /* ADMITTED: no promise from an older store */
-    int64_t promise_until_us; /* such that no clock of a point can be behind it then; INT64_MIN: none was made */
+    int64_t promise_until_us; /* by then the last promise has run out on any point's clock; INT64_MIN: none was made */
     uint64_t received, enforced;
-    uint64_t cut;         /* what it must have received: the revision of ... */
+    uint64_t cut;         /* what the point must have received: the revision of `cut_barrier` */
     uint64_t cut_barrier; /* the newest barrier that waits for it, as far as this node has applied */
     int64_t cut_us;       /* since when */
     bool served;          /* on_admitted was called */
@@ -66,10 +66,10 @@ struct follow {
     TAILQ_ENTRY(follow) all;
     uint64_t barrier;
     uint32_t n;
-    bool told; /* that it is done */
+    bool told; /* on_progress has reported that it is done */
 };
 
-/* Followed or no longer followed, and not told yet. */
+/* A change in following a barrier, which the leader has not been told yet. */
 struct follow_news {
     STAILQ_ENTRY(follow_news) next;
     uint64_t barrier;
@@ -85,8 +85,8 @@ struct lease_node {
 
     uint64_t term, leader;
     int64_t lease_until_us; /* of this term; INT64_MIN: none */
-    int64_t answered_us;    /* when the leader last said whether there is one */
-    enum lease_lack lack;   /* ... and if this node has none nevertheless, why */
+    int64_t answered_us;    /* when the leader last said whether this node has a lease */
+    enum lease_lack lack;   /* if this node has no lease despite that answer, why */
     uint64_t session;       /* 0: the leader has given none yet */
     uint64_t sequence;      /* of the last frame sent in it */
     bool complete_due;      /* the session begins with the next frame */
@@ -98,7 +98,7 @@ struct lease_node {
     uint64_t seen_barrier;                             /* the newest one's id */
     uint64_t bulk_revocations[LIMIT_BULK_REVOCATIONS]; /* open barriers without a revision */
     uint32_t n_bulk_revocations;
-    int64_t cut_due_us;        /* when to report who is still cut */
+    int64_t cut_due_us;        /* when to report the points that are still cut */
     uint64_t checked_revision; /* of the store, when registrations were last compared */
     int64_t check_due_us, look_due_us;
 
@@ -124,22 +124,22 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry);
 void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, bool again);
 
 /* --- lease_cut.c --- */
-/* Cuts the points in scope of barriers that the store has got. */
+/* Cuts the points in scope of barriers that are new in the store. */
 void lease_cut_look(struct lease_node *node, int64_t now_us);
 /* The same for one entry that was not there when they came. */
 void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
 /* An entry that is cut was admitted: its report is due anew. */
 void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
-/* No barrier waits for it any more: what it confirmed elsewhere counts. */
+/* Lifts the cut of entries that no barrier waits for any more: what a point confirmed at another node counts. */
 void lease_cut_lift(struct lease_node *node, int64_t now_us);
-/* Withdraws the admission of those that have been cut for a while. */
+/* Withdraws the admission of the points that have been cut for a while. */
 void lease_cut_report(struct lease_node *node, int64_t now_us);
 /* Ends the streams of instances that are no longer registered, or fenced. */
 void lease_cut_registrations(struct lease_node *node);
 
 /* --- lease_report.c --- */
 void lease_report_send(struct lease_node *node, int64_t now_us);
-/* All that was reported in this session is forgotten by the leader. */
+/* The leader has forgotten everything that was reported in this session. */
 void lease_report_restart(struct lease_node *node, uint64_t session);
 void lease_report_follow(struct lease_node *node, uint64_t barrier, bool begin);
 void lease_report_free(struct lease_node *node);

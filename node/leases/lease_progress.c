@@ -1,6 +1,6 @@
-/* What nodes that follow a barrier are told: who is still missing, and for how long at most. Those that wait come
- * first, so that a list without any of them, or an empty one, says that all have received. That it is done they see in
- * their own stores: a round trip later, which is long between regions. */
+/* Tells the nodes that follow a barrier which points are still missing, and for how long at most. Waiting points come
+ * first, so a list without any of them, or an empty one, means that all have received. Nodes see in their own stores
+ * that the barrier is done; but that is a round trip later, which is long between regions. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
@@ -127,7 +127,7 @@ static bool is_looked_through(const struct lease_leader *leader, uint64_t id)
     return false;
 }
 
-/* What is known is told again only when it has changed; how long it may take is no news. */
+/* Progress is sent again only when it has changed; a change in the time left doesn't count. */
 static bool tell(struct lease_leader *leader, struct lease_follower *follower, int64_t now_us)
 {
     struct buf list, out;

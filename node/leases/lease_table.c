@@ -59,8 +59,8 @@ static bool has_far_nodes(const struct lease_leader *leader)
     return leader->has_far_nodes || !leader->ready;
 }
 
-/* Promises of earlier terms, made by nodes that have not told about them. What a leader before us had committed is in our
- * store once we are ready; what a cluster before this one had may not be in the backup. */
+/* Promises of earlier terms, made by nodes that have not told about them. Our store has an earlier leader's commits
+ * once we are ready; but a previous cluster's commits may not be in the backup. */
 static int64_t bound_of_earlier_terms(const struct lease_leader *leader, const struct lease_point *point)
 {
     bool is_far = has_far_nodes(leader) || point->of_earlier_epochs;

@@ -1,10 +1,10 @@
 /* What a node asks OpenID providers: who is this? (docs/decisions/0041-identity-tokens.md)
  *
- *   edge or core loop --oidc_ask()--> a thread of the provider: HTTPS, verifies, maps --mail--> that loop: ask->mail.run
+ *   edge or core loop --oidc_ask()--> a thread of the provider: HTTPS, verify, map --mail--> that loop: ask->mail.run
  *
- * Each provider has threads, a queue and caches of its own: one that is silent holds up nobody else's logins, and who
- * waits for it has an answer within the provider's `timeout`, however many wait. In the queue each owner has their turn,
- * and renewals go first (oidc_line.h). */
+ * Each provider has threads, a queue and caches of its own: one that is silent holds up nobody else's logins, and each
+ * question to it is answered within the provider's `timeout`, however many wait. In the queue owners take turns, and
+ * renewals go first (oidc_line.h). */
 #ifndef LAPSE_NODE_LOGIN_OIDC_H
 #define LAPSE_NODE_LOGIN_OIDC_H
 
@@ -23,16 +23,16 @@ enum oidc_op {
     OIDC_DEVICE,       /* a device code */
     OIDC_TOKEN,        /* a workload's identity token. Asks nobody while the keys are known */
     OIDC_REFRESH,      /* a refresh token: who they are today */
-    OIDC_TRY           /* whether all of these could be asked. Nothing is taken from what is known already */
+    OIDC_TRY           /* whether all of these would work. Nothing is taken from the caches */
 };
 
 /* What a failure means for a login that is renewed. */
 enum oidc_fault {
     OIDC_NO_FAULT,
     OIDC_PENDING, /* DEVICE: nobody has typed the code in yet. RESOURCE_EXHAUSTED: ask 5 s less often from now on */
-    OIDC_SILENT, /* no answer, none that makes sense, or the provider doesn't know this cluster: who is logged in stays */
-    OIDC_REFUSED, /* the provider says no to this person: the login ends */
-    OIDC_BAD      /* what was shown, or what it says about its owner, is not good enough for us: the login ends */
+    OIDC_SILENT,  /* no answer, a senseless one, or the provider doesn't know this cluster: the login stays valid */
+    OIDC_REFUSED, /* the provider refuses this person: the login ends */
+    OIDC_BAD      /* what was presented, or what it says about its owner, is not acceptable: the login ends */
 };
 
 struct oidc_device {
@@ -41,32 +41,32 @@ struct oidc_device {
 };
 
 /* A question and its answer. The asker owns it before oidc_ask and from `mail.run` on; what the question's slices point
- * to must live as long. oidc_ask_clear() frees what the answer holds. Zeroed but for what is set. */
+ * to must live as long. oidc_ask_clear() frees what the answer holds. Unused fields must be zero. */
 struct oidc_ask {
     struct mail mail; /* `run` is the asker's: called on `reply_to`'s loop, exactly once */
     struct mailbox *reply_to;
     enum oidc_op op;
     int64_t now_ms;            /* cluster time, since the Unix epoch */
-    uint8_t key[SHA256_BYTES]; /* of people: SHA-256 of the client's public key, which `nonce` must name */
+    uint8_t key[SHA256_BYTES]; /* for people: SHA-256 of the client's public key, which `nonce` must name */
     struct slice code, code_verifier, redirect_uri;
     struct slice device_code;
     struct slice token;
     struct slice refresh_token;
     struct slice sub; /* REFRESH: whose login it is; somebody else's token is BAD */
-    uint32_t owner;   /* whose turns it takes: fair_queue_owner() of a principal, or a peer_network() */
-    /* On the provider's thread, when it is its turn; NULL: always. False: nobody waits for the answer any more, so the
-     * provider isn't asked, nothing that was shown is spent, and the answer is SILENT. */
+    uint32_t owner;   /* the owner whose turns it uses: fair_queue_owner() of a principal, or a peer_network() */
+    /* Called on the provider's thread when the question has its turn; NULL: it is always wanted. False: nobody waits
+     * for the answer any more, so the provider isn't asked, no code or token is used up, and the answer is SILENT. */
     bool (*is_wanted)(const struct oidc_ask *ask);
 
-    /* The answer: `error.code` LAPSE_OK, or why not, in words for whoever logs in. */
+    /* The answer: `error.code` LAPSE_OK, or why not, with a message for the user who logs in. */
     struct lapse_error error;
     enum oidc_fault fault;
     struct issuer_identity identity;
     struct slice groups;    /* all of them, a space between each, when `identity` has no room for some; else empty */
     int64_t token_until_ms; /* when the identity token ends */
-    struct token_marks token_marks; /* TOKEN: by which it is known again */
+    struct token_marks token_marks; /* TOKEN: the hashes by which it is recognised again */
     struct slice
-        new_refresh_token; /* empty: none. After REFRESH the old one may be worth nothing, also if it then fell SILENT */
+        new_refresh_token; /* empty: none. After REFRESH the old one may be invalid, even if the result is SILENT */
     struct slice authorization_endpoint;
     bool has_device; /* DESCRIBE: the provider knows the device flow */
     struct oidc_device device;
@@ -75,7 +75,7 @@ struct oidc_ask {
     struct issuer *issuer;
     struct arena arena; /* the answer's texts */
     int64_t asked_ms;
-    struct fair_entry turn; /* these are the line's */
+    struct fair_entry turn; /* oidc_line.c owns these */
     TAILQ_ENTRY(oidc_ask) under_way;
     struct oidc_ask *behind;     /* renewals of the same login */
     uint8_t shown[SHA256_BYTES]; /* REFRESH: hash of the client's token */
@@ -83,13 +83,14 @@ struct oidc_ask {
 
 struct oidc;
 
-/* `config` (by a node's file; may be empty) must outlive it, as must `trust_domain`, that of workloads. At the start,
- * before there are threads: libcurl is set up, too. */
+/* `config` (read from the node's file; may be empty) must outlive it, as must `trust_domain`, the workloads' domain.
+ * Call it at the start, before there are threads: it also sets up libcurl. */
 struct oidc *oidc_new(const struct oidc_config *config, const char *trust_domain);
-/* The node is ending: what is under way, and what still comes, is answered CANCELLED within a second or so. Returns at
- * once. Any number of times; accepts NULL. */
+/* The node is ending: running and later questions are answered CANCELLED within a second or so. Returns at once. Any
+ * number of times; accepts NULL. */
 void oidc_break_off(struct oidc *oidc);
-/* The same, and waits for the threads: all has been answered then. The mailboxes must still take mail. Accepts NULL. */
+/* The same, and waits for the threads: all questions are answered then. The mailboxes must still take mail. Accepts
+ * NULL. */
 void oidc_free(struct oidc *oidc);
 
 /* Any thread; never waits. `issuer` is copied. False, and nothing will be called, when too many wait for this provider

@@ -1,4 +1,4 @@
-/* What a node knows of issuers beside the cluster's own documents (lapse.v1.Issuer): secrets, and files. One INI file,
+/* What a node knows of issuers besides the cluster's own documents (lapse.v1.Issuer): secrets, and files. One INI file,
  * the same on every node that people log in at. A section is an issuer, by its name in the cluster; one that needs none
  * of this has no section:
  *
@@ -6,7 +6,7 @@
  *   client-secret-file = /etc/lapse/corp.secret    # if the provider gave one; others can't read the file
  *   ca-file = FILE                                 # authorities to trust for it, otherwise the system's
  *   keys-file = FILE                               # its public keys (JWKS) instead of fetching them: no network at all
- *   timeout = 10s                                  # of one login, all that it takes together */
+ *   timeout = 10s                                  # for all requests of one login together */
 #ifndef LAPSE_NODE_LOGIN_OIDC_CONFIG_H
 #define LAPSE_NODE_LOGIN_OIDC_CONFIG_H
 
@@ -30,7 +30,7 @@ struct oidc_config {
 lapse_result oidc_config_read(const char *file, struct oidc_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 /* Wipes the secrets. Accepts a zeroed one. */
 void oidc_config_free(struct oidc_config *config);
-/* Of the issuer of this name; the defaults, if it has no section. */
+/* Returns the options of the issuer with this name; the defaults if it has no section. */
 const struct oidc_options *oidc_options_of(const struct oidc_config *config, struct slice name);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 
-/* Longer than a client tries again, and than most certificates last until then. */
+/* Longer than a client keeps retrying, and than most certificates have left by then. */
 #define EXCHANGED_MS (3600LL * 1000)
 #define OTHERS_TURN 4u
 

@@ -1,13 +1,13 @@
-/* Whose question one provider is asked next. Internal to node/login/; its owner has a lock around it.
+/* The queue of questions for one provider. Internal to node/login/; its owner has a lock around it.
  *
  *   put --> renewals: each principal in turn --\
  *       \-> all others: each network in turn ---+-- take --> under way -- done --> answered
  *
- * Renewals go first, since who is logged in has more to lose; every fourth turn is somebody else's. Of the threads that ask
- * side by side an owner has no more than are left for others: who shows made-up codes, which take the provider as long as
- * real ones, waits for themselves. Many providers take
- * a refresh token once only. So a login is renewed once at a time; and what a provider gave for a refresh token is kept
- * for a while, for a client that never got the answer and shows the old token again. */
+ * Renewals go first, since a user who is logged in has more to lose; every fourth turn goes to the others. An owner
+ * gets another of the provider's threads only while it uses fewer than are still available. So a client that presents
+ * made-up codes, which take the provider as long as real ones, only delays itself. Many providers accept a refresh
+ * token only once. So a login has only one renewal under way at a time; and the provider's answer to a refresh token is
+ * kept for a while, for a client that never got the answer and presents the old token again. */
 #ifndef LAPSE_NODE_LOGIN_OIDC_LINE_H
 #define LAPSE_NODE_LOGIN_OIDC_LINE_H
 
@@ -21,10 +21,11 @@ struct oidc_waiting {
 };
 
 struct oidc_exchanged {
-    uint8_t key[SHA256_BYTES];                        /* the login's */
-    uint8_t shown[SHA256_BYTES], spent[SHA256_BYTES]; /* what its client showed; and the provider was: often the same */
-    struct slice token;                               /* what it was exchanged for */
-    int64_t at_ms;                                    /* boot time */
+    uint8_t key[SHA256_BYTES]; /* the login's */
+    /* Hashes of the token that the client presented, and of the one sent to the provider: often the same. */
+    uint8_t shown[SHA256_BYTES], spent[SHA256_BYTES];
+    struct slice token; /* what it was exchanged for */
+    int64_t at_ms;      /* boot time */
 };
 
 struct oidc_line {
@@ -38,11 +39,12 @@ void oidc_line_init(struct oidc_line *line);
 void oidc_line_free(struct oidc_line *line);
 /* False: there is no room, or none for `ask->owner`. */
 bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask) LAPSE_MUST_USE;
-/* NULL: nobody waits, or only for what is under way; then look again when one is done. `now_ms`: boot time. */
+/* Returns the next question. NULL: none waits, or all wait for a question under way; call again when one is done.
+ * `now_ms`: boot time. */
 struct oidc_ask *oidc_line_take(struct oidc_line *line, int64_t now_ms);
-/* It has its answer. */
+/* The question has its answer. */
 void oidc_line_done(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms);
-/* Those that have no answer, the ones under way included. */
+/* Returns the number of unanswered questions, including those under way. */
 static inline uint32_t oidc_line_length(const struct oidc_line *line)
 {
     return line->renewals.n + line->others.n;

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 
-/* What a provider publishes changes seldom. While it is silent, what was known goes on to be true. */
+/* What a provider publishes seldom changes. While it is silent, the cached data stays in use. */
 #define FRESH_MS (3600LL * 1000)
 /* Between two attempts because of tokens that no known key has signed. */
 #define KEYS_AGAIN_MS (10LL * 1000)

@@ -12,12 +12,12 @@
 #include "node/login/token.h"
 #include "net/http_client.h"
 
-/* What is known of it. Any of its threads; nobody is asked under the lock. */
+/* What is known of a provider. Any of its threads; no request is made under the lock. */
 struct provider {
     const struct oidc_options *options;
     const char *trust_domain;
     pthread_mutex_t lock;
-    /* What follows is of this address, and forgotten with it. */
+    /* The members below belong to this address, and are forgotten when it changes. */
     char url[LIMIT_ISSUER_URL + 1];
     json_t *metadata;
     struct token_keys *keys;
@@ -38,14 +38,15 @@ struct turn {
 #define ISSUER_NAME(turn) (int)(turn)->ask->issuer->name.len, (const char *)(turn)->ask->issuer->name.data
 
 /* Sends one request, within the turn's time. `form`: posted; NULL: GET. `*json` is the answer as JSON, or NULL if it
- * isn't any; SILENT when there was no whole answer. */
+ * isn't JSON; SILENT when there was no whole answer. */
 lapse_result provider_fetch(struct turn *turn, const char *url, const struct buf *form, struct curl_slist *headers,
                             json_t **json, long *status) LAPSE_MUST_USE;
-/* Has the metadata, fetched within the hour if the provider answers. */
+/* Makes sure that the metadata is known, and at most an hour old if the provider answers. */
 lapse_result provider_know(struct turn *turn) LAPSE_MUST_USE;
-/* Has keys, of this hour if the provider answers; otherwise false, and the ask says why. */
+/* Makes sure that keys are known, and at most an hour old if the provider answers. Returns false if there are none; the
+ * ask says why. */
 bool provider_know_keys(struct turn *turn);
-/* An address in the metadata, which must be there: NULL, and SILENT, if it can't be used. */
+/* Returns a required address from the metadata. NULL, with the fault SILENT, if it is missing or can't be used. */
 const char *provider_endpoint(struct turn *turn, const char *member);
 /* Verifies an identity token with the provider's keys, fetched anew when they have changed. BAD or SILENT. */
 lapse_result provider_verify(struct turn *turn, struct slice token, enum token_nonce nonce,

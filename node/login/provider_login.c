@@ -1,4 +1,4 @@
-/* One login: what was shown goes to the provider, who they are comes back. */
+/* One login: sends what the client presented to the provider, and gets the client's identity back. */
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -381,7 +381,7 @@ static lapse_result check_kind(struct turn *turn)
     return lapse_ok();
 }
 
-/* What was tried in vain on the way to success is no failure. */
+/* Attempts that failed on the way to success don't count as a failure. */
 static void end(struct turn *turn, lapse_result result)
 {
     provider_leave(turn);

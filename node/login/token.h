@@ -1,8 +1,8 @@
-/* Identity tokens: signed by one of the issuer's keys, for us, now, for this key. Signatures and keys are libcjose's
- * matter (docs/decisions/0041-identity-tokens.md); no I/O, no clock.
+/* Identity tokens: signed by one of the issuer's keys, for us, now, for this key. libcjose handles signatures and keys
+ * (docs/decisions/0041-identity-tokens.md); no I/O, no clock.
  *
- * RS256, PS256, ES256 and ES384 count: who signs with a secret that both sides have ("HS256"), or not at all ("none"),
- * proves nothing. */
+ * RS256, PS256, ES256 and ES384 are accepted. A token signed with a secret that both sides have ("HS256"), or not
+ * signed at all ("none"), proves nothing. */
 #ifndef LAPSE_NODE_LOGIN_TOKEN_H
 #define LAPSE_NODE_LOGIN_TOKEN_H
 
@@ -14,7 +14,7 @@
 /* The public keys of an issuer (RFC 7517). */
 struct token_keys;
 
-/* Keys that can't sign tokens for us are passed over. INVALID_ARGUMENT: not a set of keys, or none is left. */
+/* Keys that can't sign tokens for us are skipped. INVALID_ARGUMENT: not a set of keys, or none is left. */
 lapse_result token_keys_read(const json_t *set, struct token_keys **keys, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void token_keys_free(struct token_keys *keys);
@@ -33,21 +33,22 @@ struct token_terms {
     uint8_t key[SHA256_BYTES]; /* `nonce` is its base64url, without padding */
 };
 
-/* Checks all that a token must say beside who it is. `*claims` is then the caller's. NOT_FOUND: signed by a key that is
- * not (or not any more, or not yet) among `keys`, which may be NULL; OUT_OF_RANGE: it has ended, or isn't good yet;
- * UNAUTHENTICATED: anything else that is wrong. */
+/* Checks everything in a token except the identity. On success the caller owns `*claims`. NOT_FOUND: signed by a key
+ * that is not (or not any more, or not yet) among `keys`, which may be NULL; OUT_OF_RANGE: it has expired, or isn't
+ * valid yet; UNAUTHENTICATED: anything else that is wrong. */
 lapse_result token_verify(struct slice token, const struct token_keys *keys, const struct token_terms *terms,
                           json_t **claims, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* How long after its end a token is still taken. */
+/* How long after its expiry a token is still accepted. */
 #define TOKEN_LEEWAY_MS 60000
 
-/* By what a verified token is known again. */
+/* The hashes by which a verified token is recognised again. */
 struct token_marks {
-    /* SHA-256 of what is signed. Whoever shows it can't change that; of one ECDSA signature anybody makes another one. */
+    /* SHA-256 of the signed part, which the bearer can't change. The signature can change: anybody can turn a valid
+     * ECDSA signature into a second one. */
     uint8_t signed_part[SHA256_BYTES];
-    /* SHA-256 of all of it, as releases before 0.3 kept it: as it was shown, and with the other signature, if there is
-     * one (otherwise the same again). */
+    /* SHA-256 of all of it, as releases before 0.3 kept it: as it was presented, and with the other signature, if there
+     * is one (otherwise the same again). */
     uint8_t whole[2][SHA256_BYTES];
 };
 struct token_marks token_marks_of(struct slice token);

@@ -1,5 +1,6 @@
-/* A row is a refusal's own bytes without times and count, which is what makes it the same as another one, and these
- * beside them. Rows only ever go many at a time, so that the index over them is made anew then and never mended. */
+/* A row holds a refusal's bytes without times and count, which identify equal refusals, and beside them the times and
+ * the count. Rows are only ever removed many at a time; the index over them is then rebuilt, and never updated in
+ * place. */
 #include "node/refusals/refusals.h"
 
 #include <stdlib.h>

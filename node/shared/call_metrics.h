@@ -12,7 +12,7 @@
 #include "base/exposition.h"
 #include "net/grpc/grpc_server.h"
 
-/* All servers of the process have the same table: each says so when it starts. Borrows the paths for ever. */
+/* All servers of the process have the same table: each passes it in when it starts. Borrows the paths for ever. */
 void call_metrics_name(const struct grpc_method *methods, size_t n);
 void call_metrics_begun(size_t method);
 void call_metrics_ended(size_t method, enum lapse_code code, int64_t took_us);

@@ -12,7 +12,7 @@
 
 #define DAY_S (24 * 60 * 60)
 #define NEAR_S (30 * DAY_S)
-/* A login's certificate, or a workload's, lives for hours and is renewed by a program: nobody is told of each. */
+/* A login's certificate, or a workload's, lives for hours and is renewed by a program: it gets no warning. */
 #define CLIENT_LIFE_S (7 * DAY_S)
 /* So many warnings a day at most, whoever connects. */
 #define TOLD_MAX 256u

@@ -10,8 +10,8 @@
 #define NAME_SIZE 48
 
 /* Read by jemalloc before main(). One arena: with more of them more huge pages are half empty, and threads seldom meet
- * there, since each has a cache of its own. And what is freed is kept: given back page by page, as jemalloc does after
- * ten seconds, it would break the huge pages up. */
+ * there, since each has a cache of its own. Freed memory is kept: giving it back page by page, as jemalloc does after
+ * ten seconds, would break up the huge pages. */
 const char *malloc_conf = "thp:always,metadata_thp:auto,narenas:1,dirty_decay_ms:-1,muzzy_decay_ms:-1";
 
 static uint64_t statistic(const char *name)

@@ -15,7 +15,7 @@ uint64_t heap_unused(void);
 /* Bytes of memory that can't be used for anything else; UINT64_MAX: a sanitizer's malloc doesn't say. Likewise. */
 uint64_t heap_used(void);
 
-/* What was freed and is still malloc's goes back to the system: some milliseconds for each 100 MiB. Any thread. */
+/* Returns freed memory that malloc still holds to the system. Takes some milliseconds for each 100 MiB. Any thread. */
 void heap_trim(void);
 
 #endif

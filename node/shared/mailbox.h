@@ -1,7 +1,6 @@
 /* How loops talk: a bounded queue of messages that run on the receiving loop, in the order in which they were posted.
  *
- * They take turns with whatever else the loop has to do: what takes longer than LIMIT_TURN_NS goes on in its next
- * iteration.
+ * The messages take turns with the loop's other work: after LIMIT_TURN_NS the rest waits for its next iteration.
  *
  * Nothing else crosses threads but the event ring and the metrics. A mail is embedded in whatever it carries; its owner
  * is the receiver from the moment it is posted. */
@@ -26,7 +25,7 @@ struct mailbox {
     struct mail *head, **tail;
     uint32_t waiting, max;
     enum metric gauge;  /* the mails that wait, in all mailboxes of this kind */
-    struct mail *taken; /* the loop's own: run before those from `head` on, and not counted any more */
+    struct mail *taken; /* the loop's own: these run before those from `head` on, and are not counted any more */
 };
 
 /* On the loop's thread, or before it runs. The mailbox keeps the loop alive until mailbox_close. */

@@ -16,11 +16,11 @@
 #define MEMORY_PATH 512
 
 struct memory {
-    char root[MEMORY_PATH]; /* before /proc: "" but in tests */
+    char root[MEMORY_PATH]; /* prefix for /proc: "" except in tests */
     uint64_t setting;       /* 0: none */
     struct memory_cgroup {
         char path[MEMORY_PATH]; /* this process' */
-        size_t top;             /* the length of the topmost one's */
+        size_t top;             /* the length of the topmost cgroup's path */
         bool unified;           /* version 2 */
     } cgroups[2];
     uint32_t n_cgroups;
@@ -33,9 +33,9 @@ struct memory_use {
 
 /* Finds the cgroups. Before there are threads. */
 void memory_open(struct memory *memory, const char *root, uint64_t setting);
-/* The bound that leaves least; 0.1 ms. */
+/* Finds the bound that leaves the least memory free. Takes 0.1 ms. */
 void memory_look(const struct memory *memory, struct memory_use *use);
-/* Pages of this process that are not files'; some microseconds. */
+/* Returns the size of this process's pages that are not backed by files. Takes some microseconds. */
 uint64_t memory_of_process(const struct memory *memory);
 
 static inline uint64_t memory_left(const struct memory_use *use)

@@ -13,7 +13,7 @@ void notify_reloaded(void);
 void notify_stopping(void);
 /* How often the watchdog expects notify_watchdog, in microseconds, already halved for safety; 0: never. */
 uint64_t notify_watchdog_interval_us(void);
-/* Called by the core loop: it lives, so the node does. */
+/* Called by the core loop: as long as that runs, the node is alive. */
 void notify_watchdog(void);
 
 #endif

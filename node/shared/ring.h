@@ -4,7 +4,7 @@
  *   [ 101 | 102 | 103 | ... | 198 | 199 | 200 ]          bounded in events and in bytes
  *              ^ cursor 102: 103 is read next
  *
- * The core appends; edges read batches behind their cursors whenever a connection is writable. Nothing is ever pushed,
+ * The core appends; edges read batches after their cursors whenever a connection is writable. Nothing is ever pushed,
  * so a slow or hostile subscriber holds no memory beyond its cursor. A cursor that has fallen off, comes from another
  * epoch, or is ahead of the ring gets RING_RESYNC, never a silent gap (guarantee G7). Any thread may read; one thread
  * appends. */
@@ -14,11 +14,12 @@
 #include "base/bytes.h"
 #include "store/store.h"
 
-/* One event as subscribers get it: immutable and shared; what a scope needs to know stands beside the encoded bytes. */
+/* One event as subscribers get it: immutable and shared; the fields that filters need are stored beside the encoded
+ * bytes. */
 struct ring_event {
     _Atomic(uint32_t) refs;
     uint64_t revision;
-    int64_t applied_us; /* clock_boot_us(); whoever appends it knows */
+    int64_t applied_us; /* clock_boot_us(), set by the code that appends it */
     enum store_event_type type;
     enum grant_state state; /* 0 for events about no grant */
     struct grant_id grant, parent;
@@ -26,7 +27,7 @@ struct ring_event {
     bool counts_uses;                          /* the grant has max_uses */
     bool locks;                                /* about a lock on a subject or resource */
     bool gives_role;                           /* the grant's resource is that of a role (proto/policy/power.h) */
-    struct chain_head head;                    /* of the audit chain behind it */
+    struct chain_head head;                    /* of the audit chain after this event */
     struct slice subject, resource, requester; /* lie in `text` */
     struct blob *payload;                      /* an encoded lapse.v1.WatchResponse */
     uint8_t text[];
@@ -41,8 +42,8 @@ struct ring;
 struct ring *ring_new(uint32_t events_max, size_t bytes_max);
 void ring_free(struct ring *ring);
 
-/* Starts (again) empty behind (epoch, revision): after start, and when a snapshot replaced the store. A cursor at
- * exactly this point connects. `head`: of the audit chain there; NULL: not known. */
+/* Empties the ring, which then starts after (epoch, revision): after start, and when a snapshot replaced the store. A
+ * cursor at exactly this point connects. `head`: of the audit chain there; NULL: not known. */
 void ring_reset(struct ring *ring, uint64_t epoch, uint64_t revision, const struct chain_head *head);
 /* INIT gives a cluster its epoch with its first event; it changes no revision. */
 void ring_set_epoch(struct ring *ring, uint64_t epoch);
@@ -51,18 +52,18 @@ void ring_append(struct ring *ring, struct ring_event *event);
 
 enum ring_status {
     RING_OK,    /* events were read, or none: the cursor is at the end */
-    RING_RESYNC /* the cursor does not connect: take a snapshot, then start behind its revision */
+    RING_RESYNC /* the cursor does not connect: take a snapshot, then start after its revision */
 };
-/* Reads up to `max` events behind `*revision` (the last one seen) and advances it. The caller drops the references. */
+/* Reads up to `max` events after `*revision` (the last one seen) and advances it. The caller drops the references. */
 enum ring_status ring_read(struct ring *ring, uint64_t epoch, uint64_t *revision, struct ring_event **events,
                            uint32_t max, uint32_t *n);
 
-/* The audit chain's head behind `revision`; false: the event isn't held. */
+/* Gets the audit chain's head after `revision`. Returns false if the ring doesn't hold that event. */
 bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chain_head *head);
 
-/* Another number when something was appended that enforcement points have to hear of at once, or the ring was reset.
- * What else there is to hear comes from the points themselves: were each of thousands told of what the others do, their
- * number would count twice. */
+/* Returns a number that changes when an event was appended that enforcement points must get at once, or when the ring
+ * was reset. The other events come from the points themselves: if each of thousands were woken for what the others do,
+ * the cost would grow with the square of their number. */
 uint64_t ring_news_for_points(struct ring *ring);
 
 /* The epoch, the earliest cursor that connects, and the newest revision. */

@@ -1,5 +1,5 @@
-/* A small file beside the log, written whole by a thread that lives for one writing: the disk may take its time, and
- * nobody waits for it. Not synced: what is lost with the machine's power are its last seconds. It has a checksum
+/* A small file beside the log, written whole by a thread that is started for each write: the disk may take its time,
+ * and nobody waits for it. It is not synced: a power loss may lose its last seconds. It has a checksum
  * (raft/log/small_file.h). One thread, the owner's. */
 #ifndef LAPSE_NODE_SHARED_SIDE_FILE_H
 #define LAPSE_NODE_SHARED_SIDE_FILE_H
@@ -21,14 +21,14 @@ struct side_file {
 
 /* `disk` and `name` outlive it; `bytes_max` is the image's bound. */
 void side_file_open(struct side_file *file, struct disk *disk, const char *name, size_t bytes_max);
-/* Into `image`. NOT_FOUND: there is none; DATA_LOSS: it is damaged, which is logged; otherwise the disk's errors, and
- * `image` is empty. Blocking, for the start. */
+/* Reads the file into `image`. NOT_FOUND: there is none; DATA_LOSS: it is damaged, which is logged; otherwise the
+ * disk's errors, and `image` is empty. Blocking, for the start. */
 lapse_result side_file_read(struct side_file *file, struct lapse_error *error) LAPSE_MUST_USE;
-/* No writing is under way. */
+/* Whether no write is under way. */
 bool side_file_is_free(const struct side_file *file);
-/* Begins to write `image` in the place of what was there. Failures are logged. */
+/* Begins to write `image`, replacing the file. Failures are logged. */
 void side_file_write(struct side_file *file);
-/* Waits for a writing that is under way: `image` is the owner's again. */
+/* Waits for a write that is under way; the owner may then use `image` again. */
 void side_file_wait(struct side_file *file);
 /* The same, and frees it. */
 void side_file_close(struct side_file *file);

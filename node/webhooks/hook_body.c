@@ -88,7 +88,8 @@ static enum hook_body make_json(const struct hook_options *hook, const struct ho
 
 /* --- caep --------------------------------------------------------------------------------------------------------- */
 
-/* Whose session ends by it, and why; "" where none does: a lock of a resource or a point is nobody's session. */
+/* Returns the subject whose session the event ends, and why; "" if it ends none: a lock on a resource or a point ends
+ * nobody's session. */
 static const char *find_subject(const struct hook_event *event, const char **reason)
 {
     const json_t *grant = json_object_get(event->value, "grant"), *lock = json_object_get(event->value, "lock");

@@ -1,16 +1,17 @@
-/* A chat's message: all that waits to be told, as one.
+/* A chat's message: all waiting events in one.
  *
  *   an event --hook_digest_add()--> notes, as many as there is room for, and counts of the others
  *                                     |
  *                                     +--> slack: a `text` and, for those who show them, `blocks` of rich text
  *                                     +--> teams: an Adaptive Card of rich text, as a Workflows webhook takes it
  *
- * So a thousand revocations are one message, of one line. Once there are more events than notes, only those have one
- * that somebody has to do something about.
+ * So a thousand revocations are one message, of one line. Once there are more events than notes, only events that need
+ * somebody's action get a note.
  *
- * What others wrote stands where it is never parsed: rich text has no markup (Slack's `text` elements; Teams' TextRun,
- * which knows nothing but {{DATE(...)}}). Slack's `text` has, and Mattermost, which takes the same messages, reads it as
- * Markdown: there names and prose are code, which neither looks for mentions, links or emphasis in. Pure. */
+ * Text that others wrote is put where it is never parsed: rich text has no markup (Slack's `text` elements; Teams'
+ * TextRun, which knows only {{DATE(...)}}). Slack's top-level `text` does have markup, and Mattermost, which takes the
+ * same messages, reads it as Markdown. So names and prose are formatted as code there, in which neither looks for
+ * mentions, links or emphasis. Pure. */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_CHAT_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_CHAT_H
 
@@ -29,7 +30,8 @@ struct hook_digest {
     uint32_t n;                            /* events in all */
 };
 
-/* A lapse.v1.Event. False: it isn't one. What people needn't know leaves the digest as it is. */
+/* Adds a lapse.v1.Event. Returns false if the bytes aren't one. An event that people needn't know about leaves the
+ * digest unchanged. */
 bool hook_digest_add(struct hook_digest *digest, const struct hook_options *hook, struct slice event);
 /* Fills `headers` and `body`, both cleared before, as hook_body_make does. Notes that don't fit are only counted from
  * then on. */

@@ -21,7 +21,7 @@
 
 _Static_assert(STORE_EVENT_LAST < EVENT_TYPES_MAX - 1, "a set has room for each type");
 #define BIT(type) EVENT_TYPE_BIT(type)
-/* What nobody wants told one by one. */
+/* Event types that nobody wants to be sent one by one. */
 #define CHATTER                                                                                                        \
     (BIT(STORE_EVENT_RECEIPTS) | BIT(STORE_EVENT_USED) | BIT(STORE_EVENT_SESSION_BEGAN) |                              \
      BIT(STORE_EVENT_SESSION_ENDED) | BIT(STORE_EVENT_USE_RECORDED))

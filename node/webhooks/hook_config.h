@@ -10,9 +10,9 @@
  *   authorization-file = FILE      # the value of an Authorization header
  *   ca-file = FILE                 # authorities to trust for it, otherwise the system's
  *   timeout = 10s                  # of one attempt
- *   give-up-after = 24h            # an event that could not be delivered for so long is passed over, and logged
+ *   give-up-after = 24h            # an event that could not be delivered for this long is skipped, and logged
  *   issuer, audience, signing-key-file      # caep: required; an Ed25519 key in PEM
- *   console = https://lapse.example.org     # slack, teams: where messages lead to */
+ *   console = https://lapse.example.org     # slack, teams: the target of links in messages */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_CONFIG_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_CONFIG_H
 
@@ -43,7 +43,7 @@ struct hook_options {
     char console[HOOK_URL_SIZE]; /* without a slash at the end; empty: none */
 };
 
-/* For people: what waits is told as one message (hook_chat.h). */
+/* Whether the webhook is for people: waiting events are then sent as one message (hook_chat.h). */
 static inline bool hook_is_chat(const struct hook_options *hook)
 {
     return hook->kind == HOOK_SLACK || hook->kind == HOOK_TEAMS;

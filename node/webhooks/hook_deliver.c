@@ -9,7 +9,7 @@
 #include "base/thread.h"
 #include "net/http_client.h"
 
-/* What a receiver answers, headers included, is thrown away, and more than this breaks the attempt off. */
+/* The receiver's answer is discarded. If it is larger than this, headers included, the attempt is aborted. */
 #define ANSWER_BYTES_MAX (64u * 1024)
 
 struct hook_thread {

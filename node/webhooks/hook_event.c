@@ -4,7 +4,7 @@
 
 #include "proto/api/json.h"
 
-/* "EVENT_REVOKED". What this build doesn't know is a number, and 0 here. */
+/* For example "EVENT_REVOKED". A type that this build doesn't know appears as a number, and becomes 0 here. */
 static enum store_event_type type_of(const json_t *event)
 {
     const char *name = hook_text(event, "type");

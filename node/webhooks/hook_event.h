@@ -1,4 +1,4 @@
-/* An event, read once for all who put it into words. What it says is asked for by the names of lapse.v1.Event. */
+/* An event, parsed once for all code that renders it. Its fields are looked up by their names in lapse.v1.Event. */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_EVENT_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_EVENT_H
 
@@ -10,10 +10,10 @@
 struct hook_event {
     json_t *value; /* in protobuf's JSON mapping */
     enum store_event_type type;
-    int64_t time_ms; /* when it happened: what ended by time while the cluster was down was recorded later */
+    int64_t time_ms; /* when it happened: an expiry while the cluster was down was recorded later */
 };
 
-/* False: the bytes are no lapse.v1.Event. */
+/* Returns false if the bytes are not a lapse.v1.Event. */
 bool hook_event_read(struct slice bytes, struct hook_event *event);
 /* Accepts a zeroed one. */
 void hook_event_free(struct hook_event *event);

@@ -10,7 +10,8 @@
 
 #define URL_SIZE 1200 /* a console's address, and a page of it */
 
-/* How each event is told. Grants: "WHO did WHOSE SUBJECT: ACTIONS on RESOURCE"; who is left out where time did it. */
+/* How each event is told. Grants: "WHO did WHOSE SUBJECT: ACTIONS on RESOURCE"; WHO is left out when a deadline caused
+ * the event. */
 static const struct {
     const char *plural;
     const char *did, *whose;

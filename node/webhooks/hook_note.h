@@ -6,8 +6,8 @@
  *   Who can approve: group:dba
  *   Open in the console                          or, without one, the command to type
  *
- * A note is a row of runs, each of which knows whose words it has. So a chat can show what somebody else wrote as it
- * stands, without a meaning: nobody is called by it, and no link is forged (hook_chat.h). Pure. */
+ * A note is a sequence of runs, each marked with who wrote its text. So a chat can show what somebody else wrote
+ * literally: it mentions nobody, and forges no link (hook_chat.h). Pure. */
 #ifndef LAPSE_NODE_WEBHOOKS_HOOK_NOTE_H
 #define LAPSE_NODE_WEBHOOKS_HOOK_NOTE_H
 
@@ -36,17 +36,18 @@ struct hook_note {
     enum store_event_type type;
 };
 
-/* `console`: its address, without a slash at the end; empty: there is none. False, and no note: people needn't know. */
+/* `console`: its address, without a slash at the end; empty: there is none. Returns false, without a note, if people
+ * needn't know about the event. */
 bool hook_note_write(const struct hook_event *event, const char *console, struct hook_note *note);
 /* Accepts a zeroed one. */
 void hook_note_free(struct hook_note *note);
 
-/* Somebody has to do something. */
+/* Whether events of this type need somebody's action. */
 bool hook_note_calls(enum store_event_type type);
 /* "revocations": what several events of the type are called; NULL: people are never told of them. */
 const char *hook_note_plural(enum store_event_type type);
 
-/* Adds a run. What somebody else wrote is cleaned and cut. */
+/* Adds a run. Text that somebody else wrote is sanitized and truncated. */
 void hook_note_add(struct hook_note *note, enum hook_run_kind kind, const char *text);
 
 #endif

@@ -1,8 +1,8 @@
-/* libraft's life and steps. With the other consensus_*.c files (consensus_internal.h) the only ones that talk to it.
+/* Starts, steps and frees libraft. Only this file and the other consensus_*.c files (consensus_internal.h) call it.
  *
  *   checked input -> event -> raft_step -> its effects:  1 vote   2 entries   3 messages   4 configuration
  *
- * Who frees what: docs/libraft.md. Messages, and the addresses in them, are libraft's until the next step. A batch is
+ * Who frees what: docs/libraft.md. libraft owns messages, and the addresses in them, until the next step. A batch is
  * never read, since libraft tracks terms only: so it is one byte here, and the content stays in blobs of the tail. */
 #include "raft/consensus/consensus.h"
 

@@ -1,11 +1,10 @@
-/* libraft's core behind a contract that can be kept: every call into libraft, and every byte that it owns, is in
- * consensus*.c.
+/* A safe wrapper around libraft's core: every call into libraft, and all memory that it owns, is in consensus*.c.
  *
  *   what happened --> consensus_*() --> raft_step --> effects: vote, persist, send
  *
- * Effects are to be carried out in this order. Three things are added to libraft 0.22.1, built as it is packaged,
- * without its assertions (docs/libraft.md has all that is relied on, and how to take another release):
- *   - what it asserts about its input is checked before (frames come from outside);
+ * The caller must carry out the effects in this order. Three things are added to libraft 0.22.1, built as it is
+ * packaged, without its assertions (docs/libraft.md has all that is relied on, and how to take another release):
+ *   - its input is first checked for everything that it would assert (frames come from outside);
  *   - the entries themselves are kept here (raft/consensus/tail.h), since libraft tracks only their terms;
  *   - faults that we know of are worked around; each has its reason at the place ("libraft:" in consensus*.c).
  *
@@ -25,12 +24,12 @@ struct consensus_effects {
     void (*vote)(void *arg, uint64_t term, uint64_t voted_for);
     /* Make the tail's entries from `index` to its end durable, replacing what the disk has there. */
     void (*persist)(void *arg, uint64_t index);
-    /* Entries behind `index` (of term `index_term`) up to `upto` are wanted by `to`; none when upto == index: a
+    /* Send `to` the entries after `index` (of term `index_term`) up to `upto`. If upto == index, send none: it is a
      * heartbeat. */
     void (*replicate)(void *arg, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto);
     /* `to` needs a snapshot. Repeated as long as it does. */
     void (*snapshot)(void *arg, uint64_t to);
-    /* Any other message; the envelope is the sender's business. */
+    /* Send any other message. The sender fills in the envelope. */
     void (*send)(void *arg, uint64_t to, struct message *message);
     /* The configuration in force changed, or the one in force was committed. */
     void (*members)(void *arg);
@@ -46,7 +45,7 @@ struct consensus *consensus_new(const struct consensus_options *options, const s
                                 void *arg);
 void consensus_free(struct consensus *core);
 
-/* Begins with what the disk holds; takes over the references of `state`'s entries (n_entries is then 0). DATA_LOSS when
+/* Starts from the state on disk; takes over the references of `state`'s entries (n_entries is then 0). DATA_LOSS when
  * the parts do not fit together, FAILED_PRECONDITION when this machine's libraft is not the one that was tested. */
 lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_state *state,
                              struct lapse_error *error) LAPSE_MUST_USE;
@@ -58,31 +57,32 @@ lapse_result consensus_start(struct consensus *core, int64_t now_ms, struct log_
 int64_t consensus_due_ms(const struct consensus *core);
 lapse_result consensus_tick(struct consensus *core, int64_t now_ms, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* About how long an election takes here, from now on: nobody stands again before, whatever the election timeout. */
+/* Sets the estimated duration of an election. A node waits at least that long before it stands for election again,
+ * whatever the election timeout. */
 void consensus_set_election_length(struct consensus *core, uint32_t length_ms);
-/* A hint, which may be wrong: the process of node `id` is gone. A follower of `id` gives it up and stands for election
- * after a few milliseconds instead of the timeout, and an election's length behind each voter with a smaller id;
- * hearing of the leader ends that. Not taken: of another node than the leader, or too soon after another.
- */
+/* A hint, which may be wrong: the process of node `id` is gone. A follower of `id` gives up on it and starts an
+ * election after a few milliseconds instead of the timeout, plus one election's duration for each voter with a smaller
+ * id. Hearing from the leader cancels that. Returns false if the hint is ignored: `id` is not the leader, or the hint
+ * comes too soon after another. */
 bool consensus_leader_gone(struct consensus *core, int64_t now_ms, uint64_t id);
-/* A frame of node `from` has come. */
+/* Notes that a frame from node `from` has arrived. */
 void consensus_heard(struct consensus *core, int64_t now_ms, uint64_t from);
-/* The leader, if it has been silent for too long; 0: it hasn't, or there is none. `asked`: another node wants our vote,
- * and so hears nothing either. Then call consensus_leader_gone. */
+/* Returns the leader's id if it has been silent for too long; the caller then calls consensus_leader_gone. Returns 0 if
+ * it has not, or if there is no leader. `asked`: another node wants our vote, so it does not hear the leader either. */
 uint64_t consensus_silent_leader(struct consensus *core, int64_t now_ms, bool asked);
 struct consensus_hints {
     uint64_t taken;
     uint64_t begun; /* of these, those that made this node a candidate */
-    uint64_t wrong; /* and those after which the same leader was followed again */
+    uint64_t wrong; /* those after which this node followed the same leader again */
 };
 struct consensus_hints consensus_hints(const struct consensus *core);
 
-/* What a frame of any type says of terms, before anything else in it is believed. INVALID_ARGUMENT: no elections led to
- * such a term, or two nodes lead one. */
+/* Checks the terms in a frame of any type, before anything else in it is trusted. INVALID_ARGUMENT: elections cannot
+ * have reached such a term, or two nodes claim to lead the same term. */
 lapse_result consensus_check_terms(const struct consensus *core, int64_t wall_ms, uint64_t from,
                                    const struct message *message, struct lapse_error *error) LAPSE_MUST_USE;
-/* A frame of type VOTE_REQUEST, VOTE, APPEND, APPEND_RESULT or TIMEOUT_NOW whose terms have passed that check.
- * INVALID_ARGUMENT, and nothing done, when it is one that no correct node sends. */
+/* Handles a frame of type VOTE_REQUEST, VOTE, APPEND, APPEND_RESULT or TIMEOUT_NOW whose terms have passed that check.
+ * Returns INVALID_ARGUMENT, and does nothing, if no correct node would send it. */
 lapse_result consensus_receive(struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -96,21 +96,22 @@ lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log
                               struct lapse_error *error) LAPSE_MUST_USE;
 bool consensus_can_submit(const struct consensus *core);
 
-/* A complete, verified snapshot from the leader of `term` is at hand. With `*wanted` the log restarts behind it at
- * once, and consensus_snapshot_installed must follow when it is durable; until then nothing is appended.
- * INVALID_ARGUMENT, and nothing done, when it contradicts what is committed. */
+/* Offers a complete, verified snapshot from the leader of `term`. If this sets `*wanted`, the log restarts after the
+ * snapshot at once, and the caller must call consensus_snapshot_installed when it is durable; until then nothing is
+ * appended. Returns INVALID_ARGUMENT, and does nothing, if the snapshot contradicts what is committed. */
 lapse_result consensus_snapshot_offered(struct consensus *core, int64_t now_ms, uint64_t from, uint64_t term,
                                         const struct snapshot_meta *meta, bool *wanted,
                                         struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result consensus_snapshot_installed(struct consensus *core, int64_t now_ms, const struct snapshot_meta *meta,
                                           struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A snapshot of our own at meta->index is durable. Entries before consensus_keep_from(index, trailing) go. */
+/* A snapshot of our own at meta->index is durable. Entries before consensus_keep_from(index, trailing) are dropped. */
 uint64_t consensus_keep_from(const struct consensus *core, uint64_t index, uint64_t trailing);
 lapse_result consensus_snapshot_taken(struct consensus *core, int64_t now_ms, const struct snapshot_meta *meta,
                                       uint64_t trailing, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* FAILED_PRECONDITION when not leader, when one is under way, or nobody suits. */
+/* Transfers leadership. FAILED_PRECONDITION if this node is not the leader, a transfer is under way, or no node is
+ * suitable. */
 lapse_result consensus_transfer(struct consensus *core, int64_t now_ms, uint64_t to,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Starts replicating to a spare so that it can be made a voter. FAILED_PRECONDITION as above. */
@@ -131,12 +132,12 @@ uint64_t consensus_leader(const struct consensus *core); /* 0: not known */
 uint64_t consensus_commit(const struct consensus *core);
 bool consensus_installing(const struct consensus *core);
 bool consensus_change_pending(const struct consensus *core);
-/* Leader: up to where `id` has our log. */
+/* On the leader: the index up to which the log of `id` matches ours. */
 uint64_t consensus_match(const struct consensus *core, uint64_t id);
 const struct tail *consensus_tail(const struct consensus *core);
 const struct members *consensus_members(const struct consensus *core);
-/* Of the configuration in force, or of the last one that is known to be committed: a leader that removes itself leads
- * until that is committed. */
+/* Whether `id` is in the configuration in force, or in the last one known to be committed: a leader that removes itself
+ * leads until the removal is committed. */
 bool consensus_is_member(const struct consensus *core, uint64_t id);
 
 #endif

@@ -2,17 +2,17 @@
  *
  *   quiet --hint--> early --a leader is known, or the window is over--> quiet
  *
- * libraft waits for 1 to 2 election timeouts without a word of the leader, and refuses votes and pre-votes for as long
- * as it remembers one, so that the second follower's patience counts, too. A hint makes it forget the leader and
+ * libraft waits for 1 to 2 election timeouts without a message from the leader. It also refuses votes and pre-votes as
+ * long as it remembers a leader, so the second follower's timeout counts, too. A hint makes it forget the leader and
  * shortens the timer. The rest is libraft's own election: a pre-vote by a majority that has given up the leader, a
  * term, a majority. So a wrong hint can't harm what was committed; it can cost an election, and only if it reaches a
- * majority. While a wrong hint is alone, the leader's next heartbeat ends it.
+ * majority. If only one node has the wrong hint, the leader's next heartbeat cancels it.
  *
- * Who begins. Followers learn of a death at about the same moment; if they stood for election at the same moment they
- * would vote for themselves. So the voter with the least id begins, and each other one lets an election's length (the
- * spread) pass for each voter before it, again from when it has granted a vote. The first may lose, since its log is
- * shorter; then the next one's turn comes. Within the window whoever failed tries again after a random one to three
- * spreads, which double with each term that nobody led. */
+ * Which node starts. Followers learn of the leader's death at about the same moment. If they stood for election at the
+ * same moment, each would vote for itself. So the voter with the smallest id starts. Every other voter waits one
+ * election's duration (the spread) for each voter before it, and restarts that wait when it grants a vote. The first
+ * may lose because its log is shorter; then it is the next one's turn. Within the window, a node that failed tries
+ * again after a random one to three spreads. The spread doubles with each term that had no leader. */
 #include "base/check.h"
 #include "raft/consensus/consensus_internal.h"
 

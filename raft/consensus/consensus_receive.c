@@ -1,5 +1,5 @@
-/* Frames of other nodes, checked and in libraft's form. They come from outside: what no correct node sends is refused
- * here, since libraft only asserts that it does not come, and is built without assertions. */
+/* Checks frames from other nodes and converts them to libraft's form. They come from outside, so frames that no correct
+ * node sends are refused here: libraft only asserts that they never arrive, and it is built without assertions. */
 #include <stdlib.h>
 
 #include "base/check.h"

@@ -1,13 +1,15 @@
-/* A leader that says nothing: it hangs, is stopped, or is cut off.
+/* Detects a silent leader: one that hangs, is stopped, or is cut off.
  *
- * It speaks every few milliseconds, so a follower notices soon; but a loaded machine makes a leader silent, too. Three
- * things tell the two apart:
- *   - The silence counts only while this node itself is awake: after a stall of its own it reads first what has come.
- *   - Patience is three times the longest silence of the last minutes after which the leader was heard again, within the
- *     bounds below. That may be after we have given it up: then it was a mistake, which isn't made twice. A node that
- *     has just begun to follow doesn't know yet what is usual here, and waits for as long as the election timeout.
- *   - An election needs a majority that hears nothing. Who is asked for a vote gives the leader up after half of its
- *     patience, and refuses otherwise (consensus_early.c). */
+ * A leader sends a frame every few milliseconds, so a follower notices soon; but a loaded machine makes a leader
+ * silent, too. Three things tell the two apart:
+ *   - The silence counts only while this node itself is running: after a stall of its own, it first reads what has
+ *     arrived.
+ *   - The timeout (the "patience") is three times the longest silence in the last minutes after which the leader was
+ *     heard again, within the bounds below. That includes silences after which we gave up on the leader, so the same
+ *     mistake isn't made twice. A node that has just begun to follow doesn't know yet what is usual here, and waits for
+ *     the election timeout.
+ *   - An election needs a majority that hears nothing. A node that is asked for a vote gives up on the leader after
+ *     half of its own timeout, and refuses before that (consensus_early.c). */
 #include "raft/consensus/consensus_internal.h"
 
 /* From the first word of a leader on, and for how long it is remembered then, twice. */

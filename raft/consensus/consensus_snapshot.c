@@ -1,4 +1,4 @@
-/* Snapshots: the leader's, which takes the place of the log, and our own, behind which the log is dropped. */
+/* Snapshots: the leader's, which replaces the log, and our own, up to which the log is dropped. */
 #include "base/check.h"
 #include "raft/consensus/consensus_check.h"
 #include "raft/consensus/consensus_internal.h"

@@ -1,7 +1,7 @@
-/* Who belongs to the cluster, and the bytes in which libraft keeps that in its log.
+/* The members of the cluster, and their encoding in libraft's log.
  *
  * libraft's own decoder trusts its input (it reads past a short buffer). Configurations reach us from peers and from
- * disk, so they are decoded here, within bounds, and only what has passed is ever shown to libraft. */
+ * disk, so they are decoded here, within bounds, and libraft only gets those that passed the checks. */
 #ifndef LAPSE_RAFT_CONSENSUS_MEMBERS_H
 #define LAPSE_RAFT_CONSENSUS_MEMBERS_H
 
@@ -10,7 +10,7 @@
 
 #define MEMBER_ADDRESS_MAX 255u
 
-/* What a node is in the present term. */
+/* A node's state in the current term. */
 enum replica_state { REPLICA_FOLLOWER, REPLICA_CANDIDATE, REPLICA_LEADER, REPLICA_STOPPED };
 
 struct replica_member {
@@ -28,19 +28,19 @@ struct members {
 /* INVALID_ARGUMENT unless `bytes` is a whole configuration: 1 to LIMIT_PEERS members, unique ids > 0 and addresses,
  * known roles. `members` must not move in memory afterwards. */
 lapse_result members_decode(struct slice bytes, struct members *members, struct lapse_error *error) LAPSE_MUST_USE;
-/* The canonical bytes, one reference. */
+/* Returns the canonical encoding; the caller owns one reference. */
 struct blob *members_encode(const struct members *members);
 
 const struct replica_member *members_find(const struct members *members, uint64_t id);
 /* ALREADY_EXISTS, RESOURCE_EXHAUSTED or INVALID_ARGUMENT with the reason. */
 lapse_result members_add(struct members *members, const struct replica_member *member,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* Its other address. NOT_FOUND: it is not a member; otherwise as members_add(). */
+/* Changes a member's address. NOT_FOUND: it is not a member; other errors as for members_add(). */
 lapse_result members_move(struct members *members, uint64_t id, const char *address,
                           struct lapse_error *error) LAPSE_MUST_USE;
 void members_remove(struct members *members, uint64_t id);
 void members_copy(struct members *to, const struct members *from);
-/* Ids of those who vote; returns how many. */
+/* Fills in the voters' ids; returns how many there are. */
 uint32_t members_voters(const struct members *members, uint64_t voters[LIMIT_PEERS]);
 
 #endif

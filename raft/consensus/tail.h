@@ -5,8 +5,8 @@
  *   [ 101 | 102 | ...        | 198 | 199 ]       base: what a snapshot says of index first - 1 or later
  *
  * libraft's core tracks only terms and indexes; this is where the entries themselves live, to be sent, applied and
- * compared with what the disk reports. Also keeps a running sum of sizes, so that the bytes between two indexes cost
- * nothing to ask. */
+ * compared with what the disk reports. Also keeps a running sum of sizes, so that the number of bytes between two
+ * indexes is cheap to compute. */
 #ifndef LAPSE_RAFT_CONSENSUS_TAIL_H
 #define LAPSE_RAFT_CONSENSUS_TAIL_H
 
@@ -22,10 +22,10 @@ struct tail {
 
 struct tail_slot {
     struct log_entry entry;
-    uint64_t end_bytes; /* running sum behind this entry */
+    uint64_t end_bytes; /* running sum including this entry */
 };
 
-/* Empty, the next index being `first` (>= 1). */
+/* Initializes an empty tail whose next index is `first` (>= 1). */
 void tail_init(struct tail *tail, uint64_t first);
 void tail_free(struct tail *tail);
 
@@ -42,9 +42,9 @@ uint64_t tail_bytes(const struct tail *tail, uint64_t from, uint64_t to);
 void tail_append(struct tail *tail, struct log_entry entry);
 /* Drops the entries from `index` on. */
 void tail_truncate(struct tail *tail, uint64_t index);
-/* A snapshot now stands for everything up to `index`; entries before `keep_from` (<= index + 1) go. */
+/* A snapshot now covers everything up to `index`; drops the entries before `keep_from` (<= index + 1). */
 void tail_snapshot(struct tail *tail, uint64_t index, uint64_t term, uint64_t keep_from);
-/* All entries go; the log starts again behind a snapshot. */
+/* Drops all entries; the log starts again after a snapshot. */
 void tail_reset(struct tail *tail, uint64_t index, uint64_t term);
 
 /* A copy of `n` entries from `index` on, each with a reference of its own; the caller frees array and references. */

@@ -19,7 +19,8 @@ struct disk_ops {
                          struct lapse_error *error);
     void (*close)(struct disk *disk, struct disk_file *file);
     lapse_result (*size)(struct disk *disk, struct disk_file *file, uint64_t *size, struct lapse_error *error);
-    /* When the file system made this very file, in nanoseconds; 0: it doesn't tell. Copies have another birth. */
+    /* The file's birth time: when the file system created it, in nanoseconds; 0: not reported. A copy has a different
+     * birth time. */
     lapse_result (*born)(struct disk *disk, struct disk_file *file, uint64_t *born, struct lapse_error *error);
     /* Reads exactly `len` bytes; OUT_OF_RANGE when the file ends before. */
     lapse_result (*read)(struct disk *disk, struct disk_file *file, uint64_t offset, void *data, size_t len,
@@ -32,7 +33,7 @@ struct disk_ops {
     /* Reserves space so that later writes below `size` don't grow the file (posix_fallocate); zeros are read there. */
     lapse_result (*reserve)(struct disk *disk, struct disk_file *file, uint64_t size, struct lapse_error *error);
     lapse_result (*rename)(struct disk *disk, const char *from, const char *to, struct lapse_error *error);
-    /* The name is gone at once, the space soon after. */
+    /* Removes the name at once; the space is freed soon after. */
     lapse_result (*unlink)(struct disk *disk, const char *name, struct lapse_error *error);
     /* Makes created, renamed and unlinked names durable. */
     lapse_result (*sync_directory)(struct disk *disk, struct lapse_error *error);
@@ -49,7 +50,7 @@ struct disk {
 /* Opens an existing directory of mode 0700 owned by this user and takes an exclusive lock on it, held until destroy:
  * UNAVAILABLE when another process has it, PERMISSION_DENIED when others could read it. */
 lapse_result disk_posix_open(const char *path, struct disk **disk, struct lapse_error *error) LAPSE_MUST_USE;
-/* Any directory, for reading only: whoever it belongs to, without a lock, and also where nothing can be written. */
+/* Opens any directory read-only, whoever owns it, without a lock. Works also where nothing can be written. */
 lapse_result disk_posix_open_readonly(const char *path, struct disk **disk, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -1,11 +1,11 @@
-/* Two threads that do storage jobs, and the way back to the loop.
+/* Two threads that run storage jobs and return them to the loop.
  *
  *   loop --submit--> a disk queue --thread: storage_execute--> done list --wake--> loop: done(job)
  *
- * A thread takes from its queue what one sync can cover: a run of adjacent APPENDs or VOTEs, or one other job. So while one sync
- * is on its way the next group gathers, and a job behind a slow one is not answered late because of a later one. The
- * done lists are emptied on the loop only; `done` may submit and close. Closing: the queues run dry, each thread says
- * that it ended, the loop joins them (at once, they have ended) and closes its handle; the last callback frees. */
+ * A thread takes from its queue what one sync can cover: a run of adjacent APPENDs or VOTEs, or one other job. So the
+ * next group gathers while one sync runs, and a job's result is never delayed by a later job. The done lists are
+ * emptied on the loop only; `done` may submit and close. To close: the queues drain, each thread reports that it has
+ * ended, the loop joins them (which does not block) and closes its handle; the last callback frees the memory. */
 #include "raft/log/disk_thread.h"
 
 #include <errno.h>

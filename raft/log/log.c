@@ -1,5 +1,5 @@
-/* Making, opening and closing a node's log. What recovery found is carried out here, after all of it has been verified.
- */
+/* Creates, opens and closes a node's log. The repairs that recovery found necessary are made here, after everything has
+ * been verified. */
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  *
  *   identity            cluster id, node id: written by log_format; a new epoch changes the former
  *   vote-0, vote-1      term and vote, written and synced twice (log_duplicated_record.h says why)
- *   mark-0, mark-1      how far the log was acknowledged, and what change of several steps is under way; likewise twice
+ *   mark-0, mark-1      how far the log was acknowledged, and any multi-step change under way; also written twice
  *   mark                the same, newer and unsynced
  *   FIRST.segment       entries, a checksum on every record; FIRST = index of its first entry, 20 digits
  *   INDEX-TERM.snapshot metadata, then the store's bytes in checksummed blocks; 20 digits each
@@ -10,7 +10,7 @@
  *   *.tmp               unfinished work, removed at start
  *
  * A torn tail (an incomplete last write that was never acknowledged) is cut. Anything else that does not verify is
- * corruption: log_open fails with DATA_LOSS, naming file and offset and the way out, and changes nothing. */
+ * corruption: log_open fails with DATA_LOSS, naming file and offset and the remedy, and changes nothing. */
 #ifndef LAPSE_RAFT_LOG_LOG_H
 #define LAPSE_RAFT_LOG_LOG_H
 
@@ -18,13 +18,14 @@
 #include "raft/log/disk.h"
 #include "raft/log/storage.h"
 
-/* How long the disk took to make entries durable: all logs of the process. */
+/* How long the disk took to make entries durable, over all logs of the process. */
 extern struct histogram log_sync_times;
 
 /* Enough for "name-" and a ULID. */
 #define CLUSTER_ID_SIZE 92
 
-/* In the place of a cluster's id while a new epoch is being made (raft/replica/new_epoch.h): such a node must not start. */
+/* Stands in for the cluster id while a new epoch is being created (raft/replica/new_epoch.h). Such a node must not
+ * start. */
 #define CLUSTER_ID_UNFINISHED "unfinished"
 
 struct log_identity {
@@ -40,7 +41,8 @@ lapse_result log_format(struct disk *disk, const struct log_identity *identity, 
  * Touches no file of the disk queues, so it may run beside them, on one thread at a time. */
 lapse_result log_adopt_cluster(struct log *log, const char *cluster, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A new epoch of its cluster: the nodes of the one before refuse it from here on. Blocking; on a node that doesn't run. */
+/* Changes the cluster id for a new epoch: from now on, nodes of the previous epoch refuse this node. Blocking; only for
+ * a stopped node. */
 lapse_result log_rename_cluster(struct log *log, const char *cluster, struct lapse_error *error) LAPSE_MUST_USE;
 
 struct log_state {
@@ -48,12 +50,12 @@ struct log_state {
     uint64_t term;
     uint64_t voted_for;
     bool has_snapshot;
-    struct snapshot_meta snapshot; /* one reference, the caller's */
-    struct store *store;           /* restored from the snapshot; NULL without one; the caller's */
+    struct snapshot_meta snapshot; /* the caller owns one reference */
+    struct store *store;           /* restored from the snapshot; NULL without one; the caller owns it */
     uint64_t first_index;          /* of entries[0]; with no entries: the next index */
-    struct log_entry *entries;     /* the caller's, with a blob reference each */
+    struct log_entry *entries;     /* the caller owns them, and one blob reference for each */
     uint32_t n_entries;
-    bool torn_tail_cut; /* for the log: what was cut where */
+    bool torn_tail_cut; /* for the daemon's log: what was cut where */
     char note[LAPSE_ERROR_MESSAGE_SIZE];
 };
 
@@ -63,8 +65,8 @@ struct log_options {
     uint64_t reserve_bytes;            /* space kept free for revocations and expiry; 0: none */
 };
 
-/* Opens and verifies everything. FAILED_PRECONDITION when log_format never ran here. `disk` stays the caller's and
- * outlives the log. */
+/* Opens and verifies everything. FAILED_PRECONDITION when log_format never ran here. The caller still owns `disk`,
+ * which must outlive the log. */
 lapse_result log_open(struct disk *disk, const struct log_options *options, struct log **log, struct log_state *state,
                       struct lapse_error *error) LAPSE_MUST_USE;
 void log_state_free(struct log_state *state);
@@ -72,9 +74,9 @@ void log_close(struct log *log);
 
 /* True while the free space is below the reserve: grants are refused, revocations and expiry go on. Any thread. */
 bool log_is_low_on_space(const struct log *log);
-/* On the disk, when that was last looked at; 0: not yet, or there is no reserve. Any thread. */
+/* Free bytes on the disk at the last check; 0: not checked yet, or there is no reserve. Any thread. */
 uint64_t log_free_bytes(const struct log *log);
-/* Looks at the free space now: others fill and empty the disk, too, while the log is quiet. Any thread. */
+/* Checks the free space now: other writers also fill and empty the disk while the log is idle. Any thread. */
 void log_look_at_space(struct log *log);
 
 /* Offline check for operators (`lapsed verify`): like log_open but visits everything and reports the first fault. */

@@ -1,9 +1,10 @@
-/* Doing jobs: the LOG queue with its group commit and its poison, and the hand-over to the SNAPSHOT queue.
+/* Runs jobs: those of the LOG queue, with group commit and poisoning after a failure. Jobs of the SNAPSHOT queue are
+ * passed on.
  *
- * A run of adjacent APPENDs is written piece by piece and synced once; a run of adjacent VOTEs is one write, of the
- * last, since none of them is answered before it is durable. A failed write or sync leaves unknown what is on the disk,
- * and after a failed fsync a second one would lie: so the log is poisoned at the first failure and does nothing more.
- */
+ * A run of adjacent APPENDs is written piece by piece and synced once; a run of adjacent VOTEs needs only one write, of
+ * the last vote, since none of them is answered before it is durable. A failed write or sync leaves the disk's contents
+ * unknown, and after a failed fsync a second one would lie: so the log is poisoned at the first failure and does
+ * nothing more. */
 #include <inttypes.h>
 #include <stdlib.h>
 

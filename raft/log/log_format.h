@@ -46,14 +46,14 @@ enum intent { INTENT_NONE, INTENT_TRUNCATE, INTENT_INSTALL };
 void identity_encode(struct buf *out, const struct log_identity *identity);
 bool identity_decode(struct slice body, struct log_identity *identity);
 void snapshot_meta_encode(struct buf *out, const struct snapshot_meta *meta);
-/* `meta->configuration` is a new blob, the caller's; NULL when empty. */
+/* `meta->configuration` is a new blob that the caller owns; NULL when empty. */
 bool snapshot_meta_decode(struct slice body, struct snapshot_meta *meta);
 
-/* DATA_LOSS with file, offset, and what is wrong. */
+/* Returns DATA_LOSS, with a message that names the file, the offset and what is wrong. */
 lapse_result log_fault(struct lapse_error *error, const char *name, uint64_t offset, const char *what);
-/* The same fault, found in a node's own data: with the way out. */
+/* The same for a fault in a node's own data: adds the remedy to the message. */
 lapse_result log_fault_of_node(struct lapse_error *error, const struct lapse_error *fault);
-/* Both in one. */
+/* log_fault and log_fault_of_node in one call. */
 lapse_result log_corrupt(struct lapse_error *error, const char *name, uint64_t offset, const char *format, ...)
     LAPSE_PRINTF(4, 5);
 

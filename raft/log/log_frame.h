@@ -6,9 +6,8 @@
  *   +------+--------+----------+----------+-------------+---------+
  *
  * `previous` is the checksum of the frame before it, so that frames form a chain: a frame can be verified alone, and
- * whether it belongs where it stands is a second, separate question. The checksum is CRC-32 over everything else.
- * Bodies are protobuf messages (proto/lapse/disk/v1/log.proto) but for snapshot blocks, which are the store's own
- * bytes.
+ * whether it is in the right place is a second, separate question. The checksum is CRC-32 over everything else. Bodies
+ * are protobuf messages (proto/lapse/disk/v1/log.proto) except for snapshot blocks, which are the store's own bytes.
  *
  * The kinds consist of bytes that no UTF-8 text contains, so that text inside an entry can't pose as a frame. */
 #ifndef LAPSE_RAFT_LOG_LOG_FRAME_H
@@ -43,12 +42,14 @@ static inline size_t frame_size(size_t body)
     return (FRAME_HEADER_SIZE + body + 7) & ~(size_t)7;
 }
 
-/* Opens a frame at the end of `out`; the caller appends the body and closes it with the returned place. */
+/* Opens a frame at the end of `out`; the caller appends the body and closes it by passing the returned offset to
+ * frame_end. */
 size_t frame_begin(struct buf *out);
 /* Pads and seals the frame; returns its checksum. */
 uint32_t frame_end(struct buf *out, size_t mark, enum frame_kind kind, uint32_t previous);
 
-/* Reads only the header at the front of `bytes`: the whole frame's size; 0 when it can't be a frame of that kind. */
+/* Reads only the header at the front of `bytes`. Returns the whole frame's size; 0 if it can't be a frame of that
+ * kind. */
 size_t frame_peek(struct slice bytes, enum frame_kind kind);
 /* Verifies the frame of that kind at the front of `bytes`; false (out untouched) when there is none. */
 bool frame_parse(struct slice bytes, enum frame_kind kind, struct frame *frame);

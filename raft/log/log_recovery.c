@@ -1,10 +1,10 @@
-/* What is on the disk after a stop of any kind, and whether it may be believed. Reads only; log.c carries out what is
- * found.
+/* Finds out what is on the disk after a stop of any kind, and whether it can be trusted. It only reads; log.c makes the
+ * repairs.
  *
  * The order is: identity, vote, watermarks, the newest snapshot, then the segments in order, each continuing the
  * one before. A record that does not verify ends the log as a torn tail only if all of these hold, else the data is
  * damaged:
- *   - it stands in the last segment,
+ *   - it is in the last segment,
  *   - no later record proves that it had been synced (log_scan.h),
  *   - its index is above every acknowledged one that watermarks and snapshot know of. */
 #include <inttypes.h>

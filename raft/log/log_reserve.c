@@ -1,11 +1,11 @@
-/* Space that nothing but the log can take: the file reserve.tmp, which is as large as the reserve.
+/* Disk space that only the log can use: the file reserve.tmp, which is as large as the reserve.
  *
  *   there is room --> held, whole --a segment doesn't fit any more--> smaller by what that takes --> ... --> empty
  *                        ^                                               |
  *                        '------------- there is room again -------------'
  *
- * The audit database and snapshots lie on the same disk, and use it up when it is full: what is merely free would be
- * theirs. New access is refused as soon as less is free than the reserve, and as long as it isn't whole. */
+ * The audit database and snapshots are on the same disk, and would use up any space that is merely free. New access is
+ * refused while less space is free than the reserve's size, and while the reserve is incomplete. */
 #include "raft/log/log_internal.h"
 
 static lapse_result resize(struct log *log, uint64_t bytes)

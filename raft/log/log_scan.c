@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-/* Of the file, in memory at once; more for a record that is larger. */
+/* How much of the file is in memory at once; more if a record is larger. */
 #define PIECE (1024u * 1024)
 
 struct reader {

@@ -1,4 +1,4 @@
-/* Reading a segment's records, a piece of the file at a time: a node that is short of memory can start, too.
+/* Reads a segment's records, one piece of the file at a time, so that a node that is short of memory can start, too.
  *
  * A record that does not verify may be the end of the log (space never written), a torn tail (written, not yet synced
  * when the machine stopped), or damage. The bytes alone can't tell the last two apart, since sectors of one unsynced
@@ -11,7 +11,7 @@
 #include "raft/log/disk.h"
 #include "raft/log/log_format.h"
 
-/* Where a log stands after some record: what the next one must follow. */
+/* The log's position after some record: the next record must follow it. */
 struct log_position {
     uint64_t index; /* of the last entry; the next has index + 1 */
     uint64_t term;
@@ -23,9 +23,9 @@ struct segment_scan {
     struct segment_header header;
     uint32_t previous;      /* the checksum that the header says came before */
     struct log_position at; /* after the last good record */
-    uint64_t end;           /* offset behind it */
-    bool stopped;           /* at `stop_at`, with the rest not looked at */
-    bool clean;             /* nothing but zeros behind `end` */
+    uint64_t end;           /* offset after that record */
+    bool stopped;           /* stopped at `stop_at`; the rest was not read */
+    bool clean;             /* there are only zeros after `end` */
     const char *fault;      /* damage for certain, at `end`; NULL if only the record there does not verify */
     uint64_t witness;       /* offset of a later record that proves the one at `end` was synced; 0: none */
 };
@@ -34,7 +34,7 @@ struct segment_scan {
 typedef void (*segment_visit_cb)(void *arg, uint64_t offset, const struct entry_record *entry);
 
 /* Scans a whole segment. Entries with index >= `stop_at` are not looked at (UINT64_MAX: all are). `visit` may be NULL.
- * Fails only if the file can't be read: what is wrong with its bytes stands in `scan`. */
+ * Fails only if the file can't be read: faults in its bytes are reported in `scan`. */
 lapse_result segment_scan(struct disk *disk, const char *name, uint64_t stop_at, segment_visit_cb visit, void *arg,
                           struct segment_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
 

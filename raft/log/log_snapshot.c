@@ -5,9 +5,9 @@
  *   READ      the snapshot in force --> chunks
  *   BACKUP_.. view --> a file without a name --> chunks --> gone
  *
- * What passes between the disk queues is three snapshot ids in log->shared. Whoever begins to rewrite a temporary file
- * first takes back, under the mutex, the word that it is complete; whoever renames it does so under the mutex, seeing
- * that word. So a file is never renamed while it is being rewritten. */
+ * The disk queues share only three snapshot ids in log->shared. Before a job rewrites a temporary file, it clears,
+ * under the mutex, the id that marks the file as complete. A job that renames the file does so under the mutex, and
+ * only if that id is set. So a file is never renamed while it is being rewritten. */
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -3,9 +3,9 @@
  *
  *   | SNAPSHOT: meta | BLOCK | BLOCK | ... | END: bytes, blocks |      nothing follows
  *
- * The chain of checksums runs through all of them, so a block that is missing, doubled or from another file is noticed
- * as surely as a flipped bit. The same bytes travel to a follower, which verifies them in the same way before it
- * believes any. */
+ * The chain of checksums runs through all of them, so a block that is missing, duplicated or from another file is
+ * noticed as surely as a flipped bit. The same bytes travel to a follower, which verifies them in the same way before
+ * it uses any of them. */
 #include <stdlib.h>
 #include <zlib.h>
 

@@ -1,14 +1,14 @@
 /* Removing a suffix that a new leader's entries replace, so that no crash brings any of it back.
  *
- *   1. the watermark is lowered and says "entries from INDEX on are going" (durable)
- *   2. the segments wholly behind INDEX are removed, the directory synced
+ *   1. the watermark is lowered and says "entries from INDEX on are being removed" (durable)
+ *   2. the segments wholly after INDEX are removed, the directory synced
  *   3. the segment with INDEX is cut to the record before it and reserved again, which zeros the rest (synced)
  *   4. the watermark says that nothing is under way (durable)
  *   5. only now are new records written
  *
  * A crash before 4 finds the intent and does 2 and 3 again. The old records are gone from the disk before the first new
- * one is written, so none can follow it; were the disk to lie about 3, the chain of checksums would still give the old
- * ones away. Dropping the suffix before its replacement is durable is safe: entries that conflict with a leader's were
+ * one is written, so none can follow it; even if the disk lied about 3, the chain of checksums would reveal the old
+ * records. Dropping the suffix before its replacement is durable is safe: entries that conflict with a leader's were
  * never committed. */
 #include "raft/log/log_internal.h"
 

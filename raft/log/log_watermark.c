@@ -1,12 +1,12 @@
-/* How far the log was acknowledged, so that less log than that is noticed; and intents, so that a change in several
- * steps is finished after a crash instead of being taken for damage.
+/* Records how far the log was acknowledged, so that a shorter log is noticed. Also records intents, so that a
+ * multi-step change is finished after a crash instead of being mistaken for damage.
  *
- * The watermark itself is a duplicated record (log_duplicated_record.h), durable, written when a segment is started, a
- * suffix or the whole log goes, and at each start. Between those, each sync of entries is followed by an unsynced
- * watermark: two sectors in the file `mark`, written in turn without a sync of their own, since one more sync a commit
- * would double its time. An unsynced watermark never runs ahead of what is durable; a crash of the machine may lose it,
- * and then the watermark alone counts. An unsynced watermark belongs to one watermark by its sequence, so lowering the
- * watermark before a truncation makes all older unsynced watermarks void. */
+ * The watermark itself is a duplicated record (log_duplicated_record.h), durable, written when a segment is started,
+ * when a suffix or the whole log is removed, and at each start. Between those, each sync of entries is followed by an
+ * unsynced watermark: two sectors in the file `mark`, written in turn without a sync of their own, since one more sync
+ * per commit would double its time. An unsynced watermark never runs ahead of what is durable; a crash of the machine
+ * may lose it, and then the watermark alone counts. An unsynced watermark belongs to one watermark by its sequence, so
+ * lowering the watermark before a truncation makes all older unsynced watermarks void. */
 #include <stdlib.h>
 
 #include "base/check.h"

@@ -8,7 +8,7 @@
 
 #define SEAL "lapse-sealed "
 #define SEAL_SIZE SMALL_FILE_SEAL_SIZE
-#define CHECKED_FROM (sizeof SEAL - 1 + 8) /* what stands behind the checksum */
+#define CHECKED_FROM (sizeof SEAL - 1 + 8) /* the bytes after the checksum */
 
 struct small_file_mode {
     bool durable, tells_birth;

@@ -32,23 +32,23 @@ struct snapshot_meta {
     struct blob *configuration; /* libraft's encoding */
 };
 
-/* What one BACKUP_READ brings at most: few round trips for a client far away. */
+/* The most that one BACKUP_READ returns: a distant client needs few round trips. */
 #define STORAGE_BACKUP_PIECE (1024u * 1024)
 
 enum storage_queue { STORAGE_QUEUE_LOG, STORAGE_QUEUE_SNAPSHOT };
 
 enum storage_job_type {
     STORAGE_VOTE,             /* make (term, voted_for) durable */
-    STORAGE_APPEND,           /* make entries from `index` on durable, replacing what stood there */
-    STORAGE_SNAPSHOT_COMMIT,  /* the saved file becomes the snapshot; entries before `keep_from` may go */
-    STORAGE_SNAPSHOT_INSTALL, /* the received file becomes the snapshot; the log restarts empty behind meta.index */
+    STORAGE_APPEND,           /* make entries from `index` on durable, replacing the old ones */
+    STORAGE_SNAPSHOT_COMMIT,  /* the saved file becomes the snapshot; entries before `keep_from` may be dropped */
+    STORAGE_SNAPSHOT_INSTALL, /* the received file becomes the snapshot; the log restarts empty after meta.index */
     STORAGE_SAVE,             /* write `view` with `meta` to the file that COMMIT renames */
     STORAGE_READ,             /* read up to LIMIT_SNAPSHOT_CHUNK bytes of the snapshot at `offset` into `chunk` */
     STORAGE_RECEIVE,          /* write `chunk` at `offset` of the file for INSTALL (0: a new one); `last`: verify it */
     STORAGE_RESTORE,          /* build a store from the received, verified file */
     STORAGE_BACKUP_SAVE,      /* write `view` with `meta` to a file that no newer snapshot replaces */
     STORAGE_BACKUP_READ,      /* as READ, of that file, up to STORAGE_BACKUP_PIECE bytes */
-    STORAGE_BACKUP_END        /* it goes */
+    STORAGE_BACKUP_END        /* delete that file */
 };
 
 struct storage_job {

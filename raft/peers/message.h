@@ -29,7 +29,8 @@
 /* Far beyond any date, and small enough that sums and products by 1000 can't overflow. */
 #define MESSAGE_TIME_MAX (1ull << 52)
 #define MESSAGE_CONFIGURATION_MAX 4096u
-/* What runs short: memory, as REPLICA_MEMORY_SHORT of raft/replica/replica.h at most; or the disk, from LEVEL_DISKS on. */
+/* What a node is short of: memory (values up to REPLICA_MEMORY_SHORT of raft/replica/replica.h), or, from LEVEL_DISKS
+ * on, disk space. */
 #define MESSAGE_SHORTAGE_MEMORY 2u
 #define MESSAGE_SHORTAGE_DISK 3u
 #define MESSAGE_SHORTAGE_MAX MESSAGE_SHORTAGE_DISK
@@ -66,7 +67,7 @@ struct message_envelope {
     int64_t upper_us;               /* cluster time has not passed this, as far as the sender knows; 0: it does not */
 };
 
-/* What a type has beyond the envelope is in a member of its own, whose fields peer.proto explains;
+/* Each type's fields beyond the envelope are in a member of their own, and peer.proto explains them;
  * raft/peers/codecs.ini says which type has which. PROBE and PROBE_ACK have none. Slices borrow from the frame. */
 struct message {
     enum message_type type;

@@ -2,7 +2,7 @@
 
 #include "base/check.h"
 
-/* A larger buffer is given back once its frame is done. */
+/* A larger buffer is freed once its frame is done. */
 #define KEEP_BYTES (64u * 1024)
 
 enum {

@@ -3,12 +3,12 @@
  *   4 bytes length (big-endian, of what follows, never 0) | payload
  *
  * Hello is a protobuf message: 1 version, 2 cluster id, 3 node id, 4 instance (fixed64), 5 refusal (text), 6 directory
- * id (fixed64), 7 and 8 how far its log has come (both: raft/peers/directory_ids.h), 9 the highest feature level that
- * the node knows, 10 its release (text), 11 and 12 how far its log had come when the process began, 13 and 14 the newest
- * configuration that it has applied, and that one's index. Fields that a
- * newer release adds are skipped here, and only here: in other frames they wait for the feature level. The instance is
- * drawn at random when a process starts: it tells a process that dials again from a second process with its identity.
- * A refusal is sent back instead of an acceptance, for the other side's log. */
+ * id (fixed64), 7 and 8 its log's position (both: raft/peers/directory_ids.h), 9 the highest feature level that the
+ * node knows, 10 its release (text), 11 and 12 its log's position when the process started, 13 and 14 the newest
+ * configuration that it has applied, and that one's index. Fields that a newer release adds are skipped here, and only
+ * here: in other frames they wait for the feature level. The instance is drawn at random when a process starts: it
+ * distinguishes a process that dials again from a second process with the same identity. A refusal is sent back instead
+ * of an acceptance, for the other side's log. */
 #ifndef LAPSE_RAFT_PEERS_PEER_FRAME_H
 #define LAPSE_RAFT_PEERS_PEER_FRAME_H
 
@@ -21,12 +21,13 @@
 #define PEER_FRAME_HEADER 4
 #define PEER_RELEASE_SIZE 33
 #define PEER_REFUSAL_MAX LAPSE_ERROR_MESSAGE_SIZE
-/* Room for a configuration beside all else in a Hello. Nine nodes with names of 70 bytes; one that is longer isn't told. */
+/* Room for a configuration in a Hello, besides all other fields. Enough for nine nodes with names of 70 bytes; a longer
+ * configuration is not sent. */
 #define PEER_MEMBERS_MAX 768u
 /* The refusals that a node acts on: it was removed, or is too old for the cluster's feature level. */
 #define PEER_REFUSAL_REMOVED "your node was removed from the cluster"
 #define PEER_REFUSAL_TOO_OLD "your program doesn't know the cluster's feature level: upgrade your node"
-/* Likewise, of one whose data directory is older than it was (directory_ids.h). */
+/* Likewise, for a node whose data directory was rolled back (directory_ids.h). */
 #define PEER_REFUSAL_PUT_BACK "your data directory was put back to an older state"
 
 struct peer_hello {
@@ -34,13 +35,13 @@ struct peer_hello {
     struct slice cluster; /* empty: a newcomer */
     uint64_t node;
     uint64_t instance;
-    struct slice refusal;         /* empty: welcome */
-    uint64_t directory_id;        /* of the data directory; 0: not said */
+    struct slice refusal;         /* empty: accepted */
+    uint64_t directory_id;        /* of the data directory; 0: not sent */
     struct log_position position; /* of the log in it */
     struct log_position found;    /* the same when the process began */
-    uint64_t level;               /* feature level (proto/command/levels.h); 0: not said, it knows the first */
-    struct slice release;         /* for people */
-    struct slice members;         /* what raft/consensus/members.h decodes; empty: not said */
+    uint64_t level;       /* feature level (proto/command/levels.h); 0: not sent, the node knows only the first */
+    struct slice release; /* for people */
+    struct slice members; /* what raft/consensus/members.h decodes; empty: not sent */
     uint64_t members_index;
 };
 
@@ -55,7 +56,7 @@ void peer_frame_header(uint32_t len, uint8_t out[PEER_FRAME_HEADER]);
 /* Cuts a stream of bytes into frames. A frame that lies whole in the fed bytes is not copied. */
 struct peer_frame_reader {
     struct buf partial;
-    uint32_t max; /* longest payload taken; the callback may change it for the frames after its own */
+    uint32_t max; /* longest payload accepted; the callback may change it for the frames after its own */
 };
 
 void peer_frame_reader_init(struct peer_frame_reader *reader, uint32_t max);

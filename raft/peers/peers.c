@@ -1,4 +1,4 @@
-/* Who our peers are, and the connections to and from them.
+/* Our peers, and the connections to and from them.
  *
  *   peer    another node: its address, and the link that we dial and send on. Lives from peers_set to peers_remove.
  *   link    one TLS connection, dialled or accepted. Lives until its stream's on_close, which frees it.
@@ -123,7 +123,7 @@ void peers_link_end(struct link *link, enum lapse_code code, const char *text)
     stream_close(link->stream, &link->why);
 }
 
-/* Who has just reached us can be reached. */
+/* A peer that has just reached us can probably be reached, too. */
 void peers_dial_soon(struct peers *peers, uint64_t id)
 {
     struct peer *peer = peers_find(peers, id);

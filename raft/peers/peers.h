@@ -7,10 +7,11 @@
  *   4 bytes length (big-endian, of what follows) | payload (raft/peers/message.h decides what is in it)
  *
  * The first frame each way is a Hello {protocol version, cluster id, node id, instance, directory id, feature level}
- * (peer_frame.h): another cluster, another version, a program that is too old for the cluster, or an id that the certificate (spiffe://DOMAIN/lapse/node/ID) does not bear ends
- * the connection, with a reason for the log of both sides. Two live processes with one identity: the newcomer is
- * refused while the first one's connection lives; the same process dialling anew replaces its old connection. Who
- * accepted a connection says Hello again on it when its log has grown, and nothing else.
+ * (peer_frame.h): another cluster, another version, a program that is too old for the cluster, or an id that the
+ * certificate (spiffe://DOMAIN/lapse/node/ID) does not contain ends the connection, with a reason for the log of both
+ * sides. Two live processes with one identity: the newcomer is refused while the first one's connection lives; the same
+ * process dialling anew replaces its old connection. The accepting side sends nothing on a connection except another
+ * Hello when its log has grown.
  *
  * One thread: the loop's. No callback runs inside of a call; the handlers may call anything here, peers_close too. */
 #ifndef LAPSE_RAFT_PEERS_PEERS_H
@@ -22,38 +23,40 @@
 struct peers;
 
 struct peers_handler {
-    /* A frame from node `from`, complete and within LIMIT_PEER_FRAME; borrowed. Anything but OK ends its link, with that
-     * reason. */
+    /* A frame from node `from`, complete and within LIMIT_PEER_FRAME; borrowed. Anything but OK ends its link, with
+     * that reason. */
     lapse_result (*on_frame)(void *arg, uint64_t from, struct slice frame, struct lapse_error *error);
     /* A link's state changed; for logs, metrics and Cluster.Status. `error` is set on a loss or refusal (borrowed). An
      * outgoing link that stays down is reported once for each reason; refused incoming ones (id 0 when not known), and
-     * those of nodes that aren't set, at most LIMIT_PEER_REFUSALS times in 10 s. An incoming link that replaces one of the same process is reported up
-     * again, without a down. */
+     * those of nodes that aren't set, at most LIMIT_PEER_REFUSALS times in 10 s. An incoming link that replaces one of
+     * the same process is reported up again, without a down. */
     void (*on_link)(void *arg, uint64_t id, bool outgoing, bool up, const struct lapse_error *error);
-    /* A peer's process is gone, by all signs: both links ended (or were never there), and its machine refuses ours at
-     * its port. Said once for each time that it was connected. NULL: nobody asks. */
+    /* A peer's process appears to be gone: both links ended (or never existed), and its machine refuses our connection
+     * to its port. Called once for each time that the peer was connected. May be NULL. */
     void (*on_gone)(void *arg, uint64_t id);
-    /* A peer that was set says which data directory it has (directory_ids.h): anything but OK turns it away, and
-     * DATA_LOSS tells it that its directory was put back. NULL: all are welcome. May block for a small write; must not
-     * call anything here. */
+    /* A peer added with peers_set reports its data directory (directory_ids.h). Any result but OK rejects the peer, and
+     * DATA_LOSS tells it that its directory was rolled back. NULL: all are accepted. May block for a small write; must
+     * not call anything here. */
     lapse_result (*on_directory)(void *arg, uint64_t id, const struct directory_claim *claim,
                                  struct lapse_error *error);
-    /* It says so again, on a link that is up. NULL: nobody asks. */
+    /* The peer reports it again, on a link that is up. May be NULL. */
     void (*on_progress)(void *arg, uint64_t id, const struct directory_claim *claim);
-    /* Whether a node whose program knows no higher feature level is too old for the cluster: it is turned away, and told
-     * so. NULL: none is. Must not call anything here. */
+    /* Returns whether a node whose highest feature level is `level` is too old for the cluster. If so, it is rejected
+     * and told why. NULL: no node is too old. Must not call anything here. */
     bool (*is_too_old)(void *arg, uint32_t level);
-    /* Whether a node that is not set was removed from the cluster: it is turned away, and told so. NULL: all that are
-     * not set may link with us, as newcomers do that wait to be added. Must not call anything here. */
+    /* Returns whether a node that was not added with peers_set was removed from the cluster. If so, it is rejected and
+     * told why. NULL: all such nodes may link with us, as newcomers do while they wait to be added. Must not call
+     * anything here. */
     bool (*was_removed)(void *arg, uint64_t id, uint64_t directory_id);
-    /* The newest configuration applied here and its index, which peers that are set are told in each Hello. Empty, or
-     * NULL: not told. Must not call anything here. */
+    /* Returns the newest configuration applied here, and its index. Each Hello to a peer added with peers_set carries
+     * them, unless the slice is empty or this is NULL. Must not call anything here. */
     struct slice (*members)(void *arg, uint64_t *index);
-    /* Peer `by` says which one it knows; in a Hello of a link that is up. Unchecked. NULL: nobody asks. */
+    /* Peer `by` reports its newest configuration, in a Hello on a link that is up. The bytes are unchecked. May be
+     * NULL. */
     void (*on_members)(void *arg, uint64_t by, uint64_t index, struct slice members);
-    /* Peer `by` says one of both of this node; at each attempt to dial it. NULL: nobody asks. */
+    /* Peer `by` rejects this node as removed or as too old; called at each attempt to dial it. May be NULL. */
     void (*on_turned_away)(void *arg, uint64_t by, bool removed);
-    /* Peer `by` says that our data directory was put back to an older state. NULL: nobody asks. */
+    /* Peer `by` says that our data directory was rolled back to an older state. May be NULL. */
     void (*on_put_back)(void *arg, uint64_t by);
 };
 
@@ -68,13 +71,15 @@ struct peers_options {
     uint64_t seed;                /* for the jitter */
     uint64_t directory_id;        /* of our data directory */
     struct log_position position; /* of our log, as it was found */
-    const char *release;          /* our version, for people; NULL: not told */
+    const char *release;          /* our version, for people; NULL: not sent */
 };
 
-/* Whether a node of this id may show the certificate: FAILED_PRECONDITION, and which one it needs. */
+/* Checks that the certificate fits a node with this id. If not: FAILED_PRECONDITION, with a message that names the
+ * certificate it needs. */
 lapse_result peers_check_certificate(uint64_t node_id, const struct tls_identity *identity,
                                      struct lapse_error *error) LAPSE_MUST_USE;
-/* `identity` must be that of this node's id: FAILED_PRECONDITION otherwise. UNAVAILABLE when the port can't be had. */
+/* `identity` must be that of this node's id: FAILED_PRECONDITION otherwise. UNAVAILABLE when the port can't be
+ * bound. */
 lapse_result peers_start(uv_loop_t *loop, const struct peers_options *options, struct tls_identity *identity,
                          const struct peers_handler *handler, void *arg, struct peers **peers,
                          struct lapse_error *error) LAPSE_MUST_USE;
@@ -85,21 +90,23 @@ void peers_remove(struct peers *peers, uint64_t id);
 /* Queues one frame of 1 to LIMIT_PEER_FRAME bytes (copied); dropped and counted when the link is down or full. Frames
  * of one loop iteration leave together. */
 void peers_send(struct peers *peers, uint64_t to, struct slice frame);
-/* How far our log has come on its disk: said in each Hello from now on. To be called before anything else that tells. */
+/* Sets our log's position on disk, which each Hello carries from now on. Call it before sending anything else that
+ * reveals the position. */
 void peers_set_position(struct peers *peers, struct log_position position);
-/* Says it to all who are linked with us. */
+/* Sends the position to all nodes that are linked with us. */
 void peers_tell_position(struct peers *peers);
-/* Frames to `id` dropped since it was set; 0 for one that is not. */
+/* Returns the number of frames to `id` that were dropped since peers_set; 0 for an unknown peer. */
 uint64_t peers_dropped(const struct peers *peers, uint64_t id);
 /* The newcomer has learned its cluster id; links with another cluster end. */
 void peers_set_cluster(struct peers *peers, const char *cluster);
-/* A reload: links whose peer is not valid under the new identity end; when our certificate was renewed new
- * ones take the place of the others, so that everybody sees that, and none ends with the old one. */
+/* For a reload: ends the links whose peer is not valid under the new identity. If our certificate was renewed, new
+ * links replace the others, so that every peer sees the new certificate and no link ends when the old one expires. */
 void peers_set_identity(struct peers *peers, struct tls_identity *identity);
 bool peers_is_up(const struct peers *peers, uint64_t id, bool outgoing);
-/* Of the certificate that `id` showed last, or of our own; false: there was no link with it yet. */
+/* Gets the validity of the certificate that `id` presented last, or of our own. Returns false if there was no link with
+ * it yet. */
 bool peers_certificate(const struct peers *peers, uint64_t id, struct validity *certificate);
-/* What `id` said last of its program; false: there was no link with it yet. */
+/* What `id` last reported about its program. peers_program() returns false if there was no link with it yet. */
 struct peer_program {
     uint32_t level; /* the highest feature level that it knows */
     const char *release;

@@ -1,4 +1,4 @@
-/* What is said on a link: Hello both ways, with whatever makes one side turn the other away, then frames. */
+/* The protocol on a link: a Hello each way, with the checks by which one side rejects the other, then frames. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -115,7 +115,7 @@ static lapse_result check_single(struct link *link, const struct peer_hello *hel
     return lapse_ok();
 }
 
-/* Who is not set is a newcomer, or was removed. */
+/* A node that was not added with peers_set is a newcomer, or was removed. */
 static lapse_result check_stranger(const struct link *link, const struct peer_hello *hello, struct lapse_error *error)
 {
     const struct peers *peers = link->peers;

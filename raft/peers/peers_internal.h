@@ -1,5 +1,5 @@
-/* The inside of the links between nodes, shared by peers.c (who they are, ends and retries, what the owner calls) and
- * peers_hello.c (what is said on a link). */
+/* The inside of the links between nodes, shared by peers.c (the peers, closing and retries, the owner's API) and
+ * peers_hello.c (the protocol on a link). */
 #ifndef LAPSE_RAFT_PEERS_PEERS_INTERNAL_H
 #define LAPSE_RAFT_PEERS_PEERS_INTERNAL_H
 
@@ -16,12 +16,12 @@ struct peer {
     char host[HOST_SIZE];
     uint16_t port;
     struct link *out;  /* NULL: the retry timer runs */
-    struct link *next; /* takes the place of `out`, for the sake of a new certificate, once it is up; mostly NULL */
+    struct link *next; /* uses a new certificate, and replaces `out` once it is up; usually NULL */
     uv_timer_t retry;
     uint32_t retry_ms;
     bool known;                  /* our link was up since it was last found gone */
-    bool refused;                /* so was the latest attempt to dial it */
-    struct validity certificate; /* that it showed last: when it has ended, that is why there is no link */
+    bool refused;                /* the latest attempt to dial it was refused */
+    struct validity certificate; /* the one it presented last: if it has expired, that is why there is no link */
     uint32_t level;              /* the highest feature level that its program knows; 0: not heard yet */
     char release[PEER_RELEASE_SIZE];
     uint64_t up_at; /* uv_now: when our link came up last */
@@ -43,7 +43,7 @@ struct link {
     char cluster[CLUSTER_ID_SIZE];
     struct validity certificate; /* the peer's */
     struct peer_frame_reader reader;
-    struct lapse_error why; /* ours; otherwise the stream's */
+    struct lapse_error why; /* our reason for ending it; if there is none, the stream's is used */
     LIST_ENTRY(link) entry;
 };
 
@@ -68,7 +68,7 @@ struct peers {
     uint64_t refusal_window;
     unsigned refusals;
     bool closing;
-    unsigned alive; /* listener, timers and links that have yet to go */
+    unsigned alive; /* listener, timers and links that are not closed yet */
     void (*closed)(void *arg);
     void *closed_arg;
 };
@@ -78,19 +78,20 @@ struct peer *peers_find(const struct peers *peers, uint64_t id);
 /* The link from `id` that is up; NULL: none. */
 struct link *peers_find_incoming(const struct peers *peers, uint64_t id);
 void peers_report(struct peers *peers, uint64_t id, bool outgoing, bool up, const struct lapse_error *error);
-/* `why` NULL: it is up. */
+/* `why` NULL: the link is up. */
 void peers_report_incoming(const struct link *link, const struct lapse_error *why);
 void peers_principal(const struct peers *peers, uint64_t id, char out[LIMIT_PRINCIPAL + 1]);
 void peers_link_end(struct link *link, enum lapse_code code, const char *text);
-/* Links anew, without a moment in which nothing can be sent, if `certificate` is not the one that `id` had on our link. */
+/* Replaces our link to `id`, without interrupting sending, if `certificate` differs from the one that `id` presented on
+ * that link. */
 void peers_follow_renewal(struct peers *peers, uint64_t id, struct validity certificate);
-/* `link` is up, and its peer's `next`. */
+/* `link`, which is its peer's `next`, is up: it replaces `out`. */
 void peers_link_take_over(struct link *link);
 /* Dials `id` now, if it is a peer that waits for its next attempt. */
 void peers_dial_soon(struct peers *peers, uint64_t id);
 
 /* --- peers_hello.c --- */
-/* `refusal` empty: welcome, or once more. */
+/* Sends a Hello. `refusal` is empty for an acceptance or a repeated Hello. */
 void peers_link_hello(struct link *link, const char *refusal);
 /* Queues a frame whole; false when there is no room. */
 bool peers_link_write(struct link *link, struct slice payload);

@@ -14,7 +14,7 @@
 /* Far beyond any date; microseconds still fit. */
 #define ENTRY_TIME_MS_MAX ((1ll << 52) - 1)
 
-/* Writing: begin, add until it refuses, take. */
+/* To write a batch: call entry_begin, then entry_add until it refuses, then entry_take. */
 struct entry_writer {
     struct buf bytes;
     uint32_t n;
@@ -27,8 +27,8 @@ bool entry_add(struct entry_writer *writer, struct entry_item item);
 struct blob *entry_take(struct entry_writer *writer);
 void entry_abort(struct entry_writer *writer);
 
-/* Reading: entry_item_next(&batch->items, &item) can't fail then. FAILED_PRECONDITION unless `payload` is exactly one well-formed
- * batch of a version that this program knows. */
+/* Opens a batch for reading; after that, entry_item_next(&batch->items, &item) can't fail. FAILED_PRECONDITION unless
+ * `payload` is exactly one well-formed batch of a version that this program knows. */
 lapse_result entry_open(struct slice payload, struct entry_batch *batch, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -11,7 +11,7 @@
 #include "raft/replica/entry.h"
 #include "store/operations/command_validate.h"
 
-/* Does one job now, and frees it. */
+/* Runs one job now, and frees it. */
 static lapse_result execute(struct log *log, struct storage_job *job, struct lapse_error *error)
 {
     storage_execute(log, job);

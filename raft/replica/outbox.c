@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 
-/* A write of the vote takes milliseconds; what a node has to say in that time is far less. */
+/* Writing the vote takes milliseconds; a node sends far less than this in that time. */
 #define OUTBOX_BYTES_MAX (64u * 1024 * 1024)
 
 struct outbox_frame {

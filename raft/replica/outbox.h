@@ -1,4 +1,4 @@
-/* Frames on their way out, in order, some of them behind a write of the disk.
+/* Outgoing frames, in order. Some of them wait for a disk write.
  *
  *   push --> [ f1 f2 | f3 f4 ] --> drain      |: term or vote that must be durable before f3 may leave
  *
@@ -19,7 +19,7 @@ struct outbox {
 };
 
 void outbox_free(struct outbox *outbox);
-/* Takes over the buffer's memory. Dropped beyond the bound: the peers' protocol expects loss. */
+/* Takes over the buffer's memory. The frame is dropped if the outbox is full: the peers' protocol expects loss. */
 void outbox_push(struct outbox *outbox, uint64_t to, struct buf *frame);
 void outbox_raise(struct outbox *outbox);
 /* The oldest barrier's write is done. */

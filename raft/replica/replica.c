@@ -1,10 +1,10 @@
 /* One node's part in the cluster: how the parts in replica_internal.h are put together.
  *
- *   receive, tick, storage_done   feed consensus and the parts; each only notes what follows
+ *   receive, tick, storage_done   feed consensus and the parts; each only records what is to be done
  *   flush                         apply -> read -> finish -> lead (batch, expire) or follow (forward)
  *                                 -> announce -> snapshot -> send
  *
- * All state changes hang on replica_watch: it compares state, leader and term with what they were, after every call
+ * All state changes go through replica_watch: it compares state, leader and term with what they were, after every call
  * into consensus, and is the only place where leading begins and ends. */
 #include "raft/replica/replica_internal.h"
 

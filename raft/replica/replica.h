@@ -14,8 +14,8 @@
  * own again when it applies them. So there are no result messages, and a write that was forwarded to a leader that died
  * is sent again to the next one under the same request key, which the store recognises.
  *
- * What would change nothing never enters the log: a refusal, or the answer to a repetition, is a read
- * (docs/decisions/0022-refused-before-the-log.md).
+ * A command that would change nothing never enters the log: a refusal, or the answer to a repeated request, is handled
+ * as a read (docs/decisions/0022-refused-before-the-log.md).
  *
  * Callbacks (`done`, the observer) run from replica_flush or replica_tick or replica_receive or replica_storage_done,
  * never from replica_write or replica_read. */
@@ -33,10 +33,10 @@ struct replica;
 struct replica_time {
     int64_t boot_us;  /* CLOCK_BOOTTIME in microseconds */
     int64_t wall_ms;  /* CLOCK_REALTIME */
-    bool wall_is_set; /* the kernel says that somebody keeps it right (NTP) */
+    bool wall_is_set; /* the kernel reports that the clock is synchronized (NTP) */
 };
 
-/* What the driver gives. */
+/* What the driver provides. */
 struct replica_io {
     void (*clock)(void *arg, struct replica_time *now);
     /* Takes the job; hands it back through replica_storage_done, later, from the loop, in each disk queue's order. */
@@ -45,12 +45,13 @@ struct replica_io {
     void (*send)(void *arg, uint64_t to, struct slice frame);
 };
 
-/* What the driver learns. NULL members are not called. */
+/* Notifications to the driver. NULL members are not called. */
 struct replica_observer {
     /* Every applied command in log order, on every node, its events first. `index` is the entry's. */
     void (*on_event)(void *arg, const struct store_event *event);
     void (*on_applied)(void *arg, uint64_t index, const struct command *command, const struct store_outcome *outcome);
-    /* A snapshot was installed: the store is another one now; what was derived from the old one no longer connects. */
+    /* A snapshot was installed: the store was replaced, so new events do not continue what was derived from the old
+     * one. */
     void (*on_store_replaced)(void *arg);
     /* State, leader (0: unknown) or term changed. */
     void (*on_leadership)(void *arg, enum replica_state state, uint64_t leader, uint64_t term);
@@ -65,12 +66,14 @@ struct replica_observer {
     /* A member's audit frame, of whatever term. Borrowed. */
     void (*on_audit)(void *arg, uint64_t from, struct slice frame);
     /* Whether the log may be dropped up to the state at `revision`: all that is derived from it is safe elsewhere.
-     * Asked again and again while it isn't; NULL: yes. It doesn't hold the log back beyond LIMIT_LOG_HELD_SNAPSHOTS
-     * times the size at which a snapshot is taken, nor when the leader sends a snapshot. */
+     * Called repeatedly while it returns false; NULL: always yes. It doesn't hold the log back beyond
+     * LIMIT_LOG_HELD_SNAPSHOTS times the size at which a snapshot is taken, nor when the leader sends a snapshot. */
     bool (*may_drop)(void *arg, uint64_t revision);
-    /* How long a frame to another node and its answer took, without any disk. One at a time is measured for each node. */
+    /* How long a frame to another node and its answer took, without any disk. One measurement at a time runs for each
+     * node. */
     void (*on_round_trip)(void *arg, int64_t took_us);
-    /* For the log of the daemon: a fault that does not stop it (clocks that disagree, a peer that speaks nonsense). */
+    /* For the log of the daemon: a fault that does not stop it (clocks that disagree, a peer that sends invalid
+     * frames). */
     void (*on_warning)(void *arg, const struct lapse_error *error);
 };
 
@@ -83,10 +86,10 @@ struct replica_options {
     uint64_t trailing_entries;        /* kept behind a snapshot for slow followers; 0: 8,192 */
     uint32_t clock_skew_ms_max;       /* wall clocks that differ by more are a fault (on_warning); 0: 500 */
     uint32_t waiting_max;             /* writes and reads that may wait; past it RESOURCE_EXHAUSTED; 0: 65,536 */
-    uint32_t disk_hangs_ms;           /* a log's disk that finishes nothing for so long hangs; 0: 5,000 */
+    uint32_t disk_hangs_ms;           /* the log's disk counts as hung if it finishes nothing for this long; 0: 5,000 */
     uint64_t seed;                    /* election jitter */
-    const struct clock_memory *clock; /* of an earlier life within this boot; NULL: there is none. Copied */
-    int64_t reached_ms;               /* cluster time had come so far in an earlier life; 0: not known */
+    const struct clock_memory *clock; /* from an earlier process within this boot; NULL: there is none. Copied */
+    int64_t reached_ms;               /* the cluster time that an earlier process had reached; 0: not known */
     struct store_options store;
 };
 
@@ -102,31 +105,32 @@ void replica_free(struct replica *replica);
 /* The driver's duties. */
 int64_t replica_next_due_us(struct replica *replica); /* boot time at which to call replica_tick at the latest */
 void replica_tick(struct replica *replica);           /* timeouts: raft, deadlines of grants, waiting operations */
-/* Anything but OK: the link by which it came should end. PERMISSION_DENIED: `from` isn't welcome, so nothing in the frame
- * was read. INVALID_ARGUMENT: no correct node sends it, and what is wrong in it has had no effect. */
+/* Any result but OK means that the link on which the frame came should end. PERMISSION_DENIED: `from` may not talk to
+ * this node, so nothing in the frame was read. INVALID_ARGUMENT: no correct node sends such a frame; its invalid part
+ * had no effect. */
 lapse_result replica_receive(struct replica *replica, uint64_t from, struct slice frame,
                              struct lapse_error *error) LAPSE_MUST_USE;
 void replica_storage_done(struct replica *replica, struct storage_job *job);
 /* A hint, which may be wrong: node `id`'s process is gone, since its links ended and its port refuses. If it leads, an
  * election begins at once (raft/consensus/consensus_early.c). */
 void replica_peer_gone(struct replica *replica, uint64_t id);
-/* Another hint: both links with node `id` have ended. If it is far away it is taken for gone. */
+/* Another hint: both links with node `id` have ended. If it is far away, it is assumed to be gone. */
 void replica_peer_lost(struct replica *replica, uint64_t id);
-/* Once at the end of each loop iteration, after all input: batches waiting commands into entries, sends what is to be
- * sent, calls what is done. */
+/* Once at the end of each loop iteration, after all input: batches waiting commands into entries, sends waiting frames,
+ * and calls `done` of finished operations. */
 void replica_flush(struct replica *replica);
 
-/* Waiting operations: memory of the caller, which lives until `done` was called exactly once. */
+/* Operations that wait. The caller owns their memory, and must keep it until `done` is called (exactly once). */
 struct replica_read {
     /* OK: `time_ms` is an upper bound of cluster time now, at which the store may be asked. UNAVAILABLE: no quorum
      * answered in time. */
     void (*done)(struct replica_read *read, lapse_result result, int64_t time_ms);
     void *owner;
-    /* Set by the caller: the store reflects all that was in the leader's log when it answered, too, committed or not.
-     */
+    /* Set by the caller: the store must also reflect everything that was in the leader's log when it answered,
+     * committed or not. */
     bool whole_log;
     /* private */
-    uint64_t round; /* the question that covers it */
+    uint64_t round; /* the round that covers this read */
     uint64_t index; /* what must be applied */
     uint64_t end;   /* of the leader's log, if that must be applied */
     int64_t deadline_us;
@@ -145,7 +149,7 @@ struct replica_write {
      * the local store is the one right after the command (when it was applied). */
     void (*done)(struct replica_write *write, const struct store_outcome *outcome);
     void *owner;
-    /* Set by the caller: this node leads and puts it into the log in the present term, or it never happens. Never
+    /* Set by the caller: the write happens only if this node leads and appends it to the log in the current term. Never
      * forwarded, never sent again. Always so for COMMAND_SET_TIME. */
     bool leader_only;
     /* private */
@@ -157,11 +161,11 @@ struct replica_write {
     uint8_t stage, lane;
     struct buf command;
     struct store_outcome outcome;
-    struct replica_read read; /* whether it changes nothing indeed */
+    struct replica_read read; /* confirms that the command would change nothing */
     struct replica_write *next, *prev, *chain;
 };
-/* `timeout_ms` > 0; more than LIMIT_MAJORITY_MS is that, as for reads. The command is encoded (copied) now. It must have a request key if it may be sent again after its
- * leader dies; one without is not. */
+/* `timeout_ms` > 0; it is capped at LIMIT_MAJORITY_MS, as for reads. The command is encoded (copied) now. Only a
+ * command with a request key is sent again after its leader dies. */
 void replica_write(struct replica *replica, struct replica_write *write, const struct command *command,
                    int64_t timeout_ms);
 /* The same for the bytes of a command, as command_encode made them. */
@@ -172,11 +176,11 @@ void replica_write_encoded(struct replica *replica, struct replica_write *write,
 void replica_cancel_write(struct replica *replica, struct replica_write *write);
 void replica_cancel_read(struct replica *replica, struct replica_read *read);
 
-/* All that waits for other nodes ends with the next flush, as if its time were over. */
+/* Ends all operations that wait for other nodes with the next flush, as if they had timed out. */
 void replica_end_waiting(struct replica *replica);
 
-/* Asks a leader to hand over (0: to the voter that is furthest). Best effort; FAILED_PRECONDITION when not leader or
- * alone. */
+/* Asks a leader to hand over (0: to the voter whose log is most up to date). Best effort; FAILED_PRECONDITION when not
+ * leader or alone. */
 lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- Backups: the bytes of a snapshot file (raft/log/backup_file.h) of one moment, one backup at a time ---
@@ -184,20 +188,21 @@ lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse
  *   begin --> done(BACKUP_SAVE job: `size`, `checksum`) --> read(0) --> done(BACKUP_READ job: `chunk`, `last`) --> ...
  *         --> end */
 struct replica_backup {
-    /* Borrowed. When it failed, end follows. */
+    /* `job` is borrowed. If it failed, the owner calls replica_backup_end next. */
     void (*done)(struct replica_backup *backup, const struct storage_job *job);
     void *owner;
-    /* Of the state in it; known when it is saved. */
+    /* These describe the state in the backup; they are set when it is saved. */
     uint64_t revision;
     int64_t time_ms;
     struct store_counts counts;
 };
-/* Everything applied here by now will be in it. UNAVAILABLE: another one is under way, or the disk is low; another node may do it. */
+/* Begins a backup that includes everything applied here so far. UNAVAILABLE: another backup is under way, or the disk
+ * is low on space; another node may be able to do it. */
 lapse_result replica_backup_begin(struct replica *replica, struct replica_backup *backup,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 /* One at a time, after `done`. */
 void replica_backup_read(struct replica *replica, uint64_t offset);
-/* At any time, also for one that never began: `done` is not called any more. */
+/* May be called at any time, also for a backup that never began. `done` is not called afterwards. */
 void replica_backup_end(struct replica *replica, struct replica_backup *backup);
 
 /* --- For leases (docs/decisions/0010-enforcement-leases.md) --- */
@@ -207,16 +212,18 @@ void replica_backup_end(struct replica *replica, struct replica_backup *backup);
 void replica_send_lease(struct replica *replica, uint64_t to, struct slice frame);
 /* Likewise an audit frame, to another node. */
 void replica_send_audit(struct replica *replica, uint64_t to, struct slice frame);
-/* This process life's number, which all its frames carry. Not 0. */
+/* Returns the number that identifies this run of the process. All its frames carry it. Not 0. */
 uint64_t replica_life(const struct replica *replica);
-/* Leader, cluster time known, the own term's first entry applied, and so everything committed in earlier terms. */
+/* Whether this node leads, knows cluster time, and has applied its own term's first entry (and so everything committed
+ * in earlier terms). */
 bool replica_is_ready(const struct replica *replica);
 /* The boot time such that a majority is known to have been in our term at or after it; now for a sole voter; INT64_MIN
  * when not leading or not known. */
 int64_t replica_evidence_us(const struct replica *replica);
 /* When this node won the present term: every vote for it was cast before. INT64_MIN when not leading. */
 int64_t replica_leading_since_us(const struct replica *replica);
-/* What the next life within this boot goes on from. False: cluster time is not known. */
+/* Gets the clock state from which the next process within this boot continues. Returns false if cluster time is not
+ * known. */
 bool replica_get_clock(const struct replica *replica, struct clock_memory *memory);
 
 /* How far `id` has acknowledged the log in the present term, which it can't have forgotten. False: nothing yet, or this
@@ -232,45 +239,47 @@ lapse_result replica_move(struct replica *replica, uint64_t id, const char *addr
 lapse_result replica_promote(struct replica *replica, uint64_t id, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result replica_remove(struct replica *replica, uint64_t id, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* --- Who may speak to this node: raft/replica/replica_welcome.c --- */
+/* --- Which nodes may talk to this node: raft/replica/replica_welcome.c --- */
 
 bool replica_is_welcome(const struct replica *replica, uint64_t id);
 /* The newest configuration that is applied here, as members_decode takes it, and its index in the log; empty: none.
  * Valid until the next driver call. */
 struct slice replica_configuration(const struct replica *replica, uint64_t *index);
-/* Node `by` says that of itself. Returns whether it counts, and is newer than ours: then those in it are welcome, too. */
+/* Node `by` reports its configuration. Returns whether the report is trusted and newer than ours; if so, the members in
+ * it are accepted, too. */
 bool replica_told_members(struct replica *replica, uint64_t by, uint64_t index, const struct members *members);
 /* The operator names nodes that this one may listen to (node.join). */
 void replica_join(struct replica *replica, const struct members *members);
 
 const struct store *replica_store(const struct replica *replica);
-/* Whether this node's disk is low; to be said every 100 ms or so. While no majority of the voters has room, the cluster
- * refuses what makes new access (REQUEST, APPROVE, SET_TOKEN, eligibility, roles that add) with RESOURCE_EXHAUSTED. What
- * ends or denies access goes on. A leader hands over to somebody who has room. */
+/* Reports whether this node's disk is low on space; call it about every 100 ms. While no majority of the voters has
+ * room, the cluster refuses commands that create access (REQUEST, APPROVE, SET_TOKEN, eligibility, roles that add) with
+ * RESOURCE_EXHAUSTED. Commands that end or deny access still work. A leader without room hands over to a node that has
+ * room. */
 void replica_set_low_on_space(struct replica *replica, bool low);
-/* Whether that is so, as far as this node knows: a leader hears at once of members that are silent. `who` gets the nodes
- * without room, each with its reason. */
+/* replica_short_of_space() returns whether no majority has room, as far as this node knows: a leader learns at once of
+ * members that are silent. `who` gets the nodes without room, each with its reason. */
 #define REPLICA_SPACE_SIZE 200u
 bool replica_short_of_space(const struct replica *replica, char *who, size_t size);
-/* What memory this node has left beside what it must keep free: 'tight' stops whoever holds much of it already
- * (store_holds_much), 'short' all that makes new access, in the whole cluster if this node votes. To be said every 100
- * ms or so. `bytes_max`: how much the node may use, for messages. */
+/* How much memory this node has left beyond what it must keep free. 'tight' refuses new access to requesters that
+ * already hold much memory (store_holds_much), 'short' refuses all new access; in the whole cluster if this node votes.
+ * Report it about every 100 ms. `bytes_max`: how much the node may use, for messages. */
 enum replica_memory { REPLICA_MEMORY_ENOUGH, REPLICA_MEMORY_TIGHT, REPLICA_MEMORY_SHORT };
 void replica_set_memory(struct replica *replica, enum replica_memory memory, uint64_t bytes_max);
-/* The voter whose memory is the shortest, as far as this node knows: a leader hears of all, others know of themselves.
- * 0: all have enough. */
+/* Returns the voter that is shortest of memory, as far as this node knows: a leader hears from all voters, other nodes
+ * know only about themselves. 0: all have enough. */
 uint64_t replica_short_of_memory(const struct replica *replica);
-/* How far what is derived from the log has fallen behind, in percent of what it can bear: slows a leader down
- * (raft/time/throttle.h). */
+/* Reports how far data derived from the log has fallen behind, in percent of the lag that it can bear. This slows a
+ * leader down (raft/time/throttle.h). */
 void replica_set_pressure(struct replica *replica, uint32_t percent);
 
 struct replica_status {
     enum replica_state state;
     uint64_t id, leader, term, commit_index, applied_index, last_index, snapshot_index;
     int64_t time_ms;    /* estimate of cluster time, upper bound; 0: not known yet */
-    int64_t reached_ms; /* cluster time has come so far, in earlier lives or in this one; 0: not known */
+    int64_t reached_ms; /* the cluster time reached, by this process or earlier ones; 0: not known */
     uint64_t writes_waiting, reads_waiting;
-    int64_t disk_stalled_ms; /* for so long the disk has finished none of the log's writes that wait; 0: it works */
+    int64_t disk_stalled_ms; /* how long the disk has finished none of the log's pending writes; 0: it works */
     bool disk_hangs;         /* a leader hands over, a follower can't acknowledge anything */
     int64_t round_trip_us;   /* to the furthest voter, at best; 0: not known yet, or there is no other */
     uint64_t elections;      /* terms seen to begin since start */
@@ -283,8 +292,8 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
 /* Members in force; valid until the next driver call. */
 uint32_t replica_members(const struct replica *replica, const struct replica_member **members);
 
-/* Fills the entries with which `lapsed init` begins a cluster's log: the configuration, then INIT. `recovery_key`: as in
- * struct command. */
+/* Fills the entries with which `lapsed init` begins a cluster's log: the configuration, then INIT. `recovery_key`: as
+ * in struct command. */
 lapse_result replica_bootstrap(const struct replica_member *members, uint32_t n, const char *cluster,
                                const char *first_operator, struct slice recovery_key, struct log_entry entries[2],
                                struct lapse_error *error) LAPSE_MUST_USE;

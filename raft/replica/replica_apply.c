@@ -1,6 +1,6 @@
-/* Committed entries into the store: the only caller of store_apply.
+/* Applies committed entries to the store. This is the only caller of store_apply.
  *
- * A slice at a time, so that catching up after a restart never holds the loop. */
+ * It applies one slice at a time, so that catching up after a restart never blocks the loop. */
 #include "raft/replica/replica_internal.h"
 
 #include <raft.h>
@@ -20,8 +20,8 @@ static int64_t boot_us(const struct replica *replica)
     return now.boot_us;
 }
 
-/* The log verifies, so what can't be read is no damage: a newer program wrote it. Mostly that shows here already, where
- * the level rises. */
+/* The log verifies, so an unreadable command is not damaged: a newer program wrote it. Mostly that shows here already,
+ * where the level rises. */
 static lapse_result decode(uint64_t index, const struct entry_item *item, struct command *command,
                            struct lapse_error *error)
 {

@@ -5,7 +5,7 @@
  *     ^                                                               |          |
  *     '-------- END is done -------- ENDING <------ replica_backup_end, a fault -'
  *
- * The disk queue does its jobs in order: what comes back while ENDING belongs to nobody. */
+ * The disk queue does its jobs in order: jobs that come back while ENDING are discarded. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

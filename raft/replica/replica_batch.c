@@ -1,15 +1,15 @@
-/* The leader's side of writing: what waits becomes an entry, one an iteration.
+/* The leader's side of writing: waiting commands become an entry, one per loop iteration.
  *
  *   forwarded by others --+--> what ends access --.
  *   taken here -----------'--> all else ----------+--> an entry of up to LIMIT_ENTRY_COMMANDS, under one cluster time
- *   deadlines passed -----------------------------'    (one ADVANCE at most in the log at a time, in an entry of its own
+ *   deadlines passed -----------------------------'    (at most one ADVANCE in the log at a time, in its own entry
  *                                                      behind the other, so that none of them waits for it)
  *
- * What is in the log can't be overtaken. So of all else only so much is there that isn't applied yet as keeps the disks
- * busy (LIMIT_OTHERS_AHEAD_BYTES); the rest waits here, where a revocation goes past it. In turn an entry always has
- * places that what ends access can't take.
+ * A command in the log can't be overtaken. So the log holds only as many other commands that aren't applied yet as are
+ * needed to keep the disks busy (LIMIT_OTHERS_AHEAD_BYTES). The rest waits here, where a revocation can overtake it. In
+ * turn, each entry has slots that commands which end access can't take.
  *
- * When, and how many deadlines at once: raft/time/throttle.h.
+ * raft/time/throttle.h decides when, and how many deadlines at once.
  *
  * The store recognises repeated request keys; nothing is compared here. */
 #include "raft/replica/replica_internal.h"
@@ -132,9 +132,9 @@ static lapse_result check_forwarded(const struct replica *replica, struct slice 
     return lapse_is_ok(result) ? replica_admits(replica, bytes, error) : result;
 }
 
-/* Whose network holds a frame back for long has told the caller meanwhile that nobody knows, and the caller may have been
- * refused elsewhere. By the newest word of ours that the sender had when it wrote, we know how old it can be: a round
- * trip, where nothing was held back. What is still wanted is sent again. */
+/* If the network holds a frame back for long, its sender has meanwhile told the caller that the outcome is unknown, and
+ * the caller may have been refused elsewhere. The frame echoes the newest stamp of ours that the sender had, which
+ * bounds its age: one round trip, if nothing was held back. Commands that are still wanted are sent again. */
 static bool is_stale(const struct replica *replica, uint64_t from, const struct message *message)
 {
     int64_t echo_us = replica_echo_us(replica, &message->envelope);

@@ -1,15 +1,15 @@
-/* What time it is, when nobody can know: all machines of the cluster were started anew.
+/* Finds cluster time when no node knows it, because all machines of the cluster were rebooted.
  *
- * Their wall clocks are asked then, and each voter tells its own when the kernel says that it is set, or when it has had
- * time for that: many virtual machines never say so. What a majority says is taken if it can be true
- * (raft/time/cluster_clock.h). Else cluster time is in doubt:
+ * The wall clocks are used then. Each voter reports its own when the kernel says that it is synchronized, or when it
+ * has had enough time to synchronize: many virtual machines never say so. The majority's time is taken if it is
+ * plausible (raft/time/cluster_clock.h). Else cluster time is in doubt:
  *
  *   cold start --the wall clocks can be right--> known <--------------------------------.
  *        '------they can't, or aren't set-----> DOUBT_TIME: nobody is let in            |
  *                                                  '--they are right, or an operator says what time it is: SET_TIME
  *
- * Meanwhile cluster time runs on from the last entry. Revocations, locks and all else that is written go on; but nothing
- * allows anything, since its deadline may have passed. The store keeps the doubt, so that it outlives this leader; the
+ * Meanwhile cluster time runs on from the last entry. Revocations, locks and all other writes go on; but no grant
+ * allows access, since its deadline may have passed. The store keeps the doubt, so that it outlives this leader; the
  * time itself must not outlive the doubt, so nobody can take it over as known. Why:
  * docs/decisions/0032-time-after-a-reboot.md. */
 #include <raft.h>

@@ -2,11 +2,12 @@
  *
  *   works --none of those that wait comes back for `disk_hangs_ms`--> hangs --one comes back--> works
  *
- * A leader needs its own disk the least: what the others have on theirs is committed. So its callers notice nothing,
- * but whatever it could not write stays in its memory, without end, while a follower is sent no more than a window. So
- * it hands over, to the voter whose disk has the most, and if it should ever lead anew, again.
+ * A leader needs its own disk the least: entries that the others have on their disks are committed. So its callers
+ * notice nothing. But everything that it could not write stays in its memory, without limit, whereas a follower is sent
+ * no more than a window. So the leader hands over to the voter whose disk has the most entries, and does so again if it
+ * is ever re-elected.
  *
- * It does so only once the others have committed without it. Where they can't, no other could be elected, since this
+ * It does so only once the others have committed without it. If they can't, no other node could be elected, since this
  * node can't write down its vote; and a leader without a disk still confirms reads and leases. */
 #include "raft/replica/replica_internal.h"
 

@@ -1,7 +1,7 @@
 /* The inside of a replica, shared by the replica_*.c files only.
  *
- *   replica.c           life, the driver's entry points, leadership
- *   replica_welcome.c   whose frames are read
+ *   replica.c           lifecycle, the driver's entry points, leadership
+ *   replica_welcome.c   which nodes' frames are accepted
  *   replica_link.c      frames: envelope, replication, barriers
  *   replica_log.c       what consensus wants on disk, and what the disk reports
  *   replica_disk.c      whether that disk hangs
@@ -11,7 +11,7 @@
  *   replica_read.c      reads that wait, on any node; the leader's rounds
  *   replica_lease.c     lease frames, and what leases rest on
  *   replica_memory.c    which voter's memory runs short
- *   replica_space.c     whose disk is full
+ *   replica_space.c     which nodes' disks are full
  *   replica_snapshot.c  taking snapshots
  *   replica_backup.c    backups
  *   replica_members.c   membership, transfer of leadership, bootstrap
@@ -31,7 +31,7 @@
 #include "raft/time/throttle.h"
 
 /* The first entries must be the same on every node that begins with them, so nothing in them may come from a clock: the
- * first command stands at the beginning of time, and the leader's clock takes over with the second. */
+ * first command has the earliest possible time, and the leader's clock takes over with the second. */
 #define BOOTSTRAP_TIME_MS 1
 #define BOOTSTRAP_ENTRIES 2u
 
@@ -45,17 +45,17 @@ struct peer {
     int64_t warned_us;   /* about its wall clock; INT64_MIN: never */
     int64_t trips_us[2]; /* the shortest round trip of this window, and of the one before; 0: none */
     int64_t window_us;   /* when this one began */
-    uint64_t asked;      /* the stamp of a frame that it answers at once, until it has; 0: none is on its way */
-    int64_t full_us;     /* it last said then that its disk is full; 0: never */
+    uint64_t asked;      /* the stamp of an unanswered frame that it answers at once; 0: none is in flight */
+    int64_t full_us;     /* when it last reported a full disk; 0: never */
 };
 
-/* What ends access never waits behind what gives it: on its way into the log it has a lane of its own, with room of its
- * own. Two commands that are under way at the same time have no order that anybody was promised. */
+/* Commands that end access never wait behind commands that grant it: on their way into the log they have their own
+ * lane, with its own capacity. No order is promised between two commands that are under way at the same time. */
 enum lane { LANE_ENDS, LANE_OTHERS, LANES };
 
 /* A write's stages; each is a list.
  *
- *   DOUBTED: would change nothing by what this node knows. A quorum says whether it knows enough.
+ *   DOUBTED: would change nothing according to the local store. A quorum read checks that the store is current.
  *      | \--so it is--> FINISHED
  *      v       dispatched                 applied
  *   UNSENT ---------------> SENT ---------------------> (done)
@@ -78,7 +78,7 @@ struct writes {
     uint32_t waiting[LANES];        /* not FINISHED */
     uint64_t next_sequence;
     int64_t due_us;              /* no deadline or resend before */
-    uint64_t sent_to, sent_term; /* the leader that what is SENT was sent to */
+    uint64_t sent_to, sent_term; /* the leader to which the SENT writes went */
 };
 
 /* A read's stages.
@@ -94,7 +94,7 @@ struct read_list {
     uint32_t n;
 };
 
-/* A follower's question that the leader answers when its round is through. */
+/* A follower's read request, which the leader answers when its round is complete. */
 struct remote_read {
     uint64_t from, sequence;
 };
@@ -105,7 +105,7 @@ struct reads {
     int64_t due_us;
     uint64_t next_round;
     int64_t asked_us; /* when the newest question was sent */
-    /* The leader's round: one at a time; those who come meanwhile wait for the next. */
+    /* The leader's round: one at a time; reads that arrive meanwhile wait for the next. */
     bool round_running;
     uint64_t round;
     uint64_t round_stamp; /* evidence of a majority at or after this stamp confirms it */
@@ -136,7 +136,7 @@ struct batch {
     int64_t right_offset; /* of cluster time to our boot clock, by that SET_TIME */
 };
 
-/* What a node last said of its memory; `until_us` 0: nothing, or enough. */
+/* What a node last reported about its memory; `until_us` 0: no report, or it has enough. */
 struct shortage {
     uint64_t node, bytes_max;
     int64_t until_us;
@@ -146,17 +146,17 @@ struct shortage {
 /* Writes of the log that the disk has not finished. */
 struct disk_watch {
     uint32_t unfinished;
-    int64_t stalled_us; /* since it finished one, or got the first */
+    int64_t stalled_us; /* time since the disk finished a write, or got the first one */
     int64_t looked_us;
     int64_t retry_us; /* no attempt to hand over before */
 };
 
 struct backup {
-    struct replica_backup *owner; /* who reads it, or waits for it; NULL: nobody */
+    struct replica_backup *owner; /* the reader, which may still be waiting; NULL: none */
     enum { BACKUP_IDLE, BACKUP_SAVING, BACKUP_OPEN, BACKUP_ENDING } state;
 };
 
-/* Whom a node names that knows a newer configuration than ours, or the operator. */
+/* The nodes named by a node that knows a newer configuration than ours, or by the operator. */
 struct naming {
     uint64_t by;
     uint64_t index; /* of that configuration */
@@ -183,8 +183,8 @@ struct replica {
     struct outbox outbox;
     struct peer peers[PEERS_MAX];
     uint32_t n_peers;
-    int64_t measured_us; /* when the distances were asked for last; 0: never */
-    int64_t awake_us;    /* this process has run without a stop since then */
+    int64_t measured_us; /* when round trips were last measured; 0: never */
+    int64_t awake_us;    /* this process has run without a pause since then */
     uint64_t life, stamp;
     int64_t stamp_ahead_us; /* how far a stamp of ours has ever been ahead of the clock */
     struct replica_time now;
@@ -230,16 +230,16 @@ struct replica {
     struct transfer_send sending;
     struct transfer_receive receiving;
 
-    bool is_first_life;      /* it began with what `lapsed init` or `join` has left */
+    bool is_first_life;      /* this process started from the state that `lapsed init` or `join` left */
     int64_t doubt_warned_us; /* about wall clocks after a cold start; 0: never */
 
     uint64_t promoting; /* the spare that is catching up to become a voter; 0: none */
 };
 
 /* --- replica.c --- */
-/* Of a write or a read that begins now: LIMIT_MAJORITY_MS at most. */
+/* Returns the deadline of a write or a read that begins now: at most LIMIT_MAJORITY_MS away. */
 int64_t replica_deadline_us(const struct replica *replica, int64_t timeout_ms);
-/* Stops for good: tells the driver once, ends what waits at the next flush. */
+/* Stops permanently: tells the driver once, and ends waiting operations at the next flush. */
 void replica_stop(struct replica *replica, const struct lapse_error *error);
 /* Stops unless `result` is OK; returns whether it was. */
 bool replica_survived(struct replica *replica, lapse_result result, const struct lapse_error *error);
@@ -256,14 +256,14 @@ void replica_set_configuration(struct replica *replica, struct blob *configurati
 extern const struct consensus_effects replica_effects;
 void replica_send(struct replica *replica, uint64_t to, struct message *message);
 uint64_t replica_next_stamp(struct replica *replica);
-/* The boot time of ours that `from` had surely passed when it sent this; 0: not known. */
+/* Returns a time on our boot clock that had surely passed when the sender sent this frame; 0: not known. */
 int64_t replica_echo_us(const struct replica *replica, const struct message_envelope *envelope);
 void replica_observe(struct replica *replica, uint64_t from, const struct message *message);
 void replica_pump(struct replica *replica, uint64_t to);
 void replica_announce_commit(struct replica *replica);
-/* A round trip to `id`, in microseconds: the shortest of late, a second at most; 0: not known. */
+/* A round trip to `id`, in microseconds: the shortest recent one, at most a second; 0: not known. */
 int64_t replica_round_trip_us(const struct replica *replica, uint64_t id);
-/* Asks all members now and then how far they are. */
+/* Measures the round trip to all members from time to time. */
 void replica_measure(struct replica *replica);
 
 /* --- replica_log.c; what takes a `void *replica` is called by consensus, which knows no `struct replica` --- */
@@ -277,7 +277,7 @@ void replica_log_done(struct replica *replica, struct storage_job *job);
 
 /* --- replica_disk.c --- */
 bool replica_disk_hangs(const struct replica *replica);
-/* With every flush: a leader whose disk hangs hands over. */
+/* Called with every flush: a leader whose disk hangs hands over. */
 void replica_disk_look(struct replica *replica);
 
 /* --- replica_apply.c --- */
@@ -296,39 +296,40 @@ void replica_batch_submit(struct replica *replica, struct log_entry *entries, ui
 void replica_batch_add_own(struct entry_writer *writer, const struct command *command, uint64_t sequence);
 int64_t replica_batch_due_us(const struct replica *replica);
 enum lane replica_lane_of(const struct replica *replica, const struct command *command);
-/* RESOURCE_EXHAUSTED for commands that make new access while the disk or a voter's memory is low. */
+/* RESOURCE_EXHAUSTED for commands that create access while the disk or a voter's memory is low. */
 lapse_result replica_admits(const struct replica *replica, struct slice command,
                             struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_clock.c --- */
-/* Reads the clocks, with each call of the driver. */
+/* Reads the clocks; called on each call from the driver. */
 void replica_clock_read(struct replica *replica);
-/* Our wall clock, as we tell others; 0: it may not be set yet. */
+/* Our wall clock as we report it to others; 0: it may not be synchronized yet. */
 int64_t replica_wall_ms(const struct replica *replica);
-/* Whether cluster time can have come so far, as another node says. It never goes back, so a lie would stay. */
+/* Whether the cluster time that another node reports is plausible. Cluster time never goes back, so a false value would
+ * be permanent. */
 bool replica_clock_believes(const struct replica *replica, int64_t time_ms);
 #define REPLICA_TIME_IMPOSSIBLE "it says that cluster time is more than a year ahead of this node's clock"
-/* Of a leader: cluster time is established, and if it is in doubt, the store says so, too. */
+/* For a leader: whether cluster time is established, and if it is in doubt, the store says so, too. */
 bool replica_knows_time(const struct replica *replica);
-/* With every flush of a leader. While cluster time is in doubt it looks at the wall clocks again and again. */
+/* Called with every flush of a leader. While cluster time is in doubt, it keeps checking the wall clocks. */
 void replica_clock_look(struct replica *replica);
-/* A SET_TIME or DOUBT_TIME was applied; `by_us`: the cluster's own. */
+/* A SET_TIME or DOUBT_TIME was applied; `by_us`: the cluster itself issued it. */
 void replica_clock_set(struct replica *replica, bool by_us);
 int64_t replica_clock_due_us(const struct replica *replica);
-/* Whether somebody may say that it is `time_ms` now: to the leader, and at most a day from the nodes' wall clocks. A
- * cluster whose time is far off can't be brought back, since that never goes backwards. */
+/* Checks that a caller may set the time to `time_ms`: only on the leader, and at most a day away from the nodes' wall
+ * clocks. A cluster whose time is far off can't be corrected, since cluster time never goes backwards. */
 lapse_result replica_clock_admits(const struct replica *replica, int64_t time_ms,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_write.c --- */
 void replica_writes_init(struct replica *replica);
 void replica_writes_free(struct replica *replica);
-/* The one that goes next; NULL: none waits. */
+/* Returns the next write to send; NULL if none is waiting. */
 struct replica_write *replica_write_unsent(const struct replica *replica);
-/* Moves a sent write back, or ends it, since what it was sent to may be lost. */
+/* Queues sent writes again, or ends them, since they may have been lost. */
 void replica_writes_lost(struct replica *replica);
 void replica_writes_leader_changed(struct replica *replica);
-/* What was to happen under our leadership or not at all. */
+/* Aborts the writes that had to happen under our leadership or not at all. */
 void replica_writes_abort_leader_only(struct replica *replica);
 void replica_write_refused(struct replica *replica, uint64_t from, const struct message *message);
 void replica_write_applied(struct replica *replica, uint64_t sequence, const struct store_outcome *outcome);
@@ -356,30 +357,30 @@ void replica_lease_flush(struct replica *replica);
 
 /* --- replica_memory.c --- */
 void replica_shortage_received(struct replica *replica, uint64_t from, const struct message *message);
-/* Of a command that makes new access. */
+/* Checks a command that creates access. */
 lapse_result replica_memory_admits(const struct replica *replica, const struct command *command,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 
 /* --- replica_space.c --- */
-/* RESOURCE_EXHAUSTED: what makes new access has to wait. */
+/* RESOURCE_EXHAUSTED: commands that create access have to wait. */
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error) LAPSE_MUST_USE;
-/* With every flush: a leader whose disk is full hands over. */
+/* Called with every flush: a leader whose disk is full hands over. */
 void replica_space_look(struct replica *replica);
 
 /* --- replica_backup.c --- */
-/* Begins the one that waits, when it can. */
+/* Begins the waiting backup, if it can. */
 void replica_backup_flush(struct replica *replica);
 void replica_backup_done(struct replica *replica, struct storage_job *job);
 
 /* --- replica_snapshot.c --- */
-/* Of the present state; with a reference of its own. */
+/* Returns the metadata for the current state, with its own reference. */
 struct snapshot_meta replica_snapshot_meta(const struct replica *replica);
 void replica_snapshot_maybe_take(struct replica *replica);
 void replica_snapshot_saved(struct replica *replica, struct storage_job *job);
 void replica_snapshot_committed(struct replica *replica, struct storage_job *job);
-/* One of the leader's comes: ours, if it is still held back, is given up. */
+/* A snapshot from the leader is arriving: abandons ours if it is still held back. */
 void replica_snapshot_give_way(struct replica *replica);
-/* A restored store takes the place of ours. */
+/* Replaces our store with a restored one. */
 void replica_swap_store(struct replica *replica, struct store *store, const struct snapshot_meta *meta);
 
 /* --- transfer_send.c, transfer_receive.c --- */

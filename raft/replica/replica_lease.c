@@ -1,10 +1,10 @@
 /* Lease frames, and what leases rest on; and audit frames, which only pass through (node/audit/audit_frame.h says what
  * is in them).
  *
- * What lease frames say is the business of node/leases: here they only get their term. A frame of another term is
- * dropped at either end, so that both sides of a lease always speak of the same one.
+ * node/leases defines the content of lease frames; this file only adds their term. A frame of another term is dropped
+ * at either end, so that both sides of a lease always refer to the same term.
  *
- * A leader is also a node with enforcement points: frames to ourselves take the same way as all others, but for the
+ * A leader is also a node with enforcement points: frames to ourselves take the same way as all others, except for the
  * network. */
 #include "raft/replica/replica_internal.h"
 

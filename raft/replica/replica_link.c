@@ -1,7 +1,7 @@
-/* Frames: what every one of them says about its sender, and which entries go to whom.
+/* Frames: the envelope that describes their sender, and which entries go to which follower.
  *
- * The envelope is filled when a frame is made, not when it leaves: held back by a barrier it only tells of an older
- * moment, which is what all its readers assume anyway. */
+ * The envelope is filled when a frame is made, not when it leaves: if a barrier holds it back, it only describes an
+ * older moment, which all its readers assume anyway. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
@@ -177,7 +177,7 @@ void replica_measure(struct replica *replica)
     const struct members *members = consensus_members(replica->core);
     bool is_early = replica->measured_us != 0 && replica->now.boot_us - replica->measured_us < MEASURE_EVERY_US;
     if (is_early || members_find(members, replica->options.node_id) == NULL)
-        return; /* who was removed has no more to say */
+        return; /* a removed node sends nothing more */
     replica->measured_us = replica->now.boot_us;
     for (uint32_t i = 0; i < members->n; i++) {
         struct message probe = {.type = MESSAGE_PROBE};

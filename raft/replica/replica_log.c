@@ -1,4 +1,4 @@
-/* What consensus wants on disk, and what the disk reports. */
+/* Turns the writes that consensus asks for into storage jobs, and handles their results. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

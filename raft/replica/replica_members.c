@@ -3,7 +3,7 @@
  *   add:      a spare, which gets no log yet
  *   promote:  the log is sent to it; once it has caught up it becomes a voter
  *   move:     a member has another address
- *   remove:   whoever is removed, the leader too (it steps down when that is committed)
+ *   remove:   any member, the leader too (it steps down when that is committed)
  *
  * One change at a time, and only by a leader that has applied an entry of its own term: a leader that does not know yet
  * what is committed could otherwise propose a change from a configuration that was never agreed upon. */

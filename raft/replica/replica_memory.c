@@ -1,9 +1,10 @@
-/* Memory that runs short on one voter, refused before the log by the leader: all nodes hold the same state, so what one
- * has no room for ends that one, and a majority of such nodes the cluster.
+/* When one voter runs short of memory, the leader refuses commands before they enter the log. All nodes hold the same
+ * state, so a command for which one node has no room would crash that node, and a majority of such nodes would stop the
+ * cluster.
  *
  *   each node: how much is left? --every 100 ms while it is little--> SHORTAGE --> leader: what makes new access?
  *
- * What a node said counts for a second: one that has gone stops nobody, and "enough" needs no frame. */
+ * A report is valid for one second: a node that is gone blocks nobody, and "enough" needs no frame. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

@@ -1,13 +1,13 @@
-/* Linearizable reads on any node, without a word in the log.
+/* Linearizable reads on any node, without writing to the log.
  *
  *   follower:  READ -----> leader: a round             leader:  a round
  *              READ_INDEX <--'                                  |
  *              wait until applied                               wait until applied
  *
  * A round notes the commit index and asks all voters to prove that they are still in this term. When a majority has
- * done so *after* the round began (raft/time/evidence.h), nobody else can have committed anything before it began,
- * so whoever has applied up to that index has seen everything acknowledged before. Rounds don't overlap; whoever comes
- * meanwhile joins the next.
+ * done so *after* the round began (raft/time/evidence.h), nobody else can have committed anything before it began, so a
+ * node that has applied up to that index has seen everything acknowledged before. Rounds don't overlap; a read that
+ * arrives meanwhile joins the next.
  *
  * The answer's time: the leader's cluster time, plus all the time since we asked. Never less than cluster time now. */
 #include "raft/replica/replica_internal.h"

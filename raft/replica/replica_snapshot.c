@@ -1,10 +1,11 @@
-/* Snapshots of our own: the store is frozen (cheap), written beside the log, made the snapshot, and the log behind it
- * goes.
+/* Our own snapshots: the store is frozen (which is cheap) and written beside the log. That file then becomes the
+ * snapshot, and the log that it covers is dropped.
  *
  *   enough applied --> freeze, SAVE --> [held until the driver lets the log go] --> COMMIT
  *     --> consensus forgets, the tail is trimmed
  *
- * Never while one from the leader is arriving, and none is let in meanwhile: the two would disagree about the log. */
+ * No snapshot is taken while one from the leader is arriving, and none is accepted from the leader while ours is being
+ * taken: the two would disagree about the log. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

@@ -1,17 +1,21 @@
-/* Disks that get full. What makes new access is for a majority that has room for it; what ends access uses the rest.
+/* Full disks. Commands that create access need a majority with room; commands that end access may use the remaining
+ * space.
  *
  *   each node: is its reserve touched? --every 100 ms while it is--> SHORTAGE --> all members
  *
  *   the leader knows of   a majority with room, itself in it       it accepts everything
  *                         a majority with room, without itself     likewise, and hands over to one that has room
- *                         no such majority                         it refuses what makes new access, and names the full
+ *                         no such majority                         it refuses new access, and names the full nodes
  *
- * What a node said counts for a second: "there is room again" needs no frame. While somebody's disk is full, a member
- * that has been silent for long has no room, either: the full one is needed for each change then, and has to last.
+ * A report is valid for one second, so "there is room again" needs no frame. While one node's disk is full, a member
+ * that has long been silent also counts as having no room: the full node is then needed for each change, and its space
+ * has to last.
  *
- * Two disks that are nearly full don't send leadership to and fro: nobody gets it for ten minutes after theirs was full.
+ * Leadership does not bounce between two nearly full nodes: a node is not handed leadership for ten minutes after its
+ * disk was full.
  *
- * Below LEVEL_DISKS nodes can't read such a word: there each goes by its own disk alone, and a leader stays. */
+ * Below LEVEL_DISKS nodes can't read these reports: each node then considers only its own disk, and a leader does not
+ * hand over. */
 #include "raft/replica/replica_internal.h"
 
 #include <stdio.h>

@@ -1,12 +1,13 @@
-/* Whose frames are read. A certificate says that somebody is node 7, not that node 7 belongs to this cluster. Welcome are
+/* Decides which nodes' frames are accepted. A certificate proves that a peer is node 7, not that node 7 belongs to this
+ * cluster. These nodes are accepted ("welcome"):
  *
  *   - members: of the configuration in force, and of the last one that is committed;
- *   - whom the operator names: a newcomer has no configuration yet, and after a long absence all members that it knew may
- *     be gone;
- *   - whom one of these names that knows a newer configuration than ours: they have joined while we were away.
+ *   - nodes that the operator names: a newcomer has no configuration yet, and after a long absence all members that it
+ *     knew may be gone;
+ *   - nodes named by one of the above that knows a newer configuration than ours: they have joined while we were away.
  *
- * A node's id is never used again: once it was removed, no earlier word makes it welcome, and what it has said of others
- * doesn't count any more. */
+ * A node's id is never used again: once a node was removed, no earlier report makes it welcome, and its own reports
+ * about others no longer count. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

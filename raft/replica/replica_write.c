@@ -1,15 +1,16 @@
-/* Writes that wait on the node that took them. See enum write_stage for their way.
+/* Writes that wait on the node that took them. See enum write_stage for their stages.
  *
- * What would change nothing stays out of the log: on a full disk that belongs to revocations. Such a command is asked
- * about twice: when it comes, in the store as it is here, and if that refuses it (or knows its request key) again when
- * the store is known to be current. The second answer is as good as one from the log: it holds for a moment between
- * question and answer, and for all that was in the leader's log then, so also for an earlier sending of the same
- * command.
+ * A command that would change nothing stays out of the log: on a full disk, the log's space is for revocations. Such a
+ * command is checked twice. First, on arrival, against the local store. Then, if that refuses it (or knows its request
+ * key), again when the store is known to be current. The second answer is as good as one from the log: it holds for a
+ * moment between request and answer, and covers everything that was in the leader's log then, including an earlier
+ * attempt of the same command.
  *
  * The rule that makes it safe to send again: a write with a request key may be in the log twice, since the store
  * carries it out once. That holds while it remembers the key, so no write is worked on for longer than
- * LIMIT_MAJORITY_MS. One without a key is sent again only when every earlier sending was refused. Where the first of two
- * is refused the second may still take effect, so that its caller is told only when that is decided, too. */
+ * LIMIT_MAJORITY_MS. One without a key is sent again only when every earlier attempt was refused. If the first of two
+ * attempts is refused, the second may still take effect, so the caller gets an answer only when that one is decided,
+ * too. */
 #include "raft/replica/replica_internal.h"
 
 #include <stdlib.h>
@@ -22,7 +23,7 @@
 /* And three round trips: to the leader, to a majority, and one for what was lost. */
 #define RESEND_US (200ll * 1000)
 #define RESEND_DOUBLINGS 4u
-/* Who refuses because it is not the leader will not be it at once. */
+/* A node that refuses because it is not the leader will not become the leader at once. */
 #define REFUSED_RETRY_US (20ll * 1000)
 
 /* --- Lists and lookup --- */

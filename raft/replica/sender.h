@@ -1,7 +1,7 @@
 /* Which entries to put into the next frame to each follower: flow control between libraft and the links.
  *
  * libraft says which entries a follower should have (a hint), counts entries and not bytes, and repeats itself: while
- * it probes, every hint starts again behind what was acknowledged. Sent as they come, hints would put hundreds of
+ * it probes, every hint starts again after what was acknowledged. Sent as they come, hints would put hundreds of
  * megabytes on a link, again and again. So hints only move the goal, and this decides what is sent:
  *
  *     match            next                want
@@ -9,7 +9,7 @@
  *
  *   - pieces of at most a megabyte, each a valid AppendEntries by itself;
  *   - what is in flight is not sent twice, unless nothing was acknowledged for RESEND_US, or the follower refused;
- *   - a follower is told of a commit at once, by an empty AppendEntries behind what it has acknowledged, and not with
+ *   - a follower is told of a commit at once, by an empty AppendEntries after what it has acknowledged, and not with
  *     the next heartbeat.
  *
  * Pure: time and what is acknowledged go in as arguments. Only a leader uses it, one term at a time. */
@@ -27,7 +27,7 @@ struct sender_peer {
     uint64_t told;  /* commit index that it was told */
     uint64_t match; /* as of the last progress */
     int64_t progress_us;
-    bool heartbeat; /* one is owed, behind `anchor` */
+    bool heartbeat; /* a heartbeat is due, following `anchor` */
     uint64_t anchor, anchor_term;
 };
 
@@ -45,15 +45,15 @@ struct sender_piece {
 
 /* Forgets everything: a new term, or other members. Only what libraft hints at from now on is sent. */
 void sender_reset(struct sender *sender, uint64_t term);
-/* libraft wants `to` to have the entries behind `index` up to `upto`. */
+/* libraft wants `to` to have the entries after `index` up to `upto`. */
 void sender_hint(struct sender *sender, uint64_t to, uint64_t index, uint64_t index_term, uint64_t upto, uint64_t match,
                  int64_t now_us);
-/* `from` refused entries behind `rejected`: what followed is lost. Call it before libraft learns of it. */
+/* `from` refused entries after `rejected`: what followed is lost. Call it before libraft learns of it. */
 void sender_rejected(struct sender *sender, uint64_t from, uint64_t rejected, uint64_t match);
-/* The next piece for `to`, until false. `match`: what it has acknowledged. */
+/* Gets the next piece for `to`; call it until it returns false. `match`: what `to` has acknowledged. */
 bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                  int64_t now_us, struct sender_piece *piece);
-/* An empty piece that tells `to` of the commit index, if it doesn't know as much as it may. */
+/* Gets an empty piece that tells `to` the commit index, if `to` could know a higher one than it was told. */
 bool sender_announce(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                      struct sender_piece *piece);
 

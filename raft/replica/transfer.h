@@ -22,7 +22,7 @@
 
 #include "raft/log/storage.h"
 
-/* As much as may be on its way. Whoever sends more is not heard, or would fill our memory. */
+/* The most bytes that may be in flight. Anything beyond that is ignored, since it would fill our memory. */
 #define TRANSFER_WINDOW_BYTES (8ull * LIMIT_SNAPSHOT_CHUNK)
 
 struct transfer_send {
@@ -33,7 +33,7 @@ struct transfer_send {
     uint64_t read, acked; /* offsets */
     bool reading, at_end;
     int64_t progress_us, resent_us;
-    int64_t quiet_until_us; /* not before that the next one begins */
+    int64_t quiet_until_us; /* the next transfer does not begin before this */
 };
 
 enum receive_state { RECEIVE_IDLE, RECEIVE_RECEIVING, RECEIVE_RESTORING, RECEIVE_INSTALLING };
@@ -44,7 +44,7 @@ struct transfer_receive {
     struct snapshot_meta meta;
     uint64_t size;
     uint64_t offset;    /* of the next chunk */
-    uint64_t unwritten; /* bytes that wait for the disk, of earlier transfers, too */
+    uint64_t unwritten; /* bytes that wait for the disk, including those of earlier transfers */
     int64_t heard_us;
     struct store *store; /* restored */
 };

@@ -6,45 +6,49 @@
  * Every frame from the leader carries its cluster time T and echoes the newest stamp e (our own boot time) that it had
  * from us when it wrote the frame. We get it at r. Since T was read after e and before r:
  *
- *   cluster time at r >= T                    -> lower offset = T - r     (short by the way here, never more)
+ *   cluster time at r >= T                    -> lower offset = T - r     (too small by the frame's delay)
  *   cluster time at r <= T + (r - e)          -> upper offset = T - e
  *
- * Kept are the best bounds of the last one to two seconds of frames (two buckets that take turns): old ones go because
- * clocks drift, by 1 % at most, so that a bound is off by less than 20 ms beyond its own error. They go only when newer
- * ones come: a follower that hears nothing keeps counting at the pace of its own clock.
+ * A follower keeps the best bounds from the last one to two seconds of frames (in two alternating buckets). Old bounds
+ * are dropped because clocks drift, by 1 % at most, so that a bound is off by less than 20 ms beyond its own error.
+ * They are dropped only when newer ones arrive: a follower that hears nothing keeps counting at the pace of its own
+ * clock.
  *
- * Taking over. A new leader goes on from the greatest lower bound that it or any voter it has heard of lately has. It
- * can't run ahead of the old leader's clock by more than drift; it is behind by the shortest way from the old leader to
- * any of them. Half of the shortest round trip to the old leader is about that much, and is added: so cluster time
- * neither falls behind nor runs ahead with each change of leader, however far they are. Every elected leader has just
- * heard from a majority (votes carry the estimate, too), so a node whose clock stood still (a paused virtual machine)
- * is corrected by the nodes that voted for it. Wall clocks play no part. Should all that is known be vague (frames that
- * waited in a paused process say too little), which shows in the smallest upper bound lying more than 100 ms above that
- * (between far nodes: half of a round trip and 20 ms), it goes on from the upper: early, never late. A lower bound
- * without an upper one isn't an estimate. It is from a frame that echoes nothing of ours, so that nobody knows how long
- * that was held up, and says only that cluster time has come so far.
+ * Taking over. A new leader goes on from the greatest lower bound that it or any voter it has recently heard from has.
+ * It can't run ahead of the old leader's clock by more than drift; it is behind by the shortest delay from the old
+ * leader to any of them. Half of the shortest round trip to the old leader is about that much, and is added: so cluster
+ * time neither falls behind nor runs ahead with each change of leader, however far apart the nodes are. Every elected
+ * leader has just heard from a majority (votes carry the estimate, too), so a node whose clock stood still (a paused
+ * virtual machine) is corrected by the nodes that voted for it. Wall clocks play no part. All known bounds may be vague
+ * (frames that waited in a paused process say too little). That is the case when the smallest upper bound is more than
+ * 100 ms above the time computed this way (between distant nodes: half of a round trip plus 20 ms). The leader then
+ * continues from the upper bound: deadlines come early, never late. A lower bound without an upper one isn't an
+ * estimate. It comes from a frame that echoes none of our stamps, so its delay is unknown, and it only shows that
+ * cluster time has reached that value.
  *
  * Eras. A cold start (below) begins a new era, named by the term of its leader; a leader that takes over keeps the era.
  * Each estimate belongs to one, and one of a later era replaces all earlier ones, greater or not: a node that was cut
  * off may hold the time of a leader that the cluster never followed. Within an era bounds of different leaders are
- * comparable. Whatever a leader's time was used for (an entry committed, a read answered) took a majority that had it
+ * comparable. Every use of a leader's time (an entry committed, a read answered) needed a majority that had this time
  * from that leader's frames; the next leader hears from one of these. Times that were committed bound it from below in
  * any case: a leader establishes its time only when it has applied everything committed before its term.
  *
- * A restart within the same boot goes on from what the node knew before (struct clock_memory): its boot clock has counted
- * on, whoever was down. Wall clocks play no part there, either.
+ * A restart within the same boot goes on from what the node knew before (struct clock_memory): its boot clock has kept
+ * counting, whichever nodes were down. Wall clocks play no part there, either.
  *
- * A cold start. When no voter has an estimate all machines have been started anew, and nobody knows how long they were
- * down: the wall clocks are asked, once. A voter tells its own when it may be set (raft/replica/replica_clock.c). The
- * median of a majority's (of all, if they answer within the grace period) becomes cluster time, the later of the middle
- * two when their number is even: a single wrong clock can then neither prolong a grant nor, among three, end all of
- * them. It is never before the greatest time ever applied. If that median can't be true, or too few tell, time goes on
- * from there, and is `in doubt`: what follows from that is for replica_clock.c, too. Such a time is told and kept
- * without an upper bound. When the doubt has ended, and whoever knew the right time is gone at once, what the others
- * have is from before: the next leader must ask the wall clocks again rather than go on from that.
+ * A cold start. When no voter has an estimate, all machines have been rebooted, and nobody knows how long they were
+ * down: the wall clocks are asked, once. A voter reports its own once it may be synchronized
+ * (raft/replica/replica_clock.c). The median of a majority's (of all, if they answer within the grace period) becomes
+ * cluster time, the later of the middle two when their number is even: a single wrong clock can then neither prolong a
+ * grant nor, among three, end all of them. It is never before the greatest time ever applied. If that median is
+ * implausible, or too few voters report, time continues from the greatest time applied and is `in doubt`;
+ * replica_clock.c handles that, too. Such a time is sent and stored without an upper bound. If the doubt ends and the
+ * node that knew the right time disappears at once, the others still have the old time: the next leader must then ask
+ * the wall clocks again rather than continue from it.
  *
- * Slowing. Cluster time can't go back, so when it is ahead of real time it runs at half speed until an agreed moment, on
- * all nodes. Whoever assumes that it runs as fast as a clock (enforcement points, a node that hears nothing) is early.
+ * Slowing. Cluster time can't go back, so when it is ahead of real time it runs at half speed until an agreed moment,
+ * on all nodes. Anything that assumes that it runs at full speed (enforcement points, a node that hears nothing) sees
+ * deadlines early.
  *
  * Monotonic: what the leader stamps never decreases, and store_apply clamps it again.
  *
@@ -78,7 +82,7 @@ struct cluster_clock {
     uint64_t led_term;
     int64_t led_since_us;
     int64_t floor_us; /* the greatest time applied or stamped */
-    bool in_doubt;    /* that time, or the leader's word: nobody knows how far behind it is */
+    bool in_doubt;    /* nobody knows how far behind that time, or the time from the leader, is */
     uint64_t era;     /* of the bounds, or of our own time while leading */
     struct clock_bounds current, previous;
     int64_t bucket_us;     /* when `current` began */
@@ -90,14 +94,14 @@ struct cluster_clock {
 
 void cluster_clock_init(struct cluster_clock *clock);
 
-/* What outlives the process, though not the machine's boot: cluster time by its boot clock. */
+/* Cluster time relative to the boot clock. It stays valid across a restart of the process, but not across a reboot. */
 struct clock_memory {
     uint64_t era;
     int64_t lower, upper; /* offsets; `upper` may be CLOCK_NONE */
 };
-/* False: it is not known. */
+/* Returns false if cluster time is not known. */
 bool cluster_clock_memory(const struct cluster_clock *clock, struct clock_memory *memory);
-/* Goes on from there. Before anything is observed. */
+/* Continues from `memory`. Call it before anything is observed. */
 void cluster_clock_remember(struct cluster_clock *clock, const struct clock_memory *memory, int64_t boot_us);
 
 /* What a frame said. `from_leader`: by the leader of our term. `time_us` 0: it knows no time. `echo_us` 0: no echo. */
@@ -108,39 +112,39 @@ struct clock_sample {
     int64_t time_us;
     int64_t wall_us;
     int64_t echo_us;
-    int64_t upper_us;      /* what cluster time had not passed, by its account; 0: not known, of a leader: in doubt */
+    int64_t upper_us;      /* the sender's upper bound of cluster time; 0: not known, or, from a leader, in doubt */
     int64_t round_trip_us; /* to the sender and back, at best; 0: not known */
 };
 /* Returns by how much the sender's wall clock surely differs from ours, in microseconds (positive: it is ahead). */
 int64_t cluster_clock_observe(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us,
                               int64_t wall_us);
 
-/* An entry with this time was applied, or a store with it restored. A leader that was behind goes on from there: an
- * operator, or the wall clocks, said so after a cold start. */
+/* An entry with this time was applied, or a store with it restored. A leader that was behind continues from that time:
+ * an operator, or the wall clocks, set it after a cold start. */
 void cluster_clock_applied(struct cluster_clock *clock, int64_t time_ms, int64_t boot_us);
-/* Cluster time runs at half speed while it is before `until_ms`. To be told before each reading of a clock that is to be
- * exact. */
+/* Cluster time runs at half speed while it is before `until_ms`. Call this before each reading of the clock that must
+ * be exact. */
 void cluster_clock_slow(struct cluster_clock *clock, int64_t until_ms, int64_t boot_us);
 
 void cluster_clock_begin_leading(struct cluster_clock *clock, uint64_t term, int64_t boot_us);
 void cluster_clock_end_leading(struct cluster_clock *clock, int64_t boot_us);
-/* Who is asked for the time. */
+/* The voters that are asked for the time. */
 struct clock_voters {
     uint64_t self;
     const uint64_t *ids; /* ourselves included if we vote */
     uint32_t n;
     int64_t wall_us; /* our own wall clock; 0: it may not be set yet */
 };
-/* What the wall clocks of a majority say: into `time_us`, unless UNKNOWN. It can't be right when it lies behind what
- * was applied, or more than CLOCK_GAP_US_MAX after it. */
+/* cluster_clock_ask_walls() writes the time by a majority's wall clocks to `time_us`, unless it returns UNKNOWN. That
+ * time can't be right if it is before the last time applied, or more than CLOCK_GAP_US_MAX after it. */
 #define CLOCK_GAP_US_MAX (24ll * 3600 * 1000000)
 enum clock_walls {
-    CLOCK_WALLS_UNKNOWN, /* too few tell */
+    CLOCK_WALLS_UNKNOWN, /* too few voters report one */
     CLOCK_WALLS_BEHIND,
     CLOCK_WALLS_AHEAD,
     CLOCK_WALLS_RIGHT
 };
-/* The middle one of the wall clocks that are known; false: none is. */
+/* Gets the median of the known wall clocks. Returns false if none is known. */
 bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us,
                                int64_t *wall_us);
 enum clock_walls cluster_clock_ask_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
@@ -152,15 +156,15 @@ bool cluster_clock_establish(struct cluster_clock *clock, const struct clock_vot
 /* The same while the store says that time is in doubt: goes on from the latest time that is known, and asks no wall
  * clocks. */
 void cluster_clock_go_on_in_doubt(struct cluster_clock *clock, const struct clock_voters *voters, int64_t boot_us);
-/* While leading: somebody has said what time it is, and that was applied. `offset`: what they said, by our boot clock,
- * or CLOCK_NONE. */
+/* While leading: a command that sets the time was applied. `offset`: that time relative to our boot clock, or
+ * CLOCK_NONE. */
 void cluster_clock_end_doubt(struct cluster_clock *clock, int64_t offset);
 
 /* The leader's cluster time, or a follower's lower bound of it; 0 when not known. */
 int64_t cluster_clock_now(const struct cluster_clock *clock, int64_t boot_us);
 /* The era that cluster_clock_now belongs to. */
 uint64_t cluster_clock_era(const struct cluster_clock *clock);
-/* Not before cluster time; the leader's own time when leading; 0 when not known. */
+/* Returns an upper bound of cluster time; the leader's own time when leading; 0 when not known. */
 int64_t cluster_clock_upper(const struct cluster_clock *clock, int64_t boot_us);
 /* The time for the next entry, in milliseconds: never decreases. Only while leading and established. */
 int64_t cluster_clock_stamp_ms(struct cluster_clock *clock, int64_t boot_us);

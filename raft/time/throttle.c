@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 
-/* A slice, where others write and where nobody does. */
+/* How long a slice may take: while clients write, and while none does. */
 #define BUSY_SLICE_US 1000
 #define CALM_SLICE_US 3000
 /* Whoever wrote so recently may write again. */

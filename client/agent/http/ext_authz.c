@@ -140,7 +140,7 @@ static const struct grpc_server_handler handler = {.on_close = on_connection_clo
 /* Whoever connects is on this machine, and a proxy sends all its requests through a few connections. */
 static const struct grpc_server_limits limits = {.streams_max = 1024, .frames_per_second = 100000};
 
-/* Who may not is told nothing, but our log is. */
+/* A caller that may not ask is told nothing, but the refusal is logged. */
 static bool may_ask(struct ext_authz *owner, const struct stream *stream)
 {
     struct lapse_error error;

@@ -100,8 +100,7 @@ static enum agent_refusal draw_action(const struct agent_map *map, const struct 
     return AGENT_ASKS;
 }
 
-/* What stands there may be another credential, which is the subject's template's business, and is not repeated
- * anywhere. */
+/* The text may be another kind of credential, which the subject's template handles. It is never repeated anywhere. */
 static enum agent_refusal take_token(const struct agent_map *map, const char *text, struct agent_question *question,
                                      char *detail)
 {
@@ -132,7 +131,7 @@ static enum agent_refusal draw_token(const struct agent_map *map, const struct r
     return refusal;
 }
 
-/* Whose grant it must be: the token's, or the one that the template names. */
+/* Finds the subject that the grant must have: the token's, or the one that the template names. */
 static enum agent_refusal draw_subject(const struct agent_map *map, const struct request_attributes *attributes,
                                        struct agent_question *question, char *detail)
 {

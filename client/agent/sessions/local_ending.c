@@ -90,8 +90,8 @@ static void mark_root(struct process_table *table, const struct process_handle *
         process->counted = true;
 }
 
-/* Who is in the cgroup, the client, those that were found before (they may have lost their parents), and all that comes
- * from them: root may have moved some elsewhere. */
+/* Marks the processes in the cgroup, the client, those that were found before (they may have lost their parents), and
+ * all their descendants: root may have moved some elsewhere. */
 void local_session_mark(const struct local_session *session, struct process_table *table)
 {
     process_table_unmark(table);
@@ -374,8 +374,8 @@ static void signal_session(struct local_session *session, int64_t now_us)
         ask_targets(session, now_us);
     if (session->reaper == REAPER_STOPPED && now_us - session->ending_us >= session->owner->term_us) {
         local_session_mark(session, &session->owner->table);
-        /* Who forks faster than it can be found is still in the group of its dead parents. The reaper is stopped and
-         * waits for none of these, so the group's number can't be another's. */
+        /* A process that forks faster than it can be found is still in the group of its dead parents. The reaper is
+         * stopped and waits for none of these, so the group's number can't be another's. */
         const struct process_table *table = &session->owner->table;
         pid_t group = 0;
         int n = 0;

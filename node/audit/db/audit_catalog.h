@@ -1,8 +1,8 @@
 /* DIR/audit/catalog.db: which segments there are, what is missing, and the public keys of all nodes.
  *
- * What it says is missing may be there; what it doesn't say is there, and on the disk: a gap is written here, synced,
- * before what lies behind it, and shortened after what it lacked has been synced. All changes are on the disk when
- * their function returns. Errors: sqlite_file.h. */
+ * Records that it lists as missing may be there; all others are there, and durable. A gap is written here and synced
+ * before the records that follow it, and is shortened only after its records have been synced. All changes are on the
+ * disk when their function returns. Errors: sqlite_file.h. */
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 
@@ -36,7 +36,7 @@ struct audit_catalog {
     struct chain_head before; /* its predecessor's hash */
 };
 
-/* `segment_records` is that of a new one; an old one keeps its own. */
+/* `segment_records` applies to a new catalog; an existing one keeps its own. */
 lapse_result audit_catalog_open(const char *path, enum sqlite_use use, uint64_t segment_records,
                                 struct audit_catalog *catalog, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_catalog_close(struct audit_catalog *catalog);
@@ -52,21 +52,21 @@ lapse_result audit_catalog_put(struct audit_catalog *catalog, const struct audit
                                struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_remove(struct audit_catalog *catalog, uint64_t first,
                                   struct lapse_error *error) LAPSE_MUST_USE;
-/* What lies before `oldest` is given up, segments included. */
+/* Forgets everything before `oldest`, segments included. */
 lapse_result audit_catalog_forget(struct audit_catalog *catalog, uint64_t oldest, const struct chain_head *before,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
-/* In order. */
+/* Reads the gaps, in order. */
 lapse_result audit_catalog_gaps(struct audit_catalog *catalog, struct audit_gap gaps[LIMIT_AUDIT_GAPS], uint32_t *n,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* One more. */
+/* Adds one gap. */
 lapse_result audit_catalog_add_gap(struct audit_catalog *catalog, const struct audit_gap *gap,
                                    struct lapse_error *error) LAPSE_MUST_USE;
-/* These and no others. */
+/* Replaces all gaps with these. */
 lapse_result audit_catalog_set_gaps(struct audit_catalog *catalog, const struct audit_gap *gaps, uint32_t n,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 
-/* A node that makes ever new keys doesn't push out those of others. */
+/* A node that keeps making new keys doesn't evict the keys of other nodes. */
 lapse_result audit_catalog_put_key(struct audit_catalog *catalog, uint64_t node_id, const uint8_t key[AUDIT_KEY_BYTES],
                                    struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_catalog_keys(struct audit_catalog *catalog, struct audit_catalog_key keys[LIMIT_AUDIT_KEYS],

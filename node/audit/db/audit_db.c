@@ -13,7 +13,7 @@
 #include "base/log.h"
 
 #define CATALOG_NAME "catalog.db"
-#define OLD_NAME "audit.db" /* of the time before segments */
+#define OLD_NAME "audit.db" /* the single file used before there were segments */
 
 static void path_of(const struct audit_db *db, uint64_t first, char path[AUDIT_DB_PATH_SIZE])
 {
@@ -335,7 +335,7 @@ void audit_db_rollback(struct audit_db *db)
 
 /* --- closing and forgetting --------------------------------------------------------------------------------------- */
 
-/* One that is being closed is there: who asks for it has seen its records. */
+/* One that is being closed is there: the caller has seen its records. */
 static lapse_result find_written(struct audit_db *db, uint64_t first, struct audit_segment **segment,
                                  struct lapse_error *error)
 {

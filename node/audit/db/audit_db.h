@@ -14,7 +14,7 @@
 #define AUDIT_DB_DIR "audit"
 #define AUDIT_DB_DIR_SIZE 560
 #define AUDIT_DB_PATH_SIZE (AUDIT_DB_DIR_SIZE + 32)
-/* Segments that one handle has open, the last used ones. */
+/* How many segments one handle keeps open: the most recently used ones. */
 #define AUDIT_DB_OPEN 32u
 
 enum audit_db_use { AUDIT_DB_WRITE /* made if it isn't there */, AUDIT_DB_READ };
@@ -22,7 +22,7 @@ enum audit_db_use { AUDIT_DB_WRITE /* made if it isn't there */, AUDIT_DB_READ }
 struct audit_db {
     struct audit_catalog catalog;
     struct sqlite_limit limit;
-    /* Where DATA_LOSS was met last: only in this record's segment, or in all that follows, too. 0: in the catalog. */
+    /* Where DATA_LOSS was last found: only in this record's segment, or also in all that follow. 0: in the catalog. */
     struct audit_damage {
         uint64_t revision;
         bool goes_on;
@@ -30,20 +30,20 @@ struct audit_db {
     /* private */
     char dir[AUDIT_DB_DIR_SIZE];
     enum audit_db_use use;
-    struct audit_segment *open[AUDIT_DB_OPEN]; /* the last used one first */
+    struct audit_segment *open[AUDIT_DB_OPEN]; /* most recently used first */
     struct audit_segment *writing;             /* has a transaction under way */
     uint64_t unsynced;                         /* of the segment that was written last; 0: none was */
 };
 
-/* `dir`: the node's data directory. `segment_records`: of a new database. What the time before segments left there
- * (DIR/audit.db) is taken over. */
+/* `dir`: the node's data directory. `segment_records` applies to a new database. Imports DIR/audit.db, the file used
+ * before there were segments. */
 lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segment_records, struct audit_db **db,
                            struct lapse_error *error) LAPSE_MUST_USE;
 void audit_db_close(struct audit_db *db); /* accepts NULL */
 
 /* --- segments ----------------------------------------------------------------------------------------------------- */
 
-/* Revisions of the segment that has `revision`. */
+/* The first and last revision of the segment that contains `revision`. */
 uint64_t audit_db_first(const struct audit_db *db, uint64_t revision);
 uint64_t audit_db_last(const struct audit_db *db, uint64_t revision);
 /* Stays open until AUDIT_DB_OPEN others were asked for. NULL: none of its records is there. */
@@ -51,7 +51,8 @@ lapse_result audit_db_segment(struct audit_db *db, uint64_t revision, struct aud
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* 0: there is none. */
 lapse_result audit_db_newest(struct audit_db *db, uint64_t *revision, struct lapse_error *error) LAPSE_MUST_USE;
-/* Also of the record before the oldest that is kept. NOT_FOUND when there is no such record. */
+/* Gets a record's hash; works also for the record before the oldest that is kept. NOT_FOUND when there is no such
+ * record. */
 lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_head *head,
                            struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -59,40 +60,42 @@ lapse_result audit_db_hash(struct audit_db *db, uint64_t revision, struct chain_
 
 /* Whether a record of this revision can be added before the next commit: one transaction is about one segment. */
 bool audit_db_takes(const struct audit_db *db, uint64_t revision);
-/* A record that is there already is compared instead: DATA_LOSS if it is another one. */
+/* A record that is there already is compared instead: DATA_LOSS if it differs. */
 lapse_result audit_db_add(struct audit_db *db, const struct audit_record *record, const struct audit_fields *fields,
                           struct lapse_error *error) LAPSE_MUST_USE;
 /* `durable`: all records that were ever committed are on the disk when this returns. */
 lapse_result audit_db_commit(struct audit_db *db, bool durable, struct lapse_error *error) LAPSE_MUST_USE;
 void audit_db_rollback(struct audit_db *db);
 
-/* Closing the segment that begins at `first`, whose records are all there: makes one of its indexes; `left`: so many are
- * still missing. When none is, and nobody else has it open, it can be closed. */
+/* To close the segment that begins at `first`, whose records must all be there: each call of the first function builds
+ * one of its indexes, and sets `*left` to the number still missing. When none is missing, and nobody else has the
+ * segment open, it can be closed. */
 lapse_result audit_db_index_segment(struct audit_db *db, uint64_t first, uint32_t *left,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result audit_db_close_segment(struct audit_db *db, uint64_t first, struct lapse_error *error) LAPSE_MUST_USE;
-/* What lies before `oldest` is removed; `before` is the hash of its last record. */
+/* Removes the records before `oldest`; `before` is the hash of the last of them. */
 lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct chain_head *before,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* The same records, to FILE.bad-`stamp`, before they are given up. */
+/* Moves the segments that hold only records before `oldest` to FILE.bad-`stamp`, before they are forgotten. */
 lapse_result audit_db_set_old_aside(struct audit_db *db, uint64_t oldest, int64_t stamp,
                                     struct lapse_error *error) LAPSE_MUST_USE;
-/* On the disk, but for what was put aside. */
+/* Returns the size on disk, without files that were put aside. */
 uint64_t audit_db_bytes(const struct audit_db *db);
 
 /* --- damage ------------------------------------------------------------------------------------------------------- */
 
-/* Says that DATA_LOSS was met at `revision`. */
+/* Records that DATA_LOSS was found at `revision`. */
 lapse_result audit_db_blame(struct audit_db *db, uint64_t revision, bool goes_on, lapse_result result);
 /* A record of the segment in which a reader has just met DATA_LOSS; 0: it was in the catalog. */
 uint64_t audit_db_suspect(const struct audit_db *db);
-/* Record `revision` should have this hash, as what follows it says: DATA_LOSS, and where the right one can be fetched. */
+/* Reports that record `revision` should have this hash, according to the records after it. Returns DATA_LOSS. If the
+ * record is the last of a closed segment, stores the hash, by which the segment can be fetched again. */
 lapse_result audit_db_expect(struct audit_db *db, uint64_t revision, const struct chain_head *head,
                              struct lapse_error *error) LAPSE_MUST_USE;
-/* Moves what `damage` names to FILE.bad-`stamp`. Of a closed segment the last hash is known: it becomes a gap, and all
- * others stay. Otherwise it ends where the damage begins. */
+/* Moves what `damage` names to FILE.bad-`stamp`. A closed segment's last hash is known, so it becomes a gap and all
+ * other segments stay. Otherwise the database ends where the damage begins. */
 lapse_result audit_db_set_aside(struct audit_db *db, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
-/* The catalog, closed before: it is made anew from the segments that are there. */
+/* Puts the catalog aside; it must be closed. It is rebuilt from the existing segments. */
 lapse_result audit_db_set_catalog_aside(const char *dir, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

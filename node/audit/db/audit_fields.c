@@ -1,4 +1,4 @@
-/* An event holds at most one message that says what it is about; a table says where in it each column stands. */
+/* An event holds at most one message that says what it is about; a table says where in it each column's value is. */
 #include "node/audit/db/audit_fields.h"
 
 #include "base/check.h"

@@ -1,5 +1,5 @@
-/* What a record is found by, taken from its event's bytes: one way for records of our own and those of peers, and so
- * what the columns say can be verified from what is hashed. Pure. */
+/* The fields by which a record is found, taken from its event's bytes. Our own records and those of peers are treated
+ * the same, so the columns can be verified from the hashed bytes. Pure. */
 #ifndef LAPSE_NODE_AUDIT_AUDIT_FIELDS_H
 #define LAPSE_NODE_AUDIT_AUDIT_FIELDS_H
 
@@ -15,14 +15,15 @@ struct audit_fields {
     uint32_t type;
     bool has_grant;
     uint8_t grant[16];
-    /* Whom it is about, and what; empty: nobody, nothing. Slices borrow from the event. */
+    /* The event's subject, resource and actor; empty: none. Slices borrow from the event. */
     struct slice subject, resource, actor;
     /* Barriers and bulk revocations by id, ascending, each once; or the grant that an ACTIVATED one extends. */
     uint64_t links[AUDIT_LINKS_MAX];
     uint32_t n_links;
 };
 
-/* The link of what extends this grant: no revision is as great. Two grants may have the same one. */
+/* Returns the link stored with a grant that extends this one. It is greater than any revision. Two grants may have the
+ * same link. */
 uint64_t audit_extension_link(const uint8_t grant[16]);
 
 /* INVALID_ARGUMENT unless `event` is a lapse.v1.Event with a revision, a time and a type. */
@@ -36,7 +37,7 @@ struct audit_end {
     struct slice ended_by, reason;
     uint64_t ended_revision;
     int64_t deadline_ms;
-    /* Who had to confirm what it ended: the id of their barrier. Older records, and ends that nobody confirms, have
+    /* The id of the barrier by which points had to confirm this end. Older records, and ends that nobody confirms, have
      * none. */
     bool has_barrier;
     uint64_t barrier;
@@ -46,7 +47,8 @@ struct audit_end {
 };
 void audit_end_read(struct slice event, struct audit_end *end);
 
-/* Whose grant an event tells of. A revocation of many tells of others when its terms name somebody else. */
+/* Whether an event is about the viewer's own grant. A bulk revocation counts as others' when its terms name somebody
+ * else. */
 enum audit_owner { AUDIT_NOBODYS, AUDIT_OWN, AUDIT_OTHERS };
 enum audit_owner audit_owner_of(struct slice event, struct slice viewer);
 

@@ -8,8 +8,8 @@
 
 #define VERSION 1
 
-/* Records go into the table in the order of their revisions, which is the order of the file. What a filter looks at
- * stands before the event, which may go on on pages of its own. */
+/* Records go into the table in the order of their revisions, which is the order of the file. The columns that filters
+ * read come before the event, which may continue on overflow pages. */
 static const char schema[] =
     "CREATE TABLE records(revision INTEGER PRIMARY KEY, epoch INTEGER NOT NULL, time_ms INTEGER NOT NULL,"
     " type INTEGER NOT NULL, actor TEXT, grant_id BLOB, subject TEXT, resource TEXT, event BLOB NOT NULL,"
@@ -37,7 +37,7 @@ static lapse_result set_up(struct audit_segment *segment, enum sqlite_use use, s
     lapse_result result = sqlite_number(file, "PRAGMA user_version", &version, error);
     if (!lapse_is_ok(result) || version == VERSION)
         return result;
-    /* Who only reads waits for the writer. */
+    /* A reader waits for the writer. */
     if (version != 0 || use != SQLITE_FILE_WRITE)
         return lapse_fail(error, version == 0 && use == SQLITE_FILE_READ ? LAPSE_UNAVAILABLE : LAPSE_DATA_LOSS,
                           "%s: version %" PRId64, file->name, version);

@@ -28,18 +28,18 @@ struct audit_segment {
     /* private */
     struct sqlite3_stmt *begin, *commit, *add, *link, *hash;
     bool is_written;    /* a transaction is under way */
-    bool has_grants;    /* audit_segment_grants() has made its table, */
-    uint64_t n_grants;  /* from so many records */
-    uint64_t in_grants; /* up to this one */
+    bool has_grants;    /* audit_segment_grants() has made its table */
+    uint64_t n_grants;  /* how many records that table was made from */
+    uint64_t in_grants; /* the last revision in it */
 };
 
 /* `use`: SQLITE_FILE_FIXED for a closed one. */
 lapse_result audit_segment_open(const char *path, uint64_t first, enum sqlite_use use, struct sqlite_limit *limit,
                                 struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
-void audit_segment_close(struct audit_segment *segment); /* what isn't committed is gone */
+void audit_segment_close(struct audit_segment *segment); /* uncommitted records are lost */
 
-/* A record that is there already is compared instead: DATA_LOSS if it is another one. Begins a transaction if none is
- * under way. */
+/* A record that is there already is compared instead: DATA_LOSS if it differs. Begins a transaction if none is under
+ * way. */
 lapse_result audit_segment_add(struct audit_segment *segment, const struct audit_record *record,
                                const struct audit_fields *fields, struct lapse_error *error) LAPSE_MUST_USE;
 /* `durable`: it and everything committed before is on the disk when this returns. */
@@ -50,11 +50,12 @@ void audit_segment_rollback(struct audit_segment *segment);
 /* Makes the next index that is missing; `*left` says how many still are. */
 lapse_result audit_segment_index(struct audit_segment *segment, uint32_t *left,
                                  struct lapse_error *error) LAPSE_MUST_USE;
-/* Of one that has them all and that nobody else has open: it becomes one file, and it is on the disk. */
+/* For a segment that has all its indexes and that nobody else has open: leaves WAL mode, so that it is one file, and
+ * syncs it. */
 lapse_result audit_segment_fix(struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
 /* DATA_LOSS unless all its pages are sound and each index has all records. */
 lapse_result audit_segment_check(struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
-/* Takes over what a file of the time before segments (DIR/audit.db) has from `first` to `last`. */
+/* Imports the records from `first` to `last` from the file used before there were segments (DIR/audit.db). */
 lapse_result audit_segment_import(struct audit_segment *segment, const char *from, uint64_t last,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 
@@ -64,8 +65,8 @@ lapse_result audit_segment_newest(struct audit_segment *segment, uint64_t *revis
 /* NOT_FOUND when there is no such record. */
 lapse_result audit_segment_hash(struct audit_segment *segment, uint64_t revision, struct chain_head *head,
                                 struct lapse_error *error) LAPSE_MUST_USE;
-/* A table with (grant_id, revision, type) in which grants are found: the records, or, while those have no indexes, one
- * in this connection's memory, which each call completes. */
+/* Names a table with (grant_id, revision, type) in which to look up grants: the records table, or, while that has no
+ * indexes, a table in this connection's memory, which each call brings up to date. */
 lapse_result audit_segment_grants(struct audit_segment *segment, const char **table,
                                   struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -1,5 +1,5 @@
 /* synchronous is NORMAL: in WAL mode a commit then is atomic and in order, but on the disk only with the next
- * checkpoint; who needs more says so (audit_segment.c). */
+ * checkpoint; a caller that needs more asks for it (audit_segment.c). */
 #include "node/audit/db/sqlite_file.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
-/* One SQLite file: one connection, used by one thread at a time, and what can go wrong with it in our words.
+/* One SQLite file: one connection, used by one thread at a time, with SQLite's errors translated into ours.
  *
- * Codes of all functions: DATA_LOSS: the file is not a database, is damaged, or holds something else than it should;
+ * Codes of all functions: DATA_LOSS: the file is not a database, is damaged, or holds something other than it should;
  * RESOURCE_EXHAUSTED: the disk is full; DEADLINE_EXCEEDED: stopped by its limit; UNAVAILABLE: any other failure of the
  * disk. */
 #ifndef LAPSE_NODE_AUDIT_DB_SQLITE_FILE_H
@@ -37,23 +37,24 @@ lapse_result sqlite_file_open(const char *path, enum sqlite_use use, struct sqli
                               struct sqlite_file *file, struct lapse_error *error) LAPSE_MUST_USE;
 /* All its statements must be finished. Accepts a closed one. */
 void sqlite_file_close(struct sqlite_file *file);
-/* Moves a file that nobody has open, with what belongs to it, to PATH.bad-`stamp`. One that isn't there is no error. */
+/* Moves a file that nobody has open, with its auxiliary files, to PATH.bad-`stamp`. A missing file is not an error. */
 lapse_result sqlite_file_set_aside(const char *path, int64_t stamp, struct lapse_error *error) LAPSE_MUST_USE;
-/* Removes it, with what belongs to it. */
+/* Removes the file, with its auxiliary files. */
 void sqlite_file_remove(const char *path);
 
 /* One or more statements without parameters and rows. */
 lapse_result sqlite_execute(struct sqlite_file *file, const char *sql, struct lapse_error *error) LAPSE_MUST_USE;
-/* All of `sql` or nothing of it. */
+/* Runs `sql` in one transaction. */
 lapse_result sqlite_execute_whole(struct sqlite_file *file, const char *sql, struct lapse_error *error) LAPSE_MUST_USE;
 /* The value of a PRAGMA or of one column of one row; -1: there is none. */
 lapse_result sqlite_number(struct sqlite_file *file, const char *sql, int64_t *number,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Another file beside this one, as the database `old`, until DETACH. */
+/* Attaches another file as the database `old`, until DETACH. */
 lapse_result sqlite_attach_old(struct sqlite_file *file, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result sqlite_failed(const struct sqlite_file *file, struct lapse_error *error); /* of the last call */
 
-/* NULL with an error, or to be finished with sqlite_done(), which says whether it met one. */
+/* Returns NULL with an error, or a statement that must be finished with sqlite_done(), which reports any error that it
+ * met. */
 struct sqlite3_stmt *sqlite_prepare(struct sqlite_file *file, const char *sql, struct lapse_error *error);
 /* True: there is a row. */
 bool sqlite_step(struct sqlite_file *file, struct sqlite3_stmt *statement);
@@ -61,7 +62,7 @@ bool sqlite_step(struct sqlite_file *file, struct sqlite3_stmt *statement);
 bool sqlite_was_last(const struct sqlite_file *file);
 lapse_result sqlite_done(struct sqlite_file *file, struct sqlite3_stmt *statement,
                          struct lapse_error *error) LAPSE_MUST_USE;
-/* The same after `result`, which says how its rows were taken: the first failure of the two counts. */
+/* The same, but keeps `result` (of processing the rows) if that has already failed. */
 lapse_result sqlite_end(struct sqlite_file *file, struct sqlite3_stmt *statement, lapse_result result,
                         struct lapse_error *error) LAPSE_MUST_USE;
 /* As sqlite_done(), but the statement can be used again. */
