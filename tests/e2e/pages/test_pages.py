@@ -232,6 +232,21 @@ class Access(Pages):
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="done")
         eventually("the role is gone", lambda: not dev.browser.execute_script("return document.querySelector('nav').textContent.includes('Evidence')"))
 
+    def test_use_is_shown_and_a_campaign_begins_with_what_nobody_needs(self):
+        cluster = self.cluster_of(1)
+        grant = cluster.request_active()
+        cluster.said("operator", "eligibility", "put", "spare", "--member", principal("dev1"), "--resource", "db/*", "--expires", "+30d", "--reason", "on call")
+        cluster.said("operator", "campaign", "start", "2026-q1", "--due", "+14d", "--resource", "db/*", "--reason", "each quarter")
+        cluster.grants("proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
+        eventually("it is on record", lambda: cluster.grants("auditor", "Get", grant_id=grant.id).grant.times_used)
+        operator = self.visitor(cluster, "operator")
+        operator.go(f"request/{grant.id}")
+        operator.sees("1 time, last")
+        operator.go("evidence?resource=db/prod/orders&from=-1d")
+        operator.sees("1 time, last", "Campaign")
+        operator.press("2026-q1")
+        eventually("the list is there", lambda: "NEVER_ASKED" in operator.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
+
     def test_doors_tell_first_where_access_goes_on(self):
         cluster = self.cluster_of(1)
         cluster.said("operator", "cluster", "roles", "set", principal("dev2"), "prober")
