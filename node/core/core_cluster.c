@@ -180,6 +180,20 @@ bool core_may_change_cluster(struct core_call *call)
     return call->error.code == LAPSE_OK;
 }
 
+/* A node has all state and may lead, also when the role of who added it has ended. */
+static bool may_change_members(struct core_call *call)
+{
+    const struct store *store = core_call_store(call);
+    uint32_t standing =
+        store_standing_roles(store, slice_str(call->principal), core_call_login(call), store_time_ms(store));
+    if ((call->roles & ~standing & ROLE_OPERATOR) == 0)
+        return core_may_change_cluster(call);
+    (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
+                     "%s is a temporary operator, and may not add, move or remove a node: ask a standing operator",
+                     call->principal);
+    return false;
+}
+
 /* `begun`: what the replica said; its message is in call->error. */
 static void answer_change(struct core_call *call, lapse_result begun, const pb_msgdesc_t *type, const void *message)
 {
@@ -238,7 +252,7 @@ void core_cluster_add_node(struct core_call *call)
 {
     const lapse_v1_AddNodeResponse message = {.begun = true};
     char address[HOST_PORT_SIZE];
-    if (!core_may_change_cluster(call)) {
+    if (!may_change_members(call)) {
         core_call_answer(call);
         return;
     }
@@ -281,7 +295,7 @@ static bool leaves_majority(struct core_call *call, uint64_t id)
 void core_cluster_remove_node(struct core_call *call)
 {
     const lapse_v1_RemoveNodeResponse message = {.begun = true};
-    if (!core_may_change_cluster(call))
+    if (!may_change_members(call))
         core_call_answer(call);
     else if (leaves_majority(call, call->node.id))
         answer_change(call, replica_remove(call->core->replica, call->node.id, &call->error),

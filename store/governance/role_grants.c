@@ -10,7 +10,9 @@
 #include "base/minmax.h"
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
+#include "proto/model.h"
 #include "proto/policy/policy.h"
+#include "proto/policy/review.h"
 #include "store/governance/eligibility_index.h"
 #include "store/governance/power.h"
 
@@ -131,6 +133,28 @@ uint32_t role_grants_roles(const struct store *store, struct slice principal, in
 
 /* --- what their holders may not do -------------------------------------------------------------------------------- */
 
+/* Bound to exactly one of the person's names: what an offboarding takes. */
+static uint32_t own_roles_of(const struct store *store, struct slice name)
+{
+    const struct slice person = accounts_person(store, name);
+    const struct object *at = NULL;
+    uint32_t roles = roles_bound(&store->roles, person);
+    while (accounts_next_name(store, person, &at, &name))
+        roles |= roles_bound(&store->roles, name);
+    return roles;
+}
+
+/* Whether one of the person's names has a role grant, or has asked for one. */
+static bool has_role_grant(const struct store *store, struct slice name)
+{
+    const struct slice person = accounts_person(store, name);
+    const struct object *at = NULL;
+    bool has = is_of(store, first_of(store, person), person);
+    while (!has && accounts_next_name(store, person, &at, &name))
+        has = is_of(store, first_of(store, name), name);
+    return has;
+}
+
 /* By any of the person's names, and by the groups in which they were seen last. Whether they are locked or not. */
 static uint32_t standing_power_of(const struct store *store, struct slice name)
 {
@@ -153,36 +177,71 @@ static bool lock_holds_power(const struct store *store, struct slice name)
     struct lock lock;
     if (object == NULL || !lapse_is_ok(lock_decode(object->value, &lock, NULL)))
         return false;
-    return lock.kind == LOCK_RESOURCE ? power_overlaps(lock.target)
-                                      : lock.kind == LOCK_SUBJECT && standing_power_of(store, lock.target) != 0;
+    if (lock.kind == LOCK_SUBJECT)
+        return standing_power_of(store, lock.target) != 0 || has_role_grant(store, lock.target);
+    return lock.kind == LOCK_RESOURCE && power_overlaps(lock.target);
 }
 
 /* A deny rule for more than the roles may be what keeps somebody from them. */
-static bool policy_decides_power(struct slice value)
+static bool decides_power(const struct policy *policy)
 {
-    struct policy *policy;
     bool decides = false;
-    CHECK(lapse_is_ok(policy_decode(value, &policy, NULL)));
-    for (const struct policy_rule *rule = policy->rules; rule < policy->rules + policy->n_rules; rule++)
-        for (uint32_t i = 0; i < rule->resources.n; i++) {
-            struct slice resource = rule->resources.items[i];
-            decides = decides || (rule->deny ? power_overlaps(resource) : power_role_of(resource) != 0);
+    for (uint32_t r = 0; policy != NULL && r < policy->n_rules; r++)
+        for (uint32_t i = 0; i < policy->rules[r].resources.n; i++) {
+            struct slice resource = policy->rules[r].resources.items[i];
+            decides = decides || (policy->rules[r].deny ? power_overlaps(resource) : power_role_of(resource) != 0);
         }
-    policy_free(policy);
     return decides;
 }
 
-static bool changes_policy_of_power(const struct store *store, const struct command *command)
+/* Whether the policy, which may be NULL, has exactly this rule. */
+static bool has_rule(const struct policy *policy, const struct policy_rule *rule)
 {
-    struct policy *policy = NULL;
+    for (uint32_t i = 0; policy != NULL && i < policy->n_rules; i++) {
+        if (!slice_equal(policy->rules[i].name, rule->name))
+            continue;
+        struct buf both;
+        buf_init(&both, 2 * LIMIT_OBJECT_BYTES);
+        struct wire_writer writer = wire_writer(&both);
+        policy_rule_write(&writer, rule);
+        const size_t len = both.len;
+        policy_rule_write(&writer, &policy->rules[i]);
+        bool same = !writer.failed && slice_equal(slice_of(both.data, len), slice_of(both.data + len, both.len - len));
+        buf_free(&both);
+        return same;
+    }
+    return false;
+}
+
+/* A policy stays when its author's role has ended. Nobody knows whether a pattern in it is the author, so whatever it
+ * newly allows must take a second person. */
+static const char *find_obstacle_in_policy(const struct store *store, const struct command *command)
+{
+    struct policy *policy = NULL, *was = NULL;
+    const char *obstacle = NULL;
     if (command->type == COMMAND_APPLY_POLICY)
         CHECK(lapse_is_ok(policy_decode(command->value, &policy, NULL)));
-    const struct object *was =
+    const struct object *object =
         object_find(&store->objects, OBJECT_POLICY, policy != NULL ? policy->name : command->name);
-    bool changes =
-        (was != NULL && policy_decides_power(was->value)) || (policy != NULL && policy_decides_power(command->value));
+    if (object != NULL)
+        CHECK(lapse_is_ok(policy_decode(object->value, &was, NULL)));
+    if (decides_power(was) || decides_power(policy))
+        obstacle = "change a policy that allows or denies a role";
+    for (uint32_t i = 0; obstacle == NULL && policy != NULL && i < policy->n_rules; i++)
+        if ((policy->rules[i].automatic || policy->rules[i].self_approval) && !has_rule(was, &policy->rules[i]))
+            obstacle = "add or change a rule that gives access without another person's approval";
     policy_free(policy);
-    return changes;
+    policy_free(was);
+    return obstacle;
+}
+
+static bool reviews_role(const struct store *store, struct grant_id grant)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    struct review review;
+    grant_id_format(grant, id);
+    const struct object *object = object_find(&store->objects, OBJECT_REVIEW, slice_str(id));
+    return object != NULL && review_decode(object->value, &review) == NULL && power_role_of(review.resource) != 0;
 }
 
 static bool names_role(const struct eligibility *eligibility)
@@ -219,8 +278,9 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_REVOKE:
     case COMMAND_REVOKE_MATCHING:
     case COMMAND_END_SESSION:
-    case COMMAND_CLOSE_REVIEW:
         return NULL;
+    case COMMAND_CLOSE_REVIEW:
+        return reviews_role(store, command->grant) ? "review how somebody took a role" : NULL;
     case COMMAND_APPROVE: /* neither their own next term, nor that of who approves theirs */
         return role_of(store, slot) != 0 ? "approve a request for a role" : NULL;
     case COMMAND_SET_ROLES:
@@ -229,7 +289,7 @@ static const char *find_obstacle(const struct store *store, const struct command
                    : NULL;
     case COMMAND_APPLY_POLICY:
     case COMMAND_REMOVE_POLICY:
-        return changes_policy_of_power(store, command) ? "change a policy that allows or denies a role" : NULL;
+        return find_obstacle_in_policy(store, command);
     case COMMAND_PUT_ELIGIBILITY:
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_CERTIFY:
@@ -245,6 +305,9 @@ static const char *find_obstacle(const struct store *store, const struct command
         subject = lock.target;
         break;
     case COMMAND_OFFBOARD:
+        if ((standing_power_of(store, subject) & ROLE_OPERATOR) == 0 &&
+            (own_roles_of(store, subject) & ~(uint32_t)ROLE_REQUESTER) != 0)
+            return "offboard somebody with another role than requester (lock them now)";
         break;
     case COMMAND_LOG_OUT:
         subject = logins_subject_of(command);
@@ -260,7 +323,8 @@ lapse_result role_grants_permit(const struct store *store, const struct command 
                                 struct lapse_error *error)
 {
     const char *obstacle = find_obstacle(store, command, slot);
-    const char *role = command->type == COMMAND_APPROVE ? "approver" : "operator";
+    const bool approves = command->type == COMMAND_APPROVE || command->type == COMMAND_CLOSE_REVIEW;
+    const char *role = approves ? "approver" : "operator";
     if (obstacle == NULL)
         return lapse_ok();
     return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%.*s is a temporary %s, and may not %s: ask a standing %s",

@@ -669,15 +669,15 @@ const struct cli_command command_cluster_transfer = {
 EXAMPLES(add_node_examples) = {
     {"a node made with lapsed join, by the address of its peer port", "lapse cluster add-node 4 lapse4.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_add_node = {
-    "cluster add-node", "NODE-ID HOST:PORT", 2, 2, "add a node to the cluster", "Make the node with `lapsed join` and start it first. It catches up, then becomes a voter by itself. Needs the role operator.", NULL, add_node_examples, cmd_add_node, true};
+    "cluster add-node", "NODE-ID HOST:PORT", 2, 2, "add a node to the cluster", "Make the node with `lapsed join` and start it first. It catches up, then becomes a voter by itself. Needs the standing role operator.", NULL, add_node_examples, cmd_add_node, true};
 
 EXAMPLES(set_address_examples) = {
     {"node 2 moves to another machine or port", "lapse cluster set-address 2 lapse2b.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_set_address = {
-    "cluster set-address", "NODE-ID HOST:PORT", 2, 2, "change a node's address", "The address is that of its peer port, as the other nodes reach it. Stop the node, set the address, then start the node there with its data directory and the new listen.peer; the others keep working. Needs the role operator.", NULL, set_address_examples, cmd_add_node, true};
+    "cluster set-address", "NODE-ID HOST:PORT", 2, 2, "change a node's address", "The address is that of its peer port, as the other nodes reach it. Stop the node, set the address, then start the node there with its data directory and the new listen.peer; the others keep working. Needs the standing role operator.", NULL, set_address_examples, cmd_add_node, true};
 
 EXAMPLES(remove_node_examples) = {
     {"a node whose disk is lost", "lapse cluster remove-node 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_remove_node = {
-    "cluster remove-node", "NODE-ID", 1, 1, "remove a node from the cluster for good", "Its id is never used again: a node that comes back joins with a new one. Needs the role operator.", NULL, remove_node_examples, cmd_remove_node, true};
+    "cluster remove-node", "NODE-ID", 1, 1, "remove a node from the cluster for good", "Its id is never used again: a node that comes back joins with a new one. Needs the standing role operator.", NULL, remove_node_examples, cmd_remove_node, true};
 /* clang-format on */

@@ -45,6 +45,9 @@ class Power(unittest.TestCase):
         grant = self.become("operator")
         eventually("the metric counts it", lambda: self.node.metric("lapse_role_grants") == 1)
         self.assertIn("temporary operator", cluster.said("dev2", "cluster", "roles", "set", principal("dev2"), "operator", code=2))
+        for method, fields in ("AddNode", {"node_id": 9, "address": "127.0.0.1:9"}), ("RemoveNode", {"node_id": 9}):
+            with refused(self, DENIED, "temporary operator"):
+                cluster.call("dev2", "Cluster", method, **fields)
         backup = cluster.call("dev2", "Cluster", "Backup")
         tail = cluster.stub("dev2", "Audit").Tail(message("Audit", "Tail")(from_revision=1), timeout=180)
         self.addCleanup(tail.cancel)

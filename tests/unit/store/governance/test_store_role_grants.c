@@ -1,6 +1,7 @@
 /* Roles by grants: how one gets them and how not, when they end, and that nobody makes them last. */
 #include "base/check.h"
 #include "proto/policy/eligibility.h"
+#include "proto/policy/review.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -314,4 +315,56 @@ Test(role_grants, a_temporary_operator_gets_rid_of_no_standing_one)
     denied(sent_by(TEMP, give_roles("user:ops", 0)), "temporary operator");
     denied(sent_by(TEMP, give_roles("group:ops", ROLE_REQUESTER)), "temporary operator");
     denied(sent_by(TEMP, start_campaign_on("all", NULL, -1)), "temporary operator");
+}
+
+Test(role_grants, a_temporary_operator_takes_no_role_by_offboarding)
+{
+    const struct account other = {
+        .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:app2"), .person = slice_str("user:boss")};
+    must(put_account("user:ops", &other));
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    denied(sent_by(TEMP, offboard_one("user:app1")), "lock them");
+    denied(sent_by(TEMP, offboard_one("user:boss")), "lock them");
+    denied(sent_by(TEMP, offboard_one("user:ep")), "lock them");
+    must(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:app1", 0)));
+}
+
+Test(role_grants, a_temporary_operator_gives_no_locked_one_their_role_back)
+{
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    get(ask_for_role(2, "user:req2", ROLE_OPERATOR));
+    must(lock_on(LOCK_SUBJECT, "user:req2", 0));
+    denied(sent_by(TEMP, lift_lock("subject:user:req2")), "keeps somebody from a role");
+    denied(sent_by(TEMP, lock_on(LOCK_SUBJECT, "user:req2", -1)), "keeps somebody from a role");
+}
+
+Test(role_grants, a_temporary_operator_leaves_no_rule_behind_that_needs_nobody_else)
+{
+    struct policy_rule automatic = governed_rule("mine", "db/*"), own = automatic;
+    automatic.automatic = own.self_approval = true;
+    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
+    denied(sent_by(TEMP, policy_named("orders", automatic)), "without another person");
+    denied(sent_by(TEMP, policy_named("orders", own)), "without another person");
+
+    struct policy_rule rules[] = {automatic, governed_rule("web", "web/*")};
+    must(policy_named("orders", governed_rule("roles", ALL_ROLES)));
+    must(governed_policy(rules, 1));
+    must(sent_by(TEMP, governed_policy(rules, 2))); /* a standing operator's rule may stay */
+    rules[0].resources = governed_rule("mine", "hosts/*").resources;
+    denied(sent_by(TEMP, governed_policy(rules, 2)), "without another person");
+}
+
+Test(role_grants, temporary_approvers_do_not_review_how_each_other_took_a_role)
+{
+    struct policy_rule rule = governed_rule("emergency", ALL_ROLES);
+    struct command first = ask_for_role(1, TEMP, ROLE_APPROVER), second = ask_for_role(2, "user:req2", ROLE_APPROVER);
+    struct command close = fixture_about(COMMAND_CLOSE_REVIEW, 2, TEMP);
+    close.count = REVIEW_JUSTIFIED;
+    close.text = slice_str("as agreed");
+    rule.break_glass = rule.automatic = first.terms.break_glass = second.terms.break_glass = true;
+    must(policy_named("emergency", rule));
+    must(first);
+    must(second);
+    denied(close, "temporary approver");
+    must(sent_by("user:app1", close));
 }
