@@ -14,6 +14,7 @@
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "store/governance/accounts_index.h"
 #include "store/governance/campaigns.h"
 #include "store/governance/power.h"
 
@@ -75,6 +76,26 @@ static bool is_way_in(const struct store *store, struct slice member, int64_t no
            locks_of_principal(store, member, now_ms) == NULL;
 }
 
+/* Whether the way in `name` is reason enough to let `member` lapse, which no operator decides. */
+static bool can_take_over(const struct store *store, struct slice name, struct slice member, int64_t now_ms)
+{
+    const struct object *account = NULL, *term = find(store, name);
+    if (term != NULL && (term_of(term).kept_until_ms != 0 || is_due(store, term, now_ms)))
+        return false;
+    /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
+    if (roles_certificate_ends_ms(&store->roles, member) > now_ms &&
+        roles_certificate_ends_ms(&store->roles, name) <= now_ms)
+        return false;
+    /* A workload, such as the one that makes backups, certifies nobody. */
+    if (principal_is_person(member) && !principal_is_person(name))
+        return false;
+    /* A SCIM sender says that they have left, although they aren't disabled yet. */
+    while ((account = accounts_index_next(store, accounts_person(store, name), account)) != NULL)
+        if (object_find(&store->objects, OBJECT_LEAVER, account->name) != NULL)
+            return false;
+    return true;
+}
+
 enum other { OTHER_BINDING, OTHER_PERSON, OTHER_NOT_OVER };
 
 /* Whether there is a way in beside `member`. An empty member stands for nobody. */
@@ -86,12 +107,7 @@ static bool has_way_in(const struct store *store, struct slice member, enum othe
             (other == OTHER_PERSON && slice_equal(accounts_person(store, name), member)) ||
             !is_way_in(store, name, now_ms))
             continue;
-        /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
-        if (other == OTHER_NOT_OVER && roles_certificate_ends_ms(&store->roles, member) > now_ms &&
-            roles_certificate_ends_ms(&store->roles, name) <= now_ms)
-            continue;
-        const struct object *object = other == OTHER_NOT_OVER ? find(store, name) : NULL;
-        if (object == NULL || (term_of(object).kept_until_ms == 0 && !is_due(store, object, now_ms)))
+        if (other != OTHER_NOT_OVER || can_take_over(store, name, member, now_ms))
             return true;
     }
     return false;

@@ -395,6 +395,23 @@ Test(store_leavers, the_last_operator_is_disabled_only_when_there_is_another_one
     points_finish(store);
 }
 
+Test(store_leavers, an_operator_is_kept_past_their_end_when_the_other_one_is_disabled_or_about_to_be)
+{
+    for (unsigned held = 0; held <= 1; held++) {
+        struct store *store = store_with_sender();
+        fixture_must(store, log_in(DEV1, 9, NULL), T0);
+        pass(store, DAY_MS);
+        fixture_must(store, give_roles(DEV1, ROLE_OPERATOR), store_time_ms(store));
+        set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 1});
+        disable_many(store, 1, held);
+        say(store, 9, DEV1, false);
+        expect_eq(leaver_of(store, DEV1).state, held ? LEAVER_HELD : LEAVER_DISABLED);
+        pass(store, LIMIT_ROLE_TERM_MS_DEFAULT);
+        expect_eq(store_roles_of(store, slice_str("user:ops")) & ROLE_OPERATOR, ROLE_OPERATOR, "held: %u", held);
+        store_free(store);
+    }
+}
+
 Test(store_leavers, a_revocation_that_finds_no_room_waits_for_it)
 {
     struct store *store = store_with_dev1();

@@ -243,3 +243,20 @@ Test(role_terms, the_operator_whom_a_restore_names_has_a_new_term)
     catch_up_to(store, T0 + DAY_MS);
     expect_eq(power_at(store, "user:safe", T0 + DAY_MS), ROLE_OPERATOR | ROLE_AUDITOR);
 }
+
+Test(role_terms, the_last_person_is_kept_beside_the_workload_that_makes_backups)
+{
+    must_at(give_roles("spiffe://x/workload/backup", ROLE_OPERATOR), T0 + DAY_MS);
+    for (int64_t days = 0; days < 3; days++)
+        catch_up_to(store, T0 + YEAR_MS + days * DAY_MS);
+    expect_eq(power_at(store, "user:ops", T0 + YEAR_MS + 2 * DAY_MS), ROLE_OPERATOR);
+}
+
+Test(role_terms, after_an_outage_past_their_ends_all_operators_by_name_are_there)
+{
+    must(give_term("user:early", ROLE_OPERATOR, -40 * DAY_MS));
+    must(give_term("user:late", ROLE_OPERATOR, -90 * DAY_MS));
+    expect_eq(power_at(store, "user:early", T0 + 2 * YEAR_MS), ROLE_OPERATOR, "before any ADVANCE");
+    catch_up_to(store, T0 + 2 * YEAR_MS);
+    expect_eq(counts_at(T0 + 2 * YEAR_MS).kept, 3);
+}
