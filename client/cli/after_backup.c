@@ -9,6 +9,7 @@
 #include "client/auditor/audit_event.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
+#include "client/cli/lists.h"
 #include "client/include/lapse_governance.h"
 #include "client/include/lapse_login.h"
 
@@ -35,7 +36,9 @@ enum known {
     LOGOUTS, /* ended logins by subject; later: until when their certificate may be valid */
     GRANTS,  /* that have ended */
     ROLES,   /* the latest roles of each member */
+    TERMS,   /* their owner and end, where they have one */
     LOST_ROLES,
+    SHORTENED,
     SWEEPS,  /* bulk revocations that had not finished in the export */
     BY_HAND, /* changes that an operator has to repeat, as text */
     REMOVED, /* a set for each of `removals` */
@@ -83,6 +86,15 @@ static void note_leaver(struct since *since, const char *type, const json_t *eve
         json_object_set_new(since->known[LOCKS], name,
                             json_pack("{s:s, s:s, s:s}", "kind", "LOCK_SUBJECT", "target", person, "reason",
                                       "disabled by a SCIM sender after the backup"));
+}
+
+static void note_roles(struct since *since, const json_t *event)
+{
+    const char *member = audit_text(event, "roles.member");
+    json_object_set(since->known[ROLES], member, audit_member(event, "roles"));
+    json_object_del(since->known[TERMS], member);
+    if (audit_member(event, "role_term") != NULL && audit_text(event, "role_term.ended")[0] == '\0')
+        json_object_set(since->known[TERMS], member, audit_member(event, "role_term"));
 }
 
 static void note_object(struct since *since, const char *type, const json_t *event)
@@ -136,7 +148,7 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
         if (json_object_del(since->known[LOCKS], name) != 0 && audit_text(event, "actor")[0] != '\0')
             note_by_hand(since, audit_word(event, "type"), name);
     } else if (strcmp(type, "EVENT_ROLES_CHANGED") == 0)
-        json_object_set(since->known[ROLES], audit_text(event, "roles.member"), audit_member(event, "roles"));
+        note_roles(since, event);
     else if (ends_grant(type, event))
         json_object_set_new(since->known[GRANTS], audit_text(event, "grant.id"), json_true());
     else
@@ -260,6 +272,50 @@ static lapse_result compare_roles(struct cli *cli, struct since *since, bool act
     return result;
 }
 
+struct term_walk {
+    struct cli *cli;
+    struct since *since;
+    bool acts;
+};
+
+/* Compares one of the backup's terms with the export's, and with `acts` sets an earlier end again. One that has passed
+ * can't be named: then the roles end at once, by the shortest term. A later end is left to an operator. */
+static lapse_result compare_term(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    const struct term_walk *walk = arg;
+    const struct lapse_role_term *now = item;
+    struct since *since = walk->since;
+    const json_t *then = json_object_get(since->known[TERMS], now->member);
+    const int64_t ends_ms = audit_number(then, "ends_ms");
+    if (then == NULL || (ends_ms == now->ends_ms && strcmp(audit_text(then, "owner"), now->owner) == 0))
+        return lapse_ok();
+    const bool shortens = ends_ms < now->ends_ms && strcmp(now->member, since->caller) != 0;
+    if (shortens)
+        json_object_set_new(since->known[SHORTENED], now->member, json_true());
+    else
+        note_by_hand(since, "ROLES_CHANGED", now->member);
+    if (!shortens || !walk->acts)
+        return lapse_ok();
+    struct lapse_change change;
+    struct cli *cli = walk->cli;
+    struct lapse_set_role_term_args args = {
+        .binding.member = now->member, .owner = audit_text(then, "owner"), .ends_ms = ends_ms > now_ms ? ends_ms : -1};
+    lapse_result result = lapse_set_role_term(cli->client, &args, cli->timeout_ms, &change, error);
+    if (result.code == LAPSE_OUT_OF_RANGE) { /* it has passed just now */
+        args.ends_ms = -1;
+        result = lapse_set_role_term(cli->client, &args, cli->timeout_ms, &change, error);
+    }
+    return go_on(finish(result, &change), error);
+}
+
+static lapse_result compare_terms(struct cli *cli, struct since *since, bool acts, struct lapse_error *error)
+{
+    const struct lapse_list_objects_args all = {.page_token = cli->page_token};
+    if (json_object_size(since->known[TERMS]) == 0)
+        return lapse_ok();
+    return cli_list_each(cli, &cli_role_terms, &all, compare_term, &(struct term_walk){cli, since, acts}, error);
+}
+
 /* --- logouts ------------------------------------------------------------------------------------------------------ */
 
 /* The nodes accept no login from before the restore. But enforcement points know an ended login by the lock on its key,
@@ -375,7 +431,10 @@ static lapse_result take_away_again(struct cli *cli, struct since *since, struct
         EACH(result, since->known[REMOVED + i], name, value, remove_again(cli, &removals[i], name, error));
     if (since->status->live_grants > 0)
         EACH(result, since->known[GRANTS], name, value, revoke_again(cli, name, error));
-    return lapse_is_ok(result) ? compare_roles(cli, since, true, error) : result;
+    if (lapse_is_ok(result))
+        result = compare_roles(cli, since, true, error);
+    /* Last: roles that are set after their term has ended would get a new one. */
+    return lapse_is_ok(result) ? compare_terms(cli, since, true, error) : result;
 }
 
 /* --- all of it ---------------------------------------------------------------------------------------------------- */
@@ -399,6 +458,8 @@ static lapse_result compare(struct cli *cli, struct since *since, struct lapse_e
     lapse_result result = cli_own_name(cli, since->caller, error);
     if (lapse_is_ok(result) && json_object_size(since->known[LOGOUTS]) > 0)
         result = find_ends(cli, since, error);
+    if (lapse_is_ok(result))
+        result = compare_terms(cli, since, false, error);
     return lapse_is_ok(result) ? compare_roles(cli, since, false, error) : result;
 }
 
@@ -423,6 +484,7 @@ static void print(FILE *out, const struct since *since, const struct audit_verdi
     for (size_t i = 0; i < ARRAY_LEN(removals); i++)
         print_names(out, removals[i].title, since->known[REMOVED + i]);
     print_names(out, "lost roles:", since->known[LOST_ROLES]);
+    print_names(out, "roles end earlier:", since->known[SHORTENED]);
     print_names(out, "changed, which you have to do again yourself:", since->known[BY_HAND]);
 }
 

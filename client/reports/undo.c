@@ -76,14 +76,19 @@ static void put_list(FILE *out, const char *before, const json_t *words)
 
 static void describe_roles(FILE *out, const json_t *object)
 {
+    char until[VALUE_TIME_SIZE];
     put_list(out, "", audit_member(object, "roles"));
     put_list(out, " for ", audit_member(object, "scope"));
+    if (audit_member(object, "ends_ms") != NULL)
+        fprintf(out, " until %s, owner %s", value_format_moment(audit_number(object, "ends_ms"), true, until),
+                audit_text(object, "owner"));
 }
 
 static void restore_roles(FILE *out, const json_t *before, const json_t *now)
 {
     size_t i;
     json_t *role;
+    char until[VALUE_TIME_SIZE];
     fputs("lapse cluster roles set ", out);
     put_word(out, audit_text(before != NULL ? before : now, "member"));
     json_array_foreach(audit_member(before, "roles"), i, role)
@@ -91,7 +96,30 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
         fprintf(out, " %s", json_string_value(role));
     }
     put_list(out, " --scope ", audit_member(before, "scope"));
+    if (audit_member(before, "ends_ms") != NULL) {
+        put_flag(out, "owner", audit_text(before, "owner"));
+        if (audit_member(before, "kept_until_ms") == NULL) /* or its end has passed, and can't be named */
+            put_flag(out, "until", value_format_moment(audit_number(before, "ends_ms"), true, until));
+    }
     fputs(before != NULL ? " --yes" : " --remove", out);
+}
+
+/* Copies the event's term, unless it ends there, into the binding of `to`, which is an event too. */
+static void add_term(json_t *to, const json_t *event)
+{
+    static const char *const members[] = {"owner", "ends_ms", "kept_until_ms"};
+    const json_t *term = audit_member(event, "role_term");
+    for (size_t i = 0; i < ARRAY_LEN(members) && audit_text(term, "ended")[0] == '\0'; i++)
+        if (audit_member(term, members[i]) != NULL)
+            json_object_set(audit_member(to, "roles"), members[i], audit_member(term, members[i]));
+}
+
+/* Whether the cluster only gives the binding of `last` its first term, or keeps it: nobody has decided anything. */
+static bool is_upkeep(const json_t *last, const json_t *event)
+{
+    return audit_member(event, "role_term") != NULL &&
+           json_equal(audit_member(last, "roles.roles"), audit_member(event, "roles.roles")) &&
+           (audit_member(last, "roles.ends_ms") == NULL || audit_text(event, "actor")[0] == '\0');
 }
 
 /* ---- Locks */
@@ -264,7 +292,7 @@ static void restore_account(FILE *out, const json_t *before, const json_t *now)
 /* ---- Objects */
 
 static const struct kind kinds[] = {
-    {"roles of ", "roles", "member", "", {"roles", "scope"}, describe_roles, restore_roles},
+    {"roles of ", "roles", "member", "", {"roles", "scope", "owner", "ends_ms"}, describe_roles, restore_roles},
     {"", "lock", "name", "EVENT_UNLOCKED", {"until_ms", "offboarded"}, describe_lock, restore_lock},
     {"policy ",
      "policy",
@@ -343,8 +371,15 @@ void undo_add(struct undo *undo, const json_t *event)
         if (object == NULL || strcmp(audit_text(event, "lock.kind"), "LOCK_LOGIN") == 0 ||
             audit_text(event, "account.key")[0] != '\0')
             continue;
-        json_t *known = known_of(undo, i, object);
-        json_object_set_new(known, theirs ? "theirs" : "before", json_deep_copy(event));
+        json_t *known = known_of(undo, i, object), *last = json_object_get(known, "theirs");
+        last = last != NULL ? last : json_object_get(known, "before");
+        if (is_upkeep(last, event)) {
+            add_term(last, event);
+            continue;
+        }
+        last = json_deep_copy(event);
+        add_term(last, event);
+        json_object_set_new(known, theirs ? "theirs" : "before", last);
         if (!theirs)
             json_object_del(known, "theirs");
     }

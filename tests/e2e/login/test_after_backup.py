@@ -10,7 +10,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "scim"))
 from senders import Issuer, Okta, Person, ScimCluster  # noqa: E402; first: it finds the others
 
-from harness import LAPSED, principal, run  # noqa: E402
+from harness import LAPSED, eventually, principal, run  # noqa: E402
 
 
 class AfterBackup(unittest.TestCase):
@@ -40,6 +40,10 @@ class AfterBackup(unittest.TestCase):
     def roles(self):
         return {each["member"]: each["roles"] for each in map(json.loads, self.said("operator", "cluster", "roles", "list", "--output", "json").splitlines())}
 
+    def terms(self):
+        listed = self.said("operator", "cluster", "roles", "terms", "--output", "json")
+        return {each["member"]: (int(each["ends_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
+
     def test_what_was_taken_away_since_the_backup_is_taken_away_again(self):
         cluster, said, kept, export = self.cluster, self.said, self.cluster.dir / "lapse.backup", self.cluster.dir / "export.jsonl"
         cluster.apply_issuer(self.issuer)
@@ -53,6 +57,8 @@ class AfterBackup(unittest.TestCase):
         for target in ("subject", "user:dev6"), ("resource", "api/*"):
             said("operator", "lock", *target, "--reason", "for good", "--yes")
         okta = cluster.sender(Okta, "directory")
+        for member in "user:shorter", "user:longer", "user:over":
+            said("operator", "cluster", "roles", "set", member, "requester", "auditor", "--for", "90d", "--yes")
         cluster.lapse("operator", "cluster", "backup", kept)
 
         said("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
@@ -67,6 +73,9 @@ class AfterBackup(unittest.TestCase):
         said("operator", "eligibility", "remove", "orders")
         said("operator", "issuer", "remove", "partner", "--accounts", "--reason", "its provider was broken into")
         cluster.grants("proxy1", "Use", grant_id=used.id)
+        for member, time in ("user:shorter", "2d"), ("user:longer", "200d"), ("user:over", "1s"):
+            said("operator", "cluster", "roles", "certify", member, "--for", time, "--owner", "user:dev1")
+        terms = self.terms()
         for member, role in ("user:boss", "operator"), ("user:operator", "auditor"):
             said("operator", "cluster", "roles", "set", member, role, "--yes")
         export.write_text(said("auditor", "audit", "export"))
@@ -82,7 +91,10 @@ class AfterBackup(unittest.TestCase):
         self.assertEqual(self.roles()[principal("dev2")], ["requester"])
         self.assertEqual(self.roles()[principal("dev1")], ["requester"], "nothing is given")
         self.assertEqual(self.roles()["user:operator"], ["operator"], "or nobody could open it")
-        for member in principal("dev1"), "user:boss", "user:operator":
+        self.assertEqual(self.terms()["user:shorter"], terms["user:shorter"])
+        self.assertLess(self.terms()["user:longer"], terms["user:longer"], "nothing is prolonged")
+        eventually("what has ended meanwhile is over", lambda: self.roles()["user:over"] == ["requester"])
+        for member in principal("dev1"), "user:boss", "user:operator", "user:longer":
             self.assertIn(f"ROLES_CHANGED {member}", told)
         self.assertNotIn("orders", said("operator", "eligibility", "list"))
         self.assertNotIn("partner", said("operator", "issuer", "list"))

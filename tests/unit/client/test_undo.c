@@ -77,6 +77,36 @@ Test(undo, what_others_have_changed_since_is_left_alone_and_so_is_what_they_took
     EXPECT_NOTHING();
 }
 
+/* The member is an auditor, owned by user:boss until this day of 1970. */
+static void sets_term(const char *actor, int64_t time_ms, const char *member, int day)
+{
+    json_t *event =
+        json_pack("{s:i, s:I, s:s, s:s, s:{s:s, s:[s]}, s:{s:s, s:I}}", "revision", ++revision, "time_ms",
+                  (json_int_t)time_ms, "type", "EVENT_ROLES_CHANGED", "actor", actor, "roles", "member", member,
+                  "roles", "auditor", "role_term", "owner", "user:boss", "ends_ms", (json_int_t)(day - 1) * 86400000);
+    undo_add(undo, event);
+    json_decref(event);
+}
+
+Test(undo, roles_come_back_with_their_owner_and_end_and_a_later_end_is_taken_back)
+{
+    sets_term("user:ops", 500, "user:removed", 2);
+    sets_term("user:ops", 500, "user:friend", 3);
+    sets_role("user:thief", 1000, "user:removed", "");
+    sets_term("user:thief", 1001, "user:friend", 300);
+    EXPECT("lapse cluster roles set user:friend auditor --owner user:boss --until 1970-01-03T00:00:00.000Z --yes",
+           "lapse cluster roles set user:removed auditor --owner user:boss --until 1970-01-02T00:00:00.000Z --yes");
+}
+
+Test(undo, the_first_term_of_a_binding_is_nobodys_change_and_hides_none)
+{
+    sets_role("user:ops", 500, "user:old", "auditor");
+    sets_role("user:thief", 1000, "user:friend", "auditor");
+    sets_term("user:thief", 1001, "user:old", 300);
+    sets_term("user:ops", 1002, "user:friend", 300);
+    EXPECT("lapse cluster roles set user:friend --remove");
+}
+
 Test(undo, no_text_of_a_record_reaches_the_shell_unquoted)
 {
     json_t *lock = json_pack("{s:s, s:s, s:s}", "name", "subject:user:dev1", "target", "user:dev1", "reason",
