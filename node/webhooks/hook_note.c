@@ -27,6 +27,7 @@ static const struct {
     [STORE_EVENT_CANCELLED] = {"cancelled requests", "cancelled the request", "of"},
     [STORE_EVENT_LAPSED] = {"requests that nobody decided", "Nobody decided in time about the request", "of",
                             .by_itself = true},
+    [STORE_EVENT_ROLES_CHANGED] = {.plural = "roles that have lapsed"},
     [STORE_EVENT_SWEEP_ENDED] = {.plural = "revocations of many grants"},
     [STORE_EVENT_LOCKED] = {.plural = "locks"},
     [STORE_EVENT_UNLOCKED] = {.plural = "lifted locks"},
@@ -372,6 +373,27 @@ static bool write_hold(struct hook_note *note, const struct hook_event *event)
     return true;
 }
 
+/* Only where no operator has taken the roles away. */
+static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *event)
+{
+    const json_t *term = json_object_get(event->value, "role_term"), *role;
+    bool expired = strcmp(hook_text(term, "ended"), "EXPIRED") == 0;
+    size_t i;
+    if (!expired && strcmp(hook_text(term, "ended"), "NOT_CERTIFIED") != 0)
+        return false;
+    say(note, expired ? "Time ended the roles of " : "Nobody certified the roles of ");
+    name(note, hook_text(term, "member"));
+    say(note, expired ? ": " : ", and they have ended: ");
+    json_array_foreach(json_object_get(term, "roles"), i, role)
+    {
+        say(note, i == 0 ? "" : ", ");
+        name(note, json_string_value(role));
+    }
+    begin_line(note, "Owner");
+    name(note, hook_text(term, "owner"));
+    return true;
+}
+
 static bool write_any(struct hook_note *note, const struct hook_event *event, const char *console)
 {
     switch (event->type) {
@@ -381,6 +403,8 @@ static bool write_any(struct hook_note *note, const struct hook_event *event, co
     case STORE_EVENT_HOLD_OPENED:
     case STORE_EVENT_HOLD_ENDED:
         return write_hold(note, event);
+    case STORE_EVENT_ROLES_CHANGED:
+        return write_lapsed_roles(note, event);
     case STORE_EVENT_SWEEP_ENDED:
         return write_bulk_revocation(note, event);
     case STORE_EVENT_REVIEW_OPENED:

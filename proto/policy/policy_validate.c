@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
+#include "proto/policy/power.h"
 
 /* The place that is being checked. */
 struct site {
@@ -375,6 +376,11 @@ static lapse_result check_place(struct site *site, const struct policy *policy, 
     hider = policy_rule_hidden_by(policy, i);
     if (hider == NULL)
         return lapse_ok();
+    /* No pattern gives a role, so this rule would decide. But all feature levels must refuse the same policies. */
+    for (uint32_t r = 0; r < rule->resources.n && !hider->deny; r++)
+        if (power_role_of(rule->resources.items[r]) != 0)
+            return REFUSE(site, "name", -1, "names a role: put it before rule %.*s, or in a policy of its own",
+                          (int)hider->name.len, (const char *)hider->name.data);
     return REFUSE(site, "name", -1, "never decides: rule %.*s %s all that it could take; remove it or put it first",
                   (int)hider->name.len, (const char *)hider->name.data, hider->deny ? "denies" : "takes");
 }

@@ -264,3 +264,17 @@ Test(hook_chat, a_message_is_never_longer_than_a_chat_takes)
         expect_geq(digest.n_notes, 1);
     }
 }
+
+Test(hook_chat, of_roles_only_the_lapse_is_told)
+{
+#define OF_TERM(more)                                                                                                  \
+    "{\"type\":\"EVENT_ROLES_CHANGED\",\"role_term\":{\"member\":\"user:lead1\",\"roles\":[\"approver\",\"auditor\"]," \
+    "\"owner\":\"user:boss\"" more "}}"
+    add(&bare, OF_TERM(""));
+    add(&bare, OF_TERM(",\"ended\":\"REMOVED\""));
+    add(&bare, OF_TERM(",\"ended\":\"EXPIRED\""));
+    add(&bare, OF_TERM(",\"ended\":\"NOT_CERTIFIED\""));
+    expect_text(&bare, "Time ended the roles of `user:lead1`: `approver`, `auditor`\nOwner: `user:boss`\n\n"
+                       "Nobody certified the roles of `user:lead1`, and they have ended: `approver`, `auditor`\nOwner: "
+                       "`user:boss`");
+}

@@ -444,6 +444,15 @@ Test(policy_validate, a_rule_that_never_decides_is_refused)
     expect_refused(&policy, 1, "name", -1, "rule r denies all");
 }
 
+Test(policy_validate, a_rule_for_a_role_behind_a_pattern_is_told_to_go_first)
+{
+    struct policy_rule all = simple().rules[0], role = all;
+    role.name = S("on-call");
+    role.resources = PATTERNS(S("lapse/roles/operator"));
+    struct policy policy = pair(all, role);
+    expect_refused(&policy, 1, "name", -1, "names a role: put it before rule r");
+}
+
 /* Each of these lets the second rule decide something. */
 Test(policy_validate, a_rule_with_less_demands_or_more_reach_is_not_hidden)
 {
