@@ -91,6 +91,14 @@ static void on_core_closed(void *arg)
     uv_close((uv_handle_t *)&node->reload, NULL);
 }
 
+static void close_core(void *arg)
+{
+    struct node *node = arg;
+    if (core_disk_hangs(node->core))
+        forced_exit("the disk hangs");
+    core_close(node->core, on_core_closed, node);
+}
+
 /* On the core loop: an edge, or the handing over of leadership, is done. */
 static void on_drained(void *arg)
 {
@@ -101,9 +109,7 @@ static void on_drained(void *arg)
     http_close_evaluations(node->http);
     login_port_close(node->login);
     scim_port_close(node->scim);
-    if (core_disk_hangs(node->core))
-        forced_exit("the disk hangs");
-    core_close(node->core, on_core_closed, node);
+    core_record_last_uses(node->core, close_core, node);
 }
 
 static void on_edge_drained_mail(struct mail *mail)

@@ -102,6 +102,15 @@ lapse_result use_source_all(struct lapse_client *client, uint32_t timeout_ms, in
         range->first,
         range->last};
     result = record_source_read(client, timeout_ms, &wanted, &callbacks, unused, error);
+    static const enum lapse_event_type activated = LAPSE_EVENT_ACTIVATED;
+    static const struct lapse_audit_callbacks for_older = {unused_add_older_record, NULL};
+    const int64_t parents_ms = unused_parents_since_ms(unused);
+    const struct lapse_audit_tail_args older = {
+        {.types = &activated, .n_types = 1, .from_ms = parents_ms > range->first_ms ? parents_ms : 0, .to_ms = from_ms},
+        range->first,
+        range->last};
+    if (lapse_is_ok(result) && parents_ms < wanted.filter.from_ms)
+        result = record_source_read(client, timeout_ms, &older, &for_older, unused, error);
     if (lapse_is_ok(result))
         result = read_gaps(client, timeout_ms, range, 0, unused, error);
     record_source_close(&source);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "client/auditor/audit_event.h"
 #include "client/lib/schema.h"
 #include "proto/command/levels.h"
@@ -19,6 +20,7 @@ struct known_grant {
     uint64_t revision;
     int64_t requested_ms, activated_ms, deadline_ms, ended_ms;
     bool is_used; /* or passed on: the grant below it answers for that */
+    bool may_be_passed_on;
 };
 
 struct known_eligibility {
@@ -108,6 +110,27 @@ void unused_add_grant(void *arg, const struct lapse_grant *grant)
     known->activated_ms = grant->activated_ms;
     known->deadline_ms = grant->deadline_ms;
     known->ended_ms = grant->ended_ms;
+    known->may_be_passed_on = grant->delegation_depth > 0 || *grant->rule == '\0';
+}
+
+int64_t unused_parents_since_ms(const struct unused *unused)
+{
+    int64_t since_ms = INT64_MAX;
+    for (const struct known_grant *grant = unused->grants; grant < unused->grants + unused->n_grants; grant++)
+        if (grant->may_be_passed_on && !grant->is_used && grant->activated_ms != 0)
+            since_ms = min_i64(since_ms, grant->activated_ms);
+    return since_ms;
+}
+
+void unused_add_older_record(void *arg, const struct lapse_audit_record *record)
+{
+    struct unused *unused = arg;
+    struct lapse_event event;
+    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, NULL)))
+        return;
+    if (event.grant.activated_ms != 0 && json_object_get(unused->by_id, event.grant.parent) != NULL)
+        grant_of(unused, event.grant.parent)->is_used = true;
+    codec_release(&schema_event, &event);
 }
 
 static void put_eligibility(struct unused *unused, const struct lapse_eligibility *eligibility)

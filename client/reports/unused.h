@@ -32,6 +32,11 @@ void unused_add_event(struct unused *unused, const struct lapse_event *event);
 /* The same from a record; a malformed one is left out. */
 void unused_add_record(void *unused, const struct lapse_audit_record *record);
 void unused_add_grant(void *unused, const struct lapse_grant *grant);
+/* A grant that was passed on is not unused, however long ago that was. Returns when the oldest grant began that has no
+ * use so far and may be a parent; INT64_MAX: there is none. Records from then on that were not added go to
+ * unused_add_older_record, which takes only their grant's parent. */
+int64_t unused_parents_since_ms(const struct unused *unused);
+void unused_add_older_record(void *unused, const struct lapse_audit_record *record);
 /* From the cluster's list, which counts requests. Events about eligibility are left out from then on. */
 void unused_add_eligibility(struct unused *unused, const struct lapse_eligibility *eligibility);
 

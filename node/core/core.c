@@ -660,7 +660,7 @@ void core_reload(struct core *core, const struct config *fresh)
 static void on_step_down(uv_timer_t *timer)
 {
     struct core *core = timer->data;
-    if (!core_uses_are_left(core) && (!core_is_leader(core) || clock_boot_ms() >= core->step_down_until_ms)) {
+    if (!core_is_leader(core) || clock_boot_ms() >= core->step_down_until_ms) {
         CHECK(uv_timer_stop(&core->step_down) == 0);
         core->step_down_done(core->step_down_arg);
     }
@@ -686,7 +686,24 @@ void core_step_down(struct core *core, void (*done)(void *arg), void *arg)
         log_info("handing leadership over");
     else
         core->step_down_until_ms = 0;
+    core_uses_hurry(core);
     CHECK(uv_timer_start(&core->step_down, on_step_down, 0, STEP_DOWN_POLL_MS) == 0);
+}
+
+static void on_last_uses(uv_timer_t *timer)
+{
+    struct core *core = timer->data;
+    if (!core_uses_are_left(core)) {
+        CHECK(uv_timer_stop(&core->step_down) == 0);
+        core->step_down_done(core->step_down_arg);
+    }
+}
+
+void core_record_last_uses(struct core *core, void (*done)(void *arg), void *arg)
+{
+    core->step_down_done = done;
+    core->step_down_arg = arg;
+    CHECK(uv_timer_start(&core->step_down, on_last_uses, 0, STEP_DOWN_POLL_MS) == 0);
 }
 
 static void on_handle_closed(uv_handle_t *handle)

@@ -65,6 +65,9 @@ void core_reload(struct core *core, const struct config *fresh);
 /* Begins the shutdown: calls that wait for a barrier go to other nodes, and so does leadership if this node has it;
  * `done` is called when leadership is handed over, or after an election timeout or two. */
 void core_step_down(struct core *core, void (*done)(void *arg), void *arg);
+/* After that, when no client asks any more: `done` is called when the use of grants at this node is on record, or can't
+ * be recorded, after LIMIT_USE_CLOSE_MS at most. */
+void core_record_last_uses(struct core *core, void (*done)(void *arg), void *arg);
 /* Whether the disk hangs, so that core_close would wait for it. False after a fatal error. */
 bool core_disk_hangs(const struct core *core);
 /* Ends everything; waiting calls are answered with UNAVAILABLE. `closed` is called when the last handle of the core is

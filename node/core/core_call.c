@@ -121,9 +121,11 @@ static void answer_check(struct core_call *call)
     bool found = false;
     enum grant_verdict verdict = store_check(core_call_store(call), &call->check, call->time_ms, &grant, &found);
     bool allowed = verdict == GRANT_ALLOWS;
-    if (allowed)
-        core_uses_count(call, &grant);
-    else
+    if (allowed && !core_uses_count(call, &grant)) {
+        core_call_refuse(call, LAPSE_UNAVAILABLE, "this node is stopping: ask another one");
+        return;
+    }
+    if (!allowed)
         core_refusals_check(call, verdict, found ? &grant : NULL);
     /* The nearest miss may be about another resource. */
     found = found && (call->op == CORE_EVALUATE || core_call_may_see(call, &grant));

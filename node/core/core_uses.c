@@ -22,9 +22,19 @@ struct core_uses {
     struct request_key key;
     int64_t again_ms;
     struct replica_write write;
-    bool is_writing, was_full;
-    int64_t stop_by_ms; /* 0: the node doesn't stop */
+    bool is_writing, was_full, is_hurried;
+    int64_t stop_by_ms; /* 0: it still takes uses */
 };
+
+static struct core_uses *uses_of(struct core *core)
+{
+    if (core->uses == NULL) {
+        core->uses = mem_calloc(1, sizeof *core->uses);
+        core->uses->ledger = use_ledger_new();
+        buf_init(&core->uses->batch, LIMIT_OBJECT_BYTES);
+    }
+    return core->uses;
+}
 
 /* Whoever asks about themselves, or about what they don't guard, wants to know, and lets nobody in. */
 static bool is_at_a_door(const struct core_call *call)
@@ -35,21 +45,19 @@ static bool is_at_a_door(const struct core_call *call)
             store_guards(core_call_store(call), caller, call->check.resource));
 }
 
-void core_uses_count(struct core_call *call, const struct grant *grant)
+bool core_uses_count(struct core_call *call, const struct grant *grant)
 {
     struct core *core = call->core;
-    if (core->closing || store_level(core_call_store(call)) < LEVEL_USE || !is_at_a_door(call))
-        return;
-    if (core->uses == NULL) {
-        core->uses = mem_calloc(1, sizeof *core->uses);
-        core->uses->ledger = use_ledger_new();
-        buf_init(&core->uses->batch, LIMIT_OBJECT_BYTES);
-    }
+    if (store_level(core_call_store(call)) < LEVEL_USE || !is_at_a_door(call))
+        return true;
+    if (core->closing || uses_of(core)->stop_by_ms != 0)
+        return false;
     if (!use_ledger_add(core->uses->ledger, grant->id, 1, call->time_ms, call->time_ms) && !core->uses->was_full) {
         core->uses->was_full = true;
         log_warn("too many grants are in use at this node: some use is not recorded",
                  LOG_U64("limit", LIMIT_USE_LEDGER));
     }
+    return true;
 }
 
 void core_uses_event(struct core *core, const struct store_event *event)
@@ -72,7 +80,7 @@ static void make_batch(struct core_uses *uses, int64_t now_ms)
 {
     struct buf taken;
     buf_init(&taken, LIMIT_OBJECT_BYTES);
-    if (use_ledger_take(uses->ledger, uses->stop_by_ms != 0 ? INT64_MAX : now_ms, &taken) > 0) {
+    if (use_ledger_take(uses->ledger, uses->is_hurried ? INT64_MAX : now_ms, &taken) > 0) {
         struct wire_writer writer = wire_writer(&uses->batch);
         use_batch_write(&writer, &(struct use_batch){.sequence = 1, .uses = buf_slice(&taken)});
         CHECK(!writer.failed && RAND_bytes(uses->key.bytes, sizeof uses->key.bytes) == 1);
@@ -100,11 +108,15 @@ void core_uses_housekeep(struct core *core)
     replica_write(core->replica, &uses->write, &command, WRITE_MS);
 }
 
+void core_uses_hurry(struct core *core)
+{
+    uses_of(core)->is_hurried = true;
+    core_uses_housekeep(core);
+}
+
 bool core_uses_are_left(struct core *core)
 {
-    struct core_uses *uses = core->uses;
-    if (uses == NULL)
-        return false;
+    struct core_uses *uses = uses_of(core);
     if (uses->stop_by_ms == 0)
         uses->stop_by_ms = clock_boot_ms() + LIMIT_USE_CLOSE_MS;
     core_uses_housekeep(core);

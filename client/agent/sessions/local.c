@@ -129,6 +129,9 @@ static void begin_session(struct local_client *client, const struct local_reques
         refuse(client, request, answer, &error);
         return;
     }
+    /* The account check has counted its own grant, which may have ended since, or been followed by a newer one. */
+    if (request->question.is_repeated && strcmp(answer->decision.grant, request->grant) != 0)
+        lapse_guard_record_use(client->local->sessions.guard, answer->decision.grant);
     answer->permit = answer->decision.permit = true;
     answer->reason = "ALLOWS";
     say(client, local_answer_begun(answer, begun.id, begun.has_cgroup));

@@ -3,10 +3,14 @@
 campaigns begin with what was never used, and say "never" only where it is known. PAM, proxy and provisioner have a case each in their own files."""
 
 import concurrent.futures
+import contextlib
+import http.client
 import json
 import pathlib
 import shlex
 import signal
+import socket
+import ssl
 import sys
 import unittest
 
@@ -30,6 +34,9 @@ scope = {id}/*
 lease-ms = 5000
 [http]
 listen = 127.0.0.1:{port}
+[local]
+listen = unix:{dir}/{id}.sock
+state = {dir}/{id}.sessions
 [map tokens]
 match.path = /api/*
 token = ${{header:Authorization}}
@@ -51,7 +58,8 @@ rules:
   - name: others
     requesters: ["*"]
     subjects: ["*"]
-    resources: ["web/*", "killed/*", "node/*", "batch/*", "old/*"]
+    resources: ["web/*", "killed/*", "node/*", "batch/*", "old/*", "family/*", "login/*"]
+    delegation: {depth: 1}
 """
 
 
@@ -93,7 +101,7 @@ class Use(unittest.TestCase):
         certificate, key, ca = self.cluster.pki.files("proxy1")
         config = self.dir / f"{name}.conf"
         config.write_text(AGENT.format(endpoints=",".join(node.endpoint for node in self.cluster.nodes), certificate=certificate, key=key, authorities=ca,
-                                       id=name, port=port))
+                                       id=name, port=port, dir=self.dir))
         site = shipped("dist/nginx/lapse.conf", {"unix:/run/lapse-agent/http.sock": f"127.0.0.1:{port}", "127.0.0.1:8080": f"127.0.0.1:{site_port}",
                                                  "127.0.0.1:8081": f"127.0.0.1:{self.application.server_port}", "/etc/nginx/users": str(self.dir / "users")})
         agent = Process(name, self.dir, LAPSE, "agent", "--config", config).start()
@@ -126,11 +134,12 @@ class Use(unittest.TestCase):
         commands = documents.commands(documents.block("docs/lifecycle.md", words))
         return "".join(self.cluster.said("auditor", *shlex.split(command.replace("$GRANT", grant))[1:]) for command in commands)
 
-    def review(self, below):
-        return [found for found in map(json.loads, self.cluster.said("auditor", "review", "--output", "json").splitlines()) if found["what"].startswith(below)]
+    def review(self, below, *flags):
+        lines = self.cluster.said("auditor", "review", "--output", "json", *flags).splitlines()
+        return [found for found in map(json.loads, lines) if found["what"].startswith(below)]
 
-    def verdicts(self, below):
-        return [(found["finding"], found["grant"] or found["eligibility"]) for found in self.review(below) if "grant" in found]
+    def verdicts(self, below, *flags):
+        return [(found["finding"], found["grant"] or found["eligibility"]) for found in self.review(below, *flags) if "grant" in found]
 
     def test_n_requests_through_nginx_are_n_uses_also_before_a_revocation_a_new_leader_and_a_stop(self):
         agent = self.agent("web")
@@ -229,6 +238,34 @@ class Use(unittest.TestCase):
         agent.stop()
         self.assertEqual([self.times_used(grant) for grant in (by_token, asked.id, counted)], [1, 2, 2])
 
+    def test_a_session_under_another_grant_than_its_account_check_is_a_use_of_that_one(self):
+        agent = self.agent("login")
+        question = {"subject": "user:dev1", "resource": "login/host", "action": "read"}
+        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as local:
+            def ask(**more):
+                local.send(json.dumps({**question, **more}).encode())
+                return json.loads(local.recv(4096))
+
+            local.connect(str(self.dir / "login.sock"))
+            checked = self.grant("login/host")
+            eventually("the account check passes", lambda: ask(op="check")["permit"])
+            self.cluster.grants("operator", "Revoke", grant_id=checked, reason="enough", wait=1)
+            other = self.grant("login/host")
+            eventually("the session begins", lambda: ask(op="session_begin", grant=checked, end_processes=False)["permit"])
+        agent.stop()
+        self.assertEqual([self.times_used(checked), self.times_used(other)], [1, 1])
+
+    def test_a_grant_that_was_passed_on_before_the_period_of_a_review_is_not_called_unused(self):
+        parent, planted = self.grant("family/passed"), self.grant("family/planted")
+        child = self.grant("family/passed", parent=parent)
+        ended_ms = self.cluster.grants("dev1", "Complete", grant_id=child).grant.ended_ms
+
+        def is_long_ago():
+            return self.cluster.request_active(subject="user:dev1", resource="old/later", actions=["read"]).activated_ms > ended_ms + 1500
+
+        eventually("the child's end lies before the period", is_long_ago, pause_s=0.5)
+        self.assertEqual(self.verdicts("family/", "--since", "1s"), [("NEVER_USED", planted)])
+
     def evaluate(self, port, resource, **context):
         question = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "page", "id": resource}, "action": {"name": "read"}, "context": context}
         return json.loads(fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(question))[2])["decision"]
@@ -244,6 +281,27 @@ class Use(unittest.TestCase):
         node.start()
         self.cluster.wait_ready()
         self.assertEqual({point: there["count"] for point, there in self.use(grant)["points"].items()}, {f"node {node.id}": 3})
+
+    def test_a_node_that_is_stopped_records_what_it_permits_up_to_its_last_answer(self):
+        grant, node = self.grant("batch/stop"), self.cluster.followers()[0]
+        eventually("the node has it", lambda: self.evaluate(node.http_port, "batch/stop"))
+        permitted = 1
+        certificate, key, ca = self.cluster.pki.files("dev1")
+        tls = ssl.create_default_context(cafile=ca)
+        tls.check_hostname = False
+        tls.load_cert_chain(certificate, key)
+        tls.set_alpn_protocols(["h2"])
+        with tls.wrap_socket(socket.create_connection((node.host, node.client_port))) as silent:  # the node waits for this client
+            silent.send(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+            silent.recv(1)
+            node.process.send_signal(signal.SIGTERM)
+            with contextlib.suppress(ValueError, KeyError, http.client.HTTPException):  # no decision any more
+                while True:
+                    permitted += self.evaluate(node.http_port, "batch/stop")
+            node.wait_exit()
+        node.start()
+        self.cluster.wait_ready()
+        self.assertIn(self.times_used(grant) - permitted, (0, 1), "only its last answer may have been lost on the way")
 
     def test_a_batch_counts_once_at_any_node_and_only_in_its_points_scope(self):
         own, foreign = self.grant("batch/own/x"), self.grant("batch/foreign")
