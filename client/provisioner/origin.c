@@ -30,7 +30,7 @@ static bool allowed(const struct provisioner_database *database, const struct la
 }
 
 /* All grants of the subject, until one is found. */
-static lapse_result look_through(struct lapse_client *client, const struct provisioner_database *database,
+static lapse_result look_through(const struct origin *origin, const struct provisioner_database *database,
                                  const char *subject, const struct server_access *at, bool *is_a_grant,
                                  struct lapse_error *error)
 {
@@ -40,11 +40,11 @@ static lapse_result look_through(struct lapse_client *client, const struct provi
     while (more && !found && lapse_is_ok(result)) {
         const struct lapse_list_args args = {.filter = {.subject = subject}, .page_size = PAGE, .page_token = token};
         struct lapse_grant_list list;
-        result = lapse_list(client, &args, ASK_MS, &list, error);
+        result = lapse_list(origin->client, &args, ASK_MS, &list, error);
         if (!lapse_is_ok(result))
             break;
         for (size_t i = 0; i < list.n_grants && !found; i++)
-            found = allowed(database, &list.grants[i], at);
+            found = (!origin->only_active || list.grants[i].state == LAPSE_STATE_ACTIVE) && allowed(database, &list.grants[i], at);
         free(token);
         token = mem_strdup(list.next_page_token);
         more = *token != '\0';
@@ -68,7 +68,7 @@ lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_d
     }
     if (origin->client == NULL)
         result = lapse_client_new(&options, &origin->client, error);
-    return lapse_is_ok(result) ? look_through(origin->client, database, subject, found, is_a_grant, error) : result;
+    return lapse_is_ok(result) ? look_through(origin, database, subject, found, is_a_grant, error) : result;
 }
 
 void origin_close(struct origin *origin)

@@ -5,9 +5,10 @@
 
 #include "client/provisioner/server.h"
 
-/* How the cluster is asked. Zeroed, but for `point`. */
+/* How the cluster is asked. Zeroed, but for the first two. */
 struct origin {
     const struct point_config *point;
+    bool only_active;            /* grants that have ended don't count */
     struct lapse_client *client; /* NULL: none */
 };
 

@@ -9,7 +9,8 @@
 
 #define BY_HAND_MAX (512u * 1024)
 
-/* Who has one of Lapse's roles at MariaDB from somebody else: all from whom the provisioner wouldn't take it away. */
+/* Who has one of Lapse's roles at MariaDB from somebody else. A server that was started again has lost the provisioner's
+ * traces; then an active grant explains a role. One that has ended doesn't: a role that was known to be somebody else's stays. */
 struct by_hand {
     const struct provisioner_database *database;
     struct origin origin;
@@ -34,7 +35,7 @@ static lapse_result look_at_mariadb(const struct provisioner_database *database,
                                     const struct standing_own *own, struct findings *findings,
                                     struct lapse_error *error)
 {
-    struct by_hand by_hand = {.database = database, .origin = {.point = point}, .result = lapse_ok()};
+    struct by_hand by_hand = {.database = database, .origin = {.point = point, .only_active = true}, .result = lapse_ok()};
     struct server *server = server_mariadb.open(database, NULL);
     MYSQL *connection = NULL;
     buf_init(&by_hand.list, BY_HAND_MAX);

@@ -41,14 +41,22 @@ static const char *const statement[] = {
     "    'mysql.columns_priv', 'mysql.procs_priv', 'mysql.proxies_priv', 'performance_schema.threads', 'lapse.accounts')"
     "    OR t.what = 'column' AND t.Db = 'mysql' AND t.name NOT IN ('user.Password', 'user.authentication_string') AND t.Table_name IN ('user', 'event', 'proc')))),"
     /* Many of a kind are one finding, so that one application doesn't fill the list. */
-    "counted AS (SELECT *, COUNT(*) OVER (PARTITION BY User, Host, Db, what, rights) AS n FROM on_tables),",
+    "counted AS (SELECT *, COUNT(*) OVER (PARTITION BY User, Host, Db, what, rights) AS n FROM on_tables),"
+    /* What is written there becomes a right at the server's next start. */
+    "writes_rights AS (SELECT User, Host FROM accounts WHERE access & (1 << 1 | 1 << 2)"
+    "  UNION SELECT User, Host FROM mysql.db WHERE 'mysql' LIKE Db AND 'Y' IN (Insert_priv, Update_priv)"
+    "  UNION SELECT User, Host FROM on_tables WHERE Db = 'mysql' AND rights RLIKE 'Insert|Update'"
+    "    AND Table_name IN ('global_priv', 'user', 'db', 'tables_priv', 'columns_priv', 'procs_priv', 'proxies_priv', 'roles_mapping', 'proc', 'event')),"
+    "mighty AS (SELECT User, Host FROM accounts WHERE access & " POWERS " UNION SELECT * FROM writes_rights),",
 
     "held(kind, User, Host, detail) AS ("
     "  SELECT 1, User, Host, CAST(CONCAT('has ', REPLACE(MAKE_SET(access & " POWERS ", " GLOBAL_RIGHTS "), ',', ', ')) AS BINARY) FROM accounts WHERE access & " POWERS
     "  UNION SELECT 6, User, Host, CONCAT(REPLACE(MAKE_SET(access & ~" POWERS ", " GLOBAL_RIGHTS "), ',', ', '), ' on all databases') FROM accounts WHERE access & ~" POWERS
-    "  UNION SELECT 3, User, Host, CONCAT('is a member of ', Role, IF(via <> Role, CONCAT(' through ', via), ''), IF(admin, ' WITH ADMIN OPTION', ''))"
+    "  UNION SELECT 1, User, Host, 'may change the tables of rights in the database mysql' FROM writes_rights"
+    "  UNION SELECT IF((Role, '') IN (SELECT * FROM mighty), 1, 3), User, Host, CONCAT('is a member of ', Role, IF(via <> Role, CONCAT(' through ', via), ''), IF(admin, ' WITH ADMIN OPTION', ''))"
     "    FROM has WHERE HEX(Role) <> @people OR admin"
-    "  UNION SELECT 3, User, Host, CONCAT('may log in as ', IF(Proxied_user = '', 'anybody', CONCAT(Proxied_user, '@', Proxied_host)), ' by PROXY') FROM mysql.proxies_priv",
+    "  UNION SELECT IF(Proxied_user = '' OR Proxied_user IN (SELECT User FROM mighty), 1, 3), User, Host,"
+    "    CONCAT('may log in as ', IF(Proxied_user = '', 'anybody', CONCAT(Proxied_user, '@', Proxied_host)), ' by PROXY') FROM mysql.proxies_priv",
 
     "  UNION SELECT 6, User, Host, CONCAT(CONCAT_WS(', ', " IF_HAS("Select", "SELECT") "," IF_HAS("Insert", "INSERT") "," IF_HAS("Update", "UPDATE") ","
          IF_HAS("Delete", "DELETE") "," IF_HAS("Create", "CREATE") "," IF_HAS("Drop", "DROP") "," IF_HAS("Grant", "GRANT OPTION") ","

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/check.h"
+#include "base/log_queue.h"
 #include "base/minmax.h"
 #include "base/thread.h"
 #include "client/standing/scan.h"
@@ -29,6 +31,7 @@ struct scanner {
     struct copy *next; /* settings that the thread hasn't taken yet */
     bool stops;
     bool has_counts, is_complete;
+    bool is_too_early;                 /* the cluster keeps no lists yet: nothing is wrong, and nothing can be complete */
     uint32_t counts[FINDING_KINDS][2]; /* of the last scan that could look; [1]: expected */
 };
 
@@ -57,6 +60,8 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
         memcpy(scanner->counts, counts, sizeof counts);
     scanner->has_counts = scanner->has_counts || scan.has_looked;
     scanner->is_complete = *problem == '\0';
+    /* Below the feature level, and at a node of an older release. */
+    scanner->is_too_early = result.code == LAPSE_FAILED_PRECONDITION || result.code == LAPSE_UNIMPLEMENTED;
     pthread_mutex_unlock(&scanner->lock);
     if (*problem != '\0' && strcmp(problem, *logged) != 0)
         log_warn("the list of standing access is incomplete", LOG_STR("database", (const char *)target->database),
@@ -140,6 +145,15 @@ struct scanner *scanner_start(struct standing_target target)
     return scanner;
 }
 
+/* It runs first of what exit(3) calls. The rest would free what a scan still uses, such as OpenSSL's tables. */
+static void leave_at_once(int status, void *arg)
+{
+    (void)arg;
+    log_queue_end();
+    (void)fflush(NULL);
+    _exit(status);
+}
+
 void scanners_stop(struct scanner *const *scanners, uint32_t n)
 {
     const struct timespec until = from_now(CLOCK_REALTIME, 1000);
@@ -152,7 +166,7 @@ void scanners_stop(struct scanner *const *scanners, uint32_t n)
         pthread_cond_signal(&scanner->wake);
         pthread_mutex_unlock(&scanner->lock);
         if (pthread_timedjoin_np(scanner->thread, NULL, &until) != 0) {
-            CHECK(pthread_detach(scanner->thread) == 0);
+            CHECK(pthread_detach(scanner->thread) == 0 && on_exit(leave_at_once, NULL) == 0);
             continue;
         }
         free(scanner->next);
@@ -169,7 +183,8 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
         if (scanners[i] == NULL)
             continue;
         pthread_mutex_lock(&scanners[i]->lock);
-        exposition_sample(page, "lapse_agent_standing_complete", scanners[i]->label, scanners[i]->is_complete);
+        if (!scanners[i]->is_too_early)
+            exposition_sample(page, "lapse_agent_standing_complete", scanners[i]->label, scanners[i]->is_complete);
         pthread_mutex_unlock(&scanners[i]->lock);
     }
     exposition_metric(page, "lapse_agent_standing_findings", "gauge",

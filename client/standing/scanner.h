@@ -35,7 +35,8 @@ struct scanner;
 struct scanner *scanner_start(struct standing_target target);
 /* Goes on with these settings of the same database, and scans at once. Doesn't wait. Accepts NULL. */
 void scanner_update(struct scanner *scanner, struct standing_target target);
-/* Before the process ends. Waits a second at most for all: a scan that hangs is left behind. Any may be NULL. */
+/* Before the process ends. Waits a second at most for all: a scan that hangs is left behind, and exit(3) then
+ * skips the libraries' clean-up. Any may be NULL. */
 void scanners_stop(struct scanner *const *scanners, uint32_t n);
 /* Any thread. Any may be NULL. */
 void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct exposition *page);

@@ -122,8 +122,10 @@ role.write = orders_write
 
     def test_the_connection_that_keeps_locks_holds_up_nobody_and_goes_with_the_last_role(self):
         keeps = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'lapse provisioner' AND state = 'idle in transaction' AND backend_xmin IS NULL"
+        self.server.sql("ALTER ROLE lapse_provisioner SET idle_in_transaction_session_timeout = 500; ALTER ROLE lapse_provisioner SET default_transaction_isolation = serializable")
+        self.addCleanup(self.server.sql, "ALTER ROLE lapse_provisioner RESET ALL")
         grant = self.grant()
-        eventually("it keeps them, without a snapshot", lambda: self.server.sql(keeps) == "1")
+        eventually("it keeps them, without a snapshot", lambda: self.server.sql(keeps + " AND xact_start < now() - interval '1.5 s'") == "1", pause_s=0.2)
         self.server.sql("vacuum full pg_authid")
         self.revoke(grant)
         eventually("it has gone", lambda: self.server.sql(keeps) == "0")

@@ -199,6 +199,8 @@ class AttackTest(ProxyCase):
         for sql in ("vacuum full pg_authid", "reindex table pg_auth_members", "vacuum full pg_database"):
             self.server.sql(sql)
         self.assertEqual(session.ask("select 1"), "1")
+        eventually("the watchdog keeps its locks, and holds no vacuum back", lambda: self.server.sql(
+            "select bool_and(backend_xmin is null) from pg_stat_activity where application_name = 'lapse proxy: watchdog' and state = 'idle in transaction'") == "t")
 
     def test_G5_a_role_of_after_a_reload_is_ended_too(self):
         self.server.sql("create role \"orders-Report\" login valid until '1970-01-01'")

@@ -177,6 +177,33 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         self.assertNotRegex("".join(shown) + report() + self.point.log(), "[\x1b\u202e]")
         self.assertIn("&lt;b&gt;", report("--format", "html"))
 
+    def test_other_ways_to_the_data_and_to_a_superusers_power_are_found(self):
+        self.provisioner()
+        self.sql("GRANT CREATE ON SCHEMA public TO orders_read; GRANT USAGE ON SCHEMA public TO PUBLIC; GRANT CONNECT ON DATABASE orders TO dev1; INSERT INTO orders VALUES (7)")
+        # The server asks whether an aggregate's owner may run its function, not whether the caller may.
+        self.sql("""SET ROLE orders_read; CREATE FUNCTION peek(int) RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT max(id) FROM public.orders';
+                    REVOKE ALL ON FUNCTION peek FROM PUBLIC; CREATE AGGREGATE total(*) (SFUNC = peek, STYPE = int)""")
+        self.assertEqual(self.server.psql("dev1", "SELECT total(*)", "orders").stdout.strip(), "7")
+        self.sql("""CREATE ROLE boss SUPERUSER; GRANT boss, pg_execute_server_program TO app; CREATE FOREIGN DATA WRAPPER files; GRANT USAGE ON FOREIGN DATA WRAPPER files TO dev1;
+                    CREATE FUNCTION any_file(text) RETURNS text LANGUAGE internal AS 'pg_read_file_all'; CREATE TYPE span AS RANGE (subtype = int); CREATE EXTENSION citext""")
+        wanted = {"login dev1 may log in", "owner orders_read owns SECURITY DEFINER routine public.peek(integer)", "superuser boss is a superuser",
+                  "superuser app is a member of boss (a superuser)", "superuser app is a member of pg_execute_server_program",
+                  "right dev1 USAGE on foreign data wrapper files", "right PUBLIC EXECUTE on untrusted routine public.any_file(text)"}
+        if int(self.sql("SHOW server_version_num")) >= 150000:
+            self.sql("GRANT ALTER SYSTEM ON PARAMETER archive_command TO app; GRANT SET ON PARAMETER lo_compat_privileges TO dev1")
+            wanted |= {"superuser app has ALTER SYSTEM on parameter archive_command", "superuser dev1 has SET on parameter lo_compat_privileges"}
+        self.lists(wanted)
+
+    def test_without_a_change_it_reports_before_its_hour_is_over(self):
+        self.provisioner("standing-every-ms = 3599900\n")  # so the next scan would be too late
+        self.lists([])
+        first = scan_of(self.resource)
+        def is_newer():
+            self.point.send(signal.SIGHUP)
+            return scan_of(self.resource).complete_ms > first.complete_ms
+        eventually("it says that it is still so", is_newer, pause_s=0.2)
+        self.assertEqual((first.every_ms, scan_of(self.resource).first_ms), (3600_000, first.first_ms))
+
     def test_who_has_left_is_named_and_first_seen_survives_restarts(self):
         self.sql("CREATE ROLE p_gone LOGIN; CREATE ROLE p_held LOGIN; CREATE ROLE p_cleaned; CREATE ROLE p_stays LOGIN; CREATE ROLE held LOGIN")
         self.provisioner("user = p_${name}\nstanding-every-ms = 200\n")
@@ -216,12 +243,14 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
             try:
                 cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "enforced")
                 self.assertEqual(self.server.backends("dev1"), [])
+                self.assertIn('lapse_agent_standing_complete{database="orders"} 0', self.metrics())
+                self.assertEqual(self.point.stop(), 0, "nor the end of the process")
             finally:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGCONT)
             self.assertEqual(lines(self.resource), {"superuser boss is a superuser"})
             self.assertRegex(reported(self.resource)["summary"], "^NOT KNOWN: could not look")
-            self.assertIn('lapse_agent_standing_complete{database="orders"} 0', self.metrics())
+        self.point.start().wait_settled(2)
         self.lists({"superuser boss is a superuser"})
 
     def test_a_list_that_is_too_long_says_so_and_keeps_the_most_urgent(self):
@@ -292,6 +321,21 @@ class OnMariadb(WithAPoint):
                         "right frozen DELETE on table orders.orders", "right frozen UPDATE on column orders.orders.state", "right frozen EXECUTE on routine orders.pay",
                         "membership frozen may log in as app@% by PROXY", "right lapse_provisioner SELECT on table orders.orders"))})
         self.assertEqual(server.sql(catalogs), before, "nothing is taken away")
+
+        # `expected` doesn't cover these.
+        found = {line for line in lines(self.resource) if "PROXY" not in line}
+        server.sql("REVOKE PROXY ON app FROM frozen; CREATE ROLE dba; GRANT SUPER ON *.* TO dba; GRANT dba TO app; GRANT PROXY ON boss TO app; GRANT UPDATE ON `my%`.* TO app; REVOKE dba FROM root@localhost")
+        found |= {"superuser dba has SUPER", *(f"superuser app {what} (from host %)" for what in (
+            "is a member of dba", "may log in as boss@% by PROXY", "may change the tables of rights in the database mysql"))}
+        self.lists(found)
+
+        # A role by hand stays on the list when its person has had a grant, and the server has forgotten what is from here.
+        grant = cluster.request_active(resource=self.resource, actions=["read"], subject="user:by_hand")
+        cluster.lapse("operator", "revoke", grant.id, "--reason", "over", "--until", "committed")
+        eventually("a second has passed", lambda: int(server.sql("SELECT UNIX_TIMESTAMP()")) * 1000 > grant.activated_ms + 1000)
+        server.restart()
+        server.sql("DROP USER files")
+        self.lists({line for line in found if " files " not in line})
 
 
 class AtTheCluster(unittest.TestCase):

@@ -45,6 +45,11 @@ class Mariadb:
             self.__exit__(*sys.exc_info())
             raise
 
+    def restart(self):
+        self.process.terminate()
+        self.process.wait(harness.PATIENCE_S)
+        self.__enter__()
+
     def _answers(self):
         assert self.process.poll() is None, f"MariaDB exited {self.process.returncode}:\n{self.log_path.read_text()}"
         return self.query("root", "SELECT 1").returncode == 0
