@@ -6,5 +6,6 @@ const char pg_locks_no_timeout[] =
 
 const char pg_locks_take[] = "select from pg_roles, pg_auth_members, pg_database limit 0";
 
-const char pg_locks_in_the_way[] = "select pid from pg_locks where not granted and database = 0"
-                                   " and pg_backend_pid() = any(pg_blocking_pids(pid)) limit 1";
+const char pg_locks_in_the_way[] =
+    "select pid from pg_locks where not granted and (database = 0 or locktype = 'virtualxid')"
+    " and pg_backend_pid() = any(pg_blocking_pids(pid)) limit 1";

@@ -6,10 +6,12 @@
 
 /* Before the transaction: no time limit ends it. */
 extern const char pg_locks_no_timeout[];
-/* In it: takes them. It holds nothing else: between statements it has no snapshot. */
+/* In it: takes them. It holds nothing else, unless its last statement went by the extended protocol: that one's snapshot
+ * stays until the next. */
 extern const char pg_locks_take[];
 /* A row when somebody waits for them. VACUUM FULL and REINDEX want these tables for themselves, and whoever logs in would
- * wait behind them: ask every PG_LOCKS_GIVE_WAY_MS, and let go for a moment. People can do neither. */
+ * wait behind them; CREATE INDEX CONCURRENTLY waits for the end of each transaction that it has met in a statement. So ask every
+ * PG_LOCKS_GIVE_WAY_MS, and begin a new one. */
 extern const char pg_locks_in_the_way[];
 #define PG_LOCKS_GIVE_WAY_MS 1000
 

@@ -44,7 +44,8 @@ static lapse_result look_through(const struct origin *origin, const struct provi
         if (!lapse_is_ok(result))
             break;
         for (size_t i = 0; i < list.n_grants && !found; i++)
-            found = (!origin->only_active || list.grants[i].state == LAPSE_STATE_ACTIVE) && allowed(database, &list.grants[i], at);
+            found = (!origin->only_active || list.grants[i].state == LAPSE_STATE_ACTIVE) &&
+                    allowed(database, &list.grants[i], at);
         free(token);
         token = mem_strdup(list.next_page_token);
         more = *token != '\0';

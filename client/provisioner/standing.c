@@ -35,7 +35,8 @@ static lapse_result look_at_mariadb(const struct provisioner_database *database,
                                     const struct standing_own *own, struct findings *findings,
                                     struct lapse_error *error)
 {
-    struct by_hand by_hand = {.database = database, .origin = {.point = point, .only_active = true}, .result = lapse_ok()};
+    struct by_hand by_hand = {
+        .database = database, .origin = {.point = point, .only_active = true}, .result = lapse_ok()};
     struct server *server = server_mariadb.open(database, NULL);
     MYSQL *connection = NULL;
     buf_init(&by_hand.list, BY_HAND_MAX);

@@ -73,6 +73,8 @@ void places_give_way(struct places *places)
         if (place_ask(place, pg_locks_in_the_way, NULL, 0, pid, sizeof pid, &error) &&
             (pid[0] != '\0' || !place->keeps_locks))
             renew_locks(place);
+        if (place->connection != NULL)
+            PQclear(PQexec(place->connection, "select")); /* by the simple protocol, which lets the snapshot go */
     }
 }
 

@@ -126,8 +126,8 @@ lapse_result standing_scan_postgresql(PGconn *connection, const struct standing_
         return result;
     const char *parameters = PQserverVersion(connection) >= 150000 ? "SELECT parname, paracl FROM pg_parameter_acl"
                                                                    : "SELECT '', NULL::aclitem[]";
-    const int len = snprintf(sql, sizeof sql, "WITH RECURSIVE parameters(parname, paracl) AS (%s), %s%s%s%s", parameters,
-                             statement[0], statement[1], statement[2], statement[3]);
+    const int len = snprintf(sql, sizeof sql, "WITH RECURSIVE parameters(parname, paracl) AS (%s), %s%s%s%s",
+                             parameters, statement[0], statement[1], statement[2], statement[3]);
     CHECK(len > 0 && (size_t)len < sizeof sql);
     (void)snprintf(most, sizeof most, "%u", FINDINGS_ROWS_MAX + 1);
     const char *const values[] = {roles, own->gives_roles ? "t" : "f", own->switches_logins ? "t" : "f", own->people,

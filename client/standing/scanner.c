@@ -31,7 +31,7 @@ struct scanner {
     struct copy *next; /* settings that the thread hasn't taken yet */
     bool stops;
     bool has_counts, is_complete;
-    bool is_too_early;                 /* the cluster keeps no lists yet: nothing is wrong, and nothing can be complete */
+    bool is_too_early; /* the cluster keeps no lists yet: nothing is wrong, and nothing can be complete */
     uint32_t counts[FINDING_KINDS][2]; /* of the last scan that could look; [1]: expected */
 };
 

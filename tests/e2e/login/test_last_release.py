@@ -12,7 +12,9 @@ import unittest
 
 from login_cluster import Issuer, LoginCluster, Person  # first: it finds the others
 
-from harness import LAPSED, eventually, run, spiffe_id
+from harness import LAPSED, eventually, free_ports, run, spiffe_id
+from provisioner import Provisioner
+from proxies import fetch
 
 OLD = pathlib.Path(os.environ["LAPSE_OLD_LAPSED"])
 HAS_LOGINS = os.environ["LAPSE_OLD_RELEASE"] != "v0.2.0"
@@ -106,6 +108,22 @@ class LastRelease(unittest.TestCase):
                     thieves += 1
                     self.assertIn("another key", Person(cluster, f"thief{thieves}").log_in("--token-file", "-", input=shown, port=port, code=2))
 
+    def test_no_alert_about_standing_access_until_the_cluster_can_keep_it(self):
+        cluster, (port,) = self.cluster, free_ports(1)
+        point = Provisioner(cluster, "orders", f"[metrics]\nlisten = 127.0.0.1:{port}\n[database orders]\nkind = postgresql\nresource = db/orders\n"
+                            f"server = host={cluster.dir}\nrole.read = orders_read\nstanding-every-ms = 200\n").start()
+        self.addCleanup(point.stop)
+        eventually("it has tried", lambda: "standing access is incomplete" in point.log() and "deciding" in point.log())
+
+        def alerts():
+            return 'lapse_agent_standing_complete{database="orders"} 0' in fetch(port, "/metrics")[2]
+        eventually("none with the old release", lambda: not alerts())
+        for node in cluster.nodes:
+            self.restart(node, LAPSED)
+        eventually("none at the old level", lambda: not alerts())
+        eventually("the level is raised", lambda: cluster.lapse("operator", "cluster", "upgrade", code=None).returncode == 0)
+        eventually("now it counts that there is no such server", alerts)
+
     @unittest.skipIf(HAS_LOGINS, "that release has them")
     def test_logins_begin_when_the_feature_level_is_raised(self):
         cluster = self.cluster
@@ -119,7 +137,7 @@ class LastRelease(unittest.TestCase):
         self.assertIn("node 1", cluster.lapse("operator", "cluster", "upgrade", code=NOT_YET).stdout)
         self.restart(cluster.nodes[0], LAPSED)
         cluster.said("operator", "cluster", "upgrade")
-        eventually("all are at the newest level", lambda: [cluster.status(node).level for node in cluster.nodes] == [3] * 3)
+        eventually("all are at the newest level", lambda: [cluster.status(node).level for node in cluster.nodes] == [4] * 3)
         cluster.said("operator", "issuer", "apply", self.file)
         self.assertIn("Groups: group:dba", Person(cluster, "dba1").log_in())
         self.assertIn("user:dba1", cluster.said("operator", "logins"))
