@@ -33,12 +33,12 @@ static bool awaits_login(const struct store *store, struct slice name)
 }
 
 /* Somebody is in a group while any of their accounts says so. Unknown groups are not left (0053); but who has no account
- * any more has left those that it told. */
+ * any more has left those that it told, and groups for which several accounts together have no room uphold nothing. */
 static struct principal as_known(const struct store *store, struct slice name, struct login *room)
 {
     struct principal principal = {name, groups_not_left(store, name, room)};
     principal.groups.past = 0;
-    principal.groups.unknown = principal.groups.unknown && awaits_login(store, name);
+    principal.groups.unknown = principal.groups.unknown && principal.groups.n == 0 && awaits_login(store, name);
     return principal;
 }
 
@@ -116,7 +116,7 @@ static lapse_result check_login(struct apply *apply, const struct grant *terms, 
     grant.requester = apply->command->principal;
     grant.requested_ms = apply->now_ms;
     grant.basis.outlives = false;
-    if (!basis_is_lost(apply->store, &grant, apply->now_ms, BASIS_ROLE, &loss))
+    if (!basis_is_lost(apply->store, &grant, apply->now_ms, BASIS_ROLE, &loss, &(struct basis_cost){0}))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "this login's groups are out of date: %.150s; log in again (lapse login)", loss.reason);
@@ -154,8 +154,7 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
 
 /* --- later -------------------------------------------------------------------------------------------------------- */
 
-/* A name that is too long for a hold is replaced by its hash. */
-static void name_cause(struct basis_loss *loss, const char *kind, struct slice name)
+void basis_name_cause(struct basis_loss *loss, const char *kind, struct slice name)
 {
     if (strlen(kind) + name.len <= LIMIT_HOLD_NAME)
         (void)snprintf(loss->cause, sizeof loss->cause, "%s%.*s", kind, WHOLE(name));
@@ -172,7 +171,7 @@ static void lose_group(struct basis_loss *loss, const struct principal *principa
     if (principal->groups.n == 0)
         strcpy(loss->cause, "no-groups");
     else
-        name_cause(loss, GROUP_PREFIX, slice_of(group.data + prefix, group.len - prefix));
+        basis_name_cause(loss, GROUP_PREFIX, slice_of(group.data + prefix, group.len - prefix));
     (void)snprintf(loss->reason, sizeof loss->reason, "%.*s is no longer in %.*s", WHOLE(principal->name),
                    WHOLE(group));
 }
@@ -195,10 +194,10 @@ static bool lacks_role(const struct store *store, const struct grant *grant, con
 }
 
 static bool lacks_eligibility(const struct store *store, const struct grant *grant, const struct principal *requester,
-                              int64_t now_ms, struct basis_loss *loss)
+                              int64_t now_ms, struct basis_loss *loss, struct basis_cost *cost)
 {
     const struct slice name = grant->basis.eligibility;
-    if (name.len == 0 || eligibility_find(store, requester, grant, now_ms).len > 0)
+    if (name.len == 0 || eligibility_find(store, requester, grant, now_ms, &cost->eligibilities).len > 0)
         return false;
     const struct object *object = object_find(&store->objects, OBJECT_ELIGIBILITY, name);
     const struct slice member = object == NULL ? (struct slice){0} : eligibility_of(object).member;
@@ -216,7 +215,7 @@ static bool lacks_eligibility(const struct store *store, const struct grant *gra
 }
 
 bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, enum basis_part from,
-                   struct basis_loss *loss)
+                   struct basis_loss *loss, struct basis_cost *cost)
 {
     const struct grant_basis *basis = &grant->basis;
     const struct policy *replaced = store->level < LEVEL_MOVERS ? NULL : policies_replaced(store, grant);
@@ -245,9 +244,9 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
     else if (has_left(&requester, basis->group))
         lose_group(loss, &requester, basis->group);
     else
-        intact = !lacks_eligibility(store, grant, &requester, now_ms, loss);
+        intact = !lacks_eligibility(store, grant, &requester, now_ms, loss, cost);
     loss->part = BASIS_RULE;
-    if (from <= BASIS_RULE && !exempt && !intact && !policies_keep(store, &request))
+    if (from <= BASIS_RULE && !exempt && !intact && !policies_keep(store, &request, cost))
         return true;
 
     /* Groups count here only if the grant still stands on its own: a policy that mistypes one takes it away. */
@@ -256,7 +255,7 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
         return false;
     loss->part = BASIS_POLICY;
     loss->person = grant->subject;
-    name_cause(loss, "policy:", grant->policy);
+    basis_name_cause(loss, "policy:", grant->policy);
     (void)snprintf(loss->reason, sizeof loss->reason, "a newer version of its policy %.*s doesn't allow it",
                    WHOLE(grant->policy));
     return true;
@@ -265,7 +264,7 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
 lapse_result basis_permit(struct apply *apply, const struct grant *grant)
 {
     struct basis_loss loss;
-    if (!basis_is_lost(apply->store, grant, apply->now_ms, BASIS_ROLE, &loss))
+    if (!basis_is_lost(apply->store, grant, apply->now_ms, BASIS_ROLE, &loss, &(struct basis_cost){0}))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                       "nothing allows this request any more: %.150s; deny it, or put that right first", loss.reason);

@@ -20,10 +20,16 @@ struct basis_loss {
     char cause[LIMIT_HOLD_NAME + 1]; /* equal for all who are hit by one change; the name of their hold */
     char reason[LIMIT_REASON];
 };
+/* What was looked at, so that a slice can end in time. Equal on all nodes. */
+struct basis_cost {
+    uint32_t rules, eligibilities;
+};
 /* Whether nothing allows this live grant any more. If so, `loss` says why. There may be several reasons: only the
- * parts from `from` on are asked about. */
+ * parts from `from` on are asked about. Adds to `cost`. */
 bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t now_ms, enum basis_part from,
-                   struct basis_loss *loss);
+                   struct basis_loss *loss, struct basis_cost *cost);
+/* Sets the cause to `kind` and `name`, or to a hash of a name that is too long for a hold. */
+void basis_name_cause(struct basis_loss *loss, const char *kind, struct slice name);
 /* FAILED_PRECONDITION for a request that has lost its basis, and waits in a hold: nobody can approve it meanwhile. */
 lapse_result basis_permit(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
 
@@ -31,6 +37,6 @@ lapse_result basis_permit(struct apply *apply, const struct grant *grant) LAPSE_
 /* The policy that has decided the grant, if a newer version of it says `end_disallowed`; else NULL. */
 const struct policy *policies_replaced(const struct store *store, const struct grant *grant);
 /* policy_keeps() over all policies, with eligibility and approvals. */
-bool policies_keep(const struct store *store, const struct policy_request *request);
+bool policies_keep(const struct store *store, const struct policy_request *request, struct basis_cost *cost);
 
 #endif

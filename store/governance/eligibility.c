@@ -256,6 +256,7 @@ struct wanted {
     const struct grant *terms;
     int64_t now_ms;
     const struct object *best;
+    uint32_t looked;
 };
 
 /* Whether this principal was the last to put or certify it. */
@@ -279,6 +280,7 @@ static void consider(void *arg, const struct object *object, const struct eligib
 {
     struct wanted *wanted = arg;
     const struct grant *terms = wanted->terms;
+    wanted->looked++;
     if (wanted->best != NULL && slice_compare(wanted->best->name, object->name) <= 0)
         return;
     if (eligibility_covers(eligibility, terms->resource, terms->actions, terms->n_actions) &&
@@ -288,12 +290,14 @@ static void consider(void *arg, const struct object *object, const struct eligib
 }
 
 struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
-                              int64_t now_ms)
+                              int64_t now_ms, uint32_t *looked)
 {
-    struct wanted wanted = {store, requester->name, terms, now_ms, NULL};
+    struct wanted wanted = {store, requester->name, terms, now_ms, NULL, 0};
     eligibility_each_of(store, requester->name, consider, &wanted);
     for (uint32_t i = 0; i < requester->groups.n - requester->groups.past; i++)
         eligibility_each_of(store, requester->groups.names[i], consider, &wanted);
+    if (looked != NULL)
+        *looked += wanted.looked;
     return wanted.best == NULL ? (struct slice){0} : wanted.best->name;
 }
 

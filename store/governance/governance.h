@@ -194,9 +194,10 @@ lapse_result certificates_apply(struct apply *apply) LAPSE_MUST_USE;
 /* eligibility.c */
 lapse_result eligibility_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result eligibility_apply(struct apply *apply) LAPSE_MUST_USE;
-/* The name of an eligibility by which `requester` may request this; empty: there is none. */
+/* The name of an eligibility by which `requester` may request this; empty: there is none. Adds to `*looked` how many
+ * it has looked at; that may be NULL. */
 struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
-                              int64_t now_ms);
+                              int64_t now_ms, uint32_t *looked);
 /* Whether a member of an eligibility or a binding is the caller, by any of their names or by a group they may be in. */
 bool eligibility_is_own(const struct apply *apply, struct slice member);
 /* A request that needed it has succeeded. */
@@ -270,7 +271,9 @@ lapse_result holds_apply(struct apply *apply) LAPSE_MUST_USE;
  * command. Gains count, too: they may resolve a hold. It tells no event and ends nothing: ADVANCE does, and is due at
  * once. It leaves store->scratch alone. Does nothing below LEVEL_MOVERS. */
 void movers_lost(struct apply *apply, struct slice member);
-/* One slice of their work, in which about `count` grants end at most. */
+/* The grant has just ended before its time: a hold may list somebody for it. Leaves store->scratch alone. */
+void movers_ended(struct apply *apply, uint32_t slot);
+/* One slice of their work, in which about `count` grants end at most, and twice as many are judged. */
 void movers_advance(struct apply *apply, uint32_t count);
 /* Before a grant leaves. */
 void movers_forget(struct store *store, uint32_t slot);

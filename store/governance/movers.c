@@ -12,11 +12,12 @@
  *                                          too many -------------------> a hold opens
  *
  * So one change that hits many ends nothing, and of a change that hits one after the other only the first few end. A
- * grant is judged when it ends, never before: what has been put right stays.
+ * grant is judged when it ends, never before: what has been put right stays. What an admitted person has requested for
+ * others goes through all this once more: its cause is "by:PERSON", and its person the subject.
  *
  * All state is objects, whose values are lapse.disk.v1.MoversWork:
  *
- *   "work"  "queued PERSON"  "admit CAUSE PERSON"  "spared PERSON CAUSE"  "confirmed CAUSE"
+ *   "work"  "again"  "queued PERSON"  "admit CAUSE PERSON"  "moved PERSON"  "spared PERSON CAUSE"  "confirmed CAUSE"
  *
  * A round over all grants goes along the lists of the policies, by name, and in each by revision. That order is the same
  * on every node, which the order of slots isn't. */
@@ -30,10 +31,17 @@
 #include "store/governance/holds.h"
 
 #define WORK slice_str("work")
+#define AGAIN slice_str("again") /* when it is due, a round is wanted */
 #define QUEUED slice_str("queued")
 #define ADMITTED slice_str("admit")
+#define MOVED slice_str("moved") /* admitted, for whichever causes */
 #define SPARED slice_str("spared")
 #define CONFIRMED slice_str("confirmed")
+
+#define ADMITTED_MAX (2 * LIMIT_MOVERS_CAUSES * LIMIT_MOVERS_MAX)
+/* Asking so many rules, or looking at so many eligibilities, takes as long as judging one plain grant. */
+#define RULES_PER_GRANT LIMIT_RULES_PER_POLICY
+#define ELIGIBILITIES_PER_GRANT 4u
 
 _Static_assert(sizeof "spared" + LIMIT_PRINCIPAL + 1 + LIMIT_HOLD_NAME <= LIMIT_OBJECT_NAME, "each name fits");
 
@@ -45,6 +53,8 @@ struct run {
     struct slice person; /* whose round it is; empty: everybody's */
     uint32_t events_max; /* of the command */
     uint32_t barriers;   /* opened so far */
+    uint32_t judged;     /* grants, so far */
+    struct basis_cost cost;
 };
 
 /* --- state -------------------------------------------------------------------------------------------------------- */
@@ -100,6 +110,17 @@ static void note_work(struct store *store, const struct movers_work *work)
     store->movers.at_work = work->wanted || work->walk != 0 || holds_range(store, OBJECT_MOVER, QUEUED, NULL) > 0;
 }
 
+static bool has(const struct store *store, struct slice word, struct slice first, struct slice second)
+{
+    struct name room;
+    return object_find(&store->objects, OBJECT_MOVER, name_of(&room, word, first, second)) != NULL;
+}
+
+static bool is_of_movers(struct slice cause)
+{
+    return !slice_starts_with(cause, slice_str("leavers"));
+}
+
 static uint64_t requested(const struct store *store, uint32_t slot)
 {
     return u48_get(store_record(store, slot)->requested_revision);
@@ -143,6 +164,22 @@ void movers_lost(struct apply *apply, struct slice member)
     if (queued > store_lifecycle(store).movers_max || queued >= LIMIT_MOVERS_QUEUED) {
         remove_all(store, QUEUED);
         want_round(store);
+    }
+}
+
+/* Not want_round(): a slice of our own may be at work, and has its copy of WORK. */
+void movers_ended(struct apply *apply, uint32_t slot)
+{
+    struct store *store = apply->store;
+    const struct record *record = store_record(store, slot);
+    for (uint32_t i = 0; i < store->objects.kinds[OBJECT_HELD].n;) {
+        const struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, i)->name);
+        if (is_of_movers(cause) && (holds_find_person(store, cause, store_string(store, record->subject)) != NULL ||
+                                    holds_find_person(store, cause, store_string(store, record->requester)) != NULL)) {
+            put(store, AGAIN, &(struct movers_work){0}, apply->now_ms);
+            return;
+        }
+        i += holds_people(store, cause, NULL);
     }
 }
 
@@ -218,7 +255,7 @@ static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, c
         put(apply->store, confirmed, &value, 0);
         return true;
     }
-    if (!get(apply->store, name_of(&room, ADMITTED, cause, loss->person), &value))
+    if (!has(apply->store, ADMITTED, cause, loss->person))
         return false;
     transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), reason,
                           grant->activated_ms == 0 ? INT64_MAX : grant->activated_ms);
@@ -226,34 +263,53 @@ static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, c
     return true;
 }
 
-/* Each loss counts by itself: one that is held or dismissed hides no other. Returns whether the grant was live, and so had to be judged. */
-static bool look_at(struct run *run, uint32_t slot)
+/* A broker is one person, and the access of many. Those count under a cause of their own, so that nobody keeps a grant
+ * for themselves, or holds those of others, by requesting for puppets. That cause outlasts the hour of the admission. */
+static void pass_to_subject(const struct store *store, const struct grant *grant, struct basis_loss *loss)
+{
+    struct basis_loss passed;
+    if (slice_equal(loss->person, grant->subject) || accounts_same(store, loss->person, grant->subject))
+        return;
+    passed = *loss;
+    passed.person = grant->subject;
+    basis_name_cause(&passed, "by:", loss->person);
+    const struct slice cause = slice_str(passed.cause);
+    if (has(store, ADMITTED, slice_str(loss->cause), loss->person) || holds_people(store, cause, NULL) > 0 ||
+        has(store, CONFIRMED, cause, (struct slice){0}) || has(store, SPARED, passed.person, cause))
+        *loss = passed;
+}
+
+/* Each loss counts by itself: one that is held or dismissed hides no other. */
+static void look_at(struct run *run, uint32_t slot)
 {
     const struct store *store = run->apply->store;
     struct grant grant;
     struct basis_loss losses[BASIS_POLICY + 1];
     uint32_t n = 0;
-    bool of_others = false;
     if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)))
-        return false;
+        return;
+    run->judged++;
     slot_read(store, slot, &grant);
     for (enum basis_part from = BASIS_ROLE;
-         from <= BASIS_POLICY && basis_is_lost(store, &grant, run->apply->now_ms, from, &losses[n]);) {
-        const struct basis_loss *loss = &losses[n];
+         from <= BASIS_POLICY && basis_is_lost(store, &grant, run->apply->now_ms, from, &losses[n], &run->cost);) {
+        struct basis_loss *loss = &losses[n];
+        pass_to_subject(store, &grant, loss);
         bool is_ours = run->person.len == 0 || slice_equal(loss->person, run->person);
         bool is_new = n == 0 || strcmp(loss->cause, loss[-1].cause) != 0 || !slice_equal(loss->person, loss[-1].person);
-        of_others = of_others || !is_ours;
         from = loss->part + 1;
         n += is_ours && is_new && !is_spared(run, &grant, loss);
     }
     for (uint32_t i = 0; i < n; i++)
-        if (end_for(run, slot, &grant, &losses[i])) {
-            run->work.wanted = run->work.wanted || of_others; /* a hold may list them for this grant */
-            return true;
-        }
+        if (end_for(run, slot, &grant, &losses[i]))
+            return;
     for (uint32_t i = 0; i < n; i++)
         list(run, &grant, &losses[i]);
-    return true;
+}
+
+/* The slice's work so far, in plain grants. */
+static uint32_t spent(const struct run *run)
+{
+    return run->judged + run->cost.rules / RULES_PER_GRANT + run->cost.eligibilities / ELIGIBILITIES_PER_GRANT;
 }
 
 static bool has_ended_enough(const struct run *run)
@@ -267,6 +323,8 @@ static const char *cause_in_words(struct slice cause)
 {
     if (slice_starts_with(cause, slice_str("policy:")))
         return "a newer version of this policy doesn't allow their grants";
+    if (slice_starts_with(cause, slice_str("by:")))
+        return "who requested their grants has lost what allowed that";
     if (principal_is_group(cause))
         return "they are no longer in this group";
     if (slice_equal(cause, slice_str("roles")))
@@ -299,14 +357,16 @@ static bool settle_cause(struct run *run, struct slice cause)
     uint32_t people = holds_people(store, cause, NULL);
     const struct slice admitted = name_of(&room, ADMITTED, cause, (struct slice){0});
     if (holds_find(store, cause, &hold) || people + holds_range(store, OBJECT_MOVER, admitted, NULL) > most ||
-        people + holds_range(store, OBJECT_MOVER, ADMITTED, NULL) > most * LIMIT_MOVERS_CAUSES) {
+        people + holds_range(store, OBJECT_MOVER, MOVED, NULL) > most * LIMIT_MOVERS_CAUSES ||
+        people + holds_range(store, OBJECT_MOVER, ADMITTED, NULL) > ADMITTED_MAX) {
         holds_update(apply, HOLD_MOVERS, cause, slice_str(cause_in_words(cause)));
         return false;
     }
     for (uint32_t i = n; i-- > 0;) {
         const struct held_person person = holds_read_person(object_at(&store->objects, OBJECT_HELD, first + i));
-        put(store, name_of(&room, ADMITTED, cause, person.person), &(struct movers_work){0},
-            apply->now_ms + LIMIT_MOVERS_WINDOW_MS);
+        const int64_t until_ms = apply->now_ms + LIMIT_MOVERS_WINDOW_MS;
+        put(store, name_of(&room, ADMITTED, cause, person.person), &(struct movers_work){0}, until_ms);
+        put(store, name_of(&room, MOVED, person.person, (struct slice){0}), &(struct movers_work){0}, until_ms);
         remove_at(store, OBJECT_HELD, first + i);
     }
     return n > 0;
@@ -329,7 +389,7 @@ static bool settle(struct run *run)
         struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, first - 1)->name);
         cause = slice_of(memcpy(room.room, cause.data, cause.len), cause.len);
         (void)holds_people(store, cause, &first);
-        if (!slice_starts_with(cause, slice_str("leavers")))
+        if (is_of_movers(cause))
             admitted = settle_cause(run, cause) || admitted;
     }
     return admitted;
@@ -367,7 +427,8 @@ static void finish_confirmed(struct run *run)
 
 /* --- rounds ------------------------------------------------------------------------------------------------------- */
 
-/* Returns false when the slice has ended enough: then the round begins anew with the next one. */
+/* Returns false when the slice has ended enough: then the round begins anew with the next one. What is too much for one
+ * slice is left to a round over all grants. */
 static bool look_at_person(struct run *run)
 {
     const struct store *store = run->apply->store;
@@ -382,7 +443,11 @@ static bool look_at_person(struct run *run)
              slot = index_next(store, INDEX_SUBJECT, own->string, slot)) {
             if (has_ended_enough(run))
                 return false;
-            (void)look_at(run, slot);
+            if (spent(run) >= LIMIT_BULK_REVOCATION_JUDGED) {
+                run->work.wanted = true;
+                return true;
+            }
+            look_at(run, slot);
         }
     } while (settle(run));
     return true;
@@ -400,11 +465,11 @@ static uint32_t first_left(const struct store *store, const struct index_list *p
 }
 
 /* Returns true when all grants that were there at the round's beginning have been looked at. */
-static bool look_at_all(struct run *run)
+static bool look_at_all(struct run *run, uint32_t count)
 {
     struct store *store = run->apply->store;
     struct movers_work *work = &run->work;
-    uint32_t looks = 0, judged = 0;
+    uint32_t looks = 0, spent_max = spent(run) + (uint32_t)min_i64(2 * count, LIMIT_BULK_REVOCATION_JUDGED);
     for (const struct index_list *policy = index_policy_from(store, work->policy, false); policy != NULL;
          policy = index_policy_from(store, work->policy, true)) {
         if (!slice_equal(store_string(store, policy->string), work->policy)) {
@@ -413,12 +478,11 @@ static bool look_at_all(struct run *run)
         }
         for (uint32_t slot = first_left(store, policy, work->after);
              slot != 0 && requested(store, slot) <= work->revision; slot = store->movers.next) {
-            if (looks++ == LIMIT_BULK_REVOCATION_LOOKS || judged == LIMIT_BULK_REVOCATION_JUDGED ||
-                has_ended_enough(run))
+            if (looks++ == LIMIT_BULK_REVOCATION_LOOKS || spent(run) >= spent_max || has_ended_enough(run))
                 return false;
             work->after = requested(store, slot);
             store->movers.next = index_next(store, INDEX_POLICY, policy->string, slot);
-            judged += look_at(run, slot);
+            look_at(run, slot);
         }
     }
     return true;
@@ -446,7 +510,7 @@ void movers_advance(struct apply *apply, uint32_t count)
     }
     run.person = (struct slice){0};
     run.round = work->walk;
-    if (work->walk != 0 && look_at_all(&run)) {
+    if (work->walk != 0 && look_at_all(&run, count)) {
         finish_confirmed(&run);
         *work = (struct movers_work){.round = work->round, .wanted = settle(&run) || work->wanted};
     }
@@ -545,7 +609,8 @@ static const char *check(const struct store *store, const struct object *object)
     const struct slice word = holds_first_word(object->name);
     const struct slice rest = word.len < object->name.len ? behind(object->name, word) : (struct slice){0};
     bool good = movers_work_read(object->value, &value) && value.revision <= store->revision;
-    if (slice_equal(word, ADMITTED) || slice_equal(word, SPARED))
+    if (slice_equal(word, ADMITTED) || slice_equal(word, MOVED) || slice_equal(word, SPARED) ||
+        slice_equal(object->name, AGAIN))
         good = good && object->due_ms > 0;
     else if (slice_equal(word, QUEUED))
         good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(rest, "person", NULL));
@@ -558,6 +623,8 @@ static const char *check(const struct store *store, const struct object *object)
 
 static void due(struct apply *apply, const struct object *object)
 {
+    if (slice_equal(object->name, AGAIN))
+        want_round(apply->store);
     object_remove(&apply->store->objects, &apply->store->sum, OBJECT_MOVER, object->name);
 }
 

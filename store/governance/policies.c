@@ -395,17 +395,24 @@ const struct policy *policies_replaced(const struct store *store, const struct g
     return policy != NULL && policy->end_disallowed && grant->policy_version < policy->version ? policy : NULL;
 }
 
+struct keeping {
+    const struct store *store;
+    struct basis_cost *cost;
+};
+
 static bool is_eligible_today(void *arg, const struct policy_request *request)
 {
-    const struct store *const *store = arg;
+    const struct keeping *keeping = arg;
+    const struct store *store = keeping->store;
     const struct principal requester = {request->requester, request->groups};
-    return eligibility_find(*store, &requester, request->terms, (*store)->time_ms).len > 0;
+    return eligibility_find(store, &requester, request->terms, store->time_ms, &keeping->cost->eligibilities).len > 0;
 }
 
-bool policies_keep(const struct store *store, const struct policy_request *request)
+bool policies_keep(const struct store *store, const struct policy_request *request, struct basis_cost *cost)
 {
     const struct policy_index *index = store->policies;
-    const struct policy_lookups lookups = {.arg = &store, .eligible = is_eligible_today};
+    const struct policy_lookups lookups = {.arg = &(struct keeping){store, cost}, .eligible = is_eligible_today};
+    cost->rules += index == NULL ? 0 : index->n_rules;
     return index != NULL &&
            policy_keeps((const struct policy *const *)index->policies, index->n, request, &lookups, true);
 }
@@ -422,7 +429,8 @@ static bool eligible(void *arg, const struct policy_request *request)
     struct lookup_context *context = arg;
     const struct principal requester = {request->requester, request->groups};
     if (context->eligibility.len == 0)
-        context->eligibility = eligibility_find(context->apply->store, &requester, request->terms, request->now_ms);
+        context->eligibility =
+            eligibility_find(context->apply->store, &requester, request->terms, request->now_ms, NULL);
     return context->eligibility.len > 0;
 }
 

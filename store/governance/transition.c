@@ -204,6 +204,8 @@ void transition_end(struct apply *apply, uint32_t slot, const struct transition 
     digest_add(&store->sum, digest_grant_ending(store_record(store, slot), store->strings.chunks));
     parent_index_child_ended(store, slot);
     transition_move(apply, slot, transition);
+    if (transition->next != GRANT_EXPIRED && transition->next != GRANT_LAPSED)
+        movers_ended(apply, slot);
     /* An ended parent may have waited for this child. */
     if (parent != 0 && grant_state_is_ended((enum grant_state)store_record(store, parent)->state))
         timers_arm(store, parent);

@@ -634,7 +634,7 @@ EXAMPLES(roles_set_examples) = {
     {"the team is dissolved", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_set = {
     "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
-    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles terms). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
+    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles terms). From feature level 4 on, who loses the role requester loses their grants just after this command, unless they are held (lapse lifecycle holds). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
 
 static const struct cli_flag roles_certify_flags[] = {TERM_FLAGS, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_certify_examples) = {

@@ -82,7 +82,7 @@ static void compare(const struct world *world, const struct command *command, co
 static bool is_a_callers(enum command_type type)
 {
     return type != COMMAND_ADVANCE && type != COMMAND_RECEIPTS && type != COMMAND_END_POINT &&
-           type != COMMAND_HOOK_DONE && type != COMMAND_ALLOW_FAR_NODES && type != COMMAND_RECORD_USE;
+           type != COMMAND_HOOK_DONE && type != COMMAND_ALLOW_FAR_NODES;
 }
 
 /* The effect that a command would have, asked before it is applied. Asking must change nothing. */
@@ -104,7 +104,10 @@ static void compare_foreseen(const struct world *world, const struct command *co
     unsigned long long seed = world->seed;
     if (!is_a_callers(command->type))
         return;
-    expect_eq(would, outcome->n_events > 0, "seed %llu: command %d: %s", seed, command->type, outcome->error.message);
+    /* A point's batch without a use has no event, and still says how far its record is whole. */
+    bool is_silent = command->type == COMMAND_RECORD_USE && outcome->error.code == LAPSE_OK && !outcome->repeated;
+    expect_eq(would, outcome->n_events > 0 || is_silent, "seed %llu: command %d: %s", seed, command->type,
+              outcome->error.message);
     if (would)
         return;
     expect_str_eq(foreseen->error.message, outcome->error.message, "seed %llu: command %d", seed, command->type);

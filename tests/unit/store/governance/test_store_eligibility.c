@@ -156,7 +156,7 @@ static struct grant terms_of(const char *resource, const char *action)
 
 static struct slice find_of(const struct store *store, const char *name, const struct grant *terms, int64_t now_ms)
 {
-    return eligibility_find(store, &(struct principal){.name = text(name)}, terms, now_ms);
+    return eligibility_find(store, &(struct principal){.name = text(name)}, terms, now_ms, NULL);
 }
 
 static bool finds(const struct store *store, const char *principal, const char *resource, const char *name)

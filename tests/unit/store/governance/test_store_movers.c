@@ -1,4 +1,6 @@
 /* Movers: a grant ends with its basis, unless one cause hits too many. The rules: docs/decisions/0059-movers.md. */
+#include <stdio.h>
+
 #include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/governance/holds.h"
@@ -190,6 +192,22 @@ Test(movers, groups_go_with_their_account_but_unknown_ones_are_not_left)
     expect_revoked(2, "user:p1 is no longer in group:dba");
 }
 
+/* As `lapse issuer remove --accounts` does it. */
+Test(movers, a_removed_issuer_takes_its_groups_along_and_is_held_like_a_mistyped_claim)
+{
+    begin(4, DBA, "db/x");
+    for (uint32_t person = 0; person < 4; person++) {
+        char account[32];
+        (void)snprintf(account, sizeof account, "corp %s", company_person(person));
+        does(company_named(COMMAND_REMOVE_ACCOUNT, account));
+    }
+    does(company_named(COMMAND_REMOVE_ISSUER, "corp"));
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    expect(active() == 4 - MOST && held("no-groups") == 4 - MOST);
+    does(company_named(COMMAND_CONFIRM_HOLD, "no-groups"));
+    expect_eq(active(), 0);
+}
+
 Test(movers, a_logout_takes_no_basis)
 {
     begin(1, DBA, "db/x");
@@ -368,7 +386,168 @@ Test(movers, neither_puppets_nor_a_hold_of_another_cause_keep_somebodys_access)
     does(company_request(20, 0, "db/x"));
     expect_eq(held("group:eng"), 5 - MOST);
     moves(0, ENG);
-    expect_eq(active(), 5 - MOST);
+    expect_revoked(20, "user:p0 is no longer in group:dba");
+    expect(held("group:dba") == 0 && held("by:user:p0") == 5);
+}
+
+/* user:p0 has a grant of its own, number 1, and has requested one for each of four others. */
+static void begin_with_broker(void)
+{
+    begin(5, DBA, NULL);
+    for (uint32_t person = 0; person < 5; person++) {
+        struct command command = company_request(person + 1, 0, "db/x");
+        command.terms.subject = S(company_person(person));
+        does(command);
+    }
+    does(give_roles("user:p0", ROLE_REQUESTER));
+    does(give_roles("user:p*", 0));
+    does(give_roles("user:p0", 0));
+    expect_revoked(1, "user:p0 no longer has the role requester");
+    expect(active() == 4 && held("by:user:p0") == 4);
+}
+
+Test(movers, what_a_broker_has_requested_for_many_is_held)
+{
+    struct hold before, after;
+    begin_with_broker();
+    expect(holds_find(store, S("by:user:p0"), &before));
+    now_ms += LIMIT_MOVERS_WINDOW_MS;
+    moves(1, ENG);
+    does(give_roles("user:x*", ROLE_REQUESTER)); /* all grants are looked at */
+    expect(holds_find(store, S("by:user:p0"), &after) && after.revision == before.revision && after.people == 4);
+    now_ms += 1;
+    does(company_named(COMMAND_CONFIRM_HOLD, "by:user:p0"));
+    expect_revoked(5, "user:p0 no longer has the role requester");
+    expect(active() == 0 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
+}
+
+Test(movers, a_brokers_hold_is_resolved_or_dismissed_like_any_other)
+{
+    begin_with_broker();
+    does(give_roles("user:p0", ROLE_REQUESTER));
+    expect_eq(held("by:user:p0"), 0);
+    does(give_roles("user:p0", 0));
+    does(company_named(COMMAND_DISMISS_HOLD, "by:user:p0"));
+    now_ms += LIMIT_MOVERS_WINDOW_MS;
+    does(give_roles("user:x*", ROLE_REQUESTER));
+    expect(active() == 4 && store_object_at(store, OBJECT_HOLD, 0) == NULL);
+}
+
+Test(movers, one_person_who_leaves_many_groups_holds_nobodys_grants)
+{
+    begin(2, DBA | ENG, "db/x");
+    for (uint32_t i = 0; i < MOST * LIMIT_MOVERS_CAUSES; i++) {
+        char group[24];
+        (void)snprintf(group, sizeof group, "group:own%u", i);
+        does(company_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
+        struct login login = login_of("user:p0", 1, "group:dba");
+        login.groups[login.n_groups++] = S(group);
+        does(word_of_issuer(COMMAND_RENEW_LOGIN, login));
+        does(company_request(10 + i, 0, "web/shop"));
+        moves(0, DBA);
+    }
+    moves(0, ENG);
+    moves(1, ENG);
+    expect_eq(active(), 0);
+}
+
+Test(movers, all_causes_together_have_a_limit)
+{
+    begin(LIMIT_MOVERS_CAUSES * MOST + 1, ENG, NULL);
+    for (uint32_t person = 0; person <= LIMIT_MOVERS_CAUSES * MOST; person++) {
+        char group[24];
+        (void)snprintf(group, sizeof group, "group:own%u", person);
+        does(company_eligibility(group + strlen("group:"), group, "web/*", DAY_END));
+        does(word_of_issuer(COMMAND_RENEW_LOGIN, login_of(company_person(person), (uint8_t)(person + 1), group)));
+        does(company_request(person + 1, person, "web/shop"));
+        moves(person, ENG);
+    }
+    expect(active() == 1 && held("group:own20") == 1);
+}
+
+Test(movers, more_groups_than_a_login_has_room_for_keep_no_grant)
+{
+    char names[LIMIT_LOGIN_GROUPS][16];
+    begin(1, DBA, NULL);
+    does(put_account("user:ops", &(struct account){.issuer = S("corp"), .id = S("second"), .person = S("user:p0")}));
+    struct login login = login_of("user:p0", 200, NULL);
+    login.issuer_subject = S("second");
+    for (uint32_t i = 0; i < LIMIT_LOGIN_GROUPS; i++) {
+        (void)snprintf(names[i], sizeof names[i], "group:own%02u", i);
+        login.groups[login.n_groups++] = S(names[i]);
+    }
+    does(word_of_issuer(COMMAND_LOG_IN, login));
+    now_ms++;
+    moves(0, DBA);
+    does(company_request(1, 0, "db/x"));
+    moves(0, DBA | ENG);
+    expect_eq(active(), 1);
+    moves(0, ENG);
+    expect_revoked(1, "user:p0 is no longer in group:dba");
+}
+
+/* Otherwise its alert would go on, and it would hold the next mover of its cause, too. */
+Test(movers, a_hold_ends_when_its_grants_are_ended_in_another_way)
+{
+    begin(4, DBA, "db/x");
+    does(give_roles("user:p*", 0));
+    does(fixture_about(COMMAND_COMPLETE, 1, "user:p0"));
+    expect_eq(held("roles"), 3);
+    does((struct command){.type = COMMAND_REVOKE_MATCHING,
+                          .principal = S("user:ops"),
+                          .text = S("by hand"),
+                          .filter = {.resource = S("db/*")}});
+    expect(active() == 0 && held("roles") == 0);
+}
+
+static uint32_t slices_of_a_round(uint32_t count)
+{
+    uint32_t slices = 0;
+    for (; store_next_due_ms(store) <= now_ms; slices++)
+        fixture_must(store, fixture_advance(count), now_ms);
+    return slices;
+}
+
+/* The leader makes ADVANCE smaller until it takes about a millisecond. */
+Test(movers, a_slice_is_as_small_as_the_leader_wants_and_many_rules_make_it_smaller)
+{
+    enum { GRANTS = 600, RULES = 100 };
+    struct slice resources[RULES], all = S("*");
+    struct policy_rule rules[RULES];
+    char names[RULES][8];
+    begin(1, DBA, NULL);
+    for (uint64_t number = 1; number <= GRANTS; number++)
+        does(company_request(number, 0, "db/x"));
+    fixture_must(store, give_roles("user:x*", ROLE_REQUESTER), now_ms);
+    expect(slices_of_a_round(100) >= 5);
+
+    for (uint32_t i = 0; i < RULES; i++) {
+        (void)snprintf(names[i], sizeof names[i], "r%u", i);
+        resources[i] = S(names[i]);
+        rules[i] = (struct policy_rule){.name = resources[i], .requesters = {&all, 1}, .resources = {resources + i, 1}};
+    }
+    for (uint32_t i = 0; i < 8; i++)
+        does(fixture_applying(&(struct policy){.name = S(names[i]), .rules = rules, .n_rules = RULES}));
+    /* Another group keeps the grants, so all rules are asked about each. */
+    fixture_must(store, company_groups(COMMAND_RENEW_LOGIN, 0, OPS), now_ms);
+    expect(slices_of_a_round(LIMIT_ADVANCE_BATCH) >= 4);
+    expect_eq(active(), GRANTS);
+}
+
+Test(movers, many_eligibilities_make_a_slice_smaller)
+{
+    begin(1, DBA | ENG, NULL);
+    for (uint32_t i = 0; i < 100; i++) {
+        char name[8];
+        (void)snprintf(name, sizeof name, "e%u", i);
+        does(company_eligibility(name, "group:eng", "web/*", DAY_END));
+    }
+    for (uint64_t number = 1; number <= 200; number++)
+        does(company_request(number, 0, "web/shop"));
+    fixture_must(store, company_groups(COMMAND_RENEW_LOGIN, 0, ENG), now_ms);
+    expect(slices_of_a_round(LIMIT_ADVANCE_BATCH) >= 5);
+    moves(0, DBA);
+    expect_eq(active(), 0);
 }
 
 /* A slice looks at LIMIT_BULK_REVOCATION_JUDGED grants, and a restored store goes on in the middle. */
