@@ -62,7 +62,6 @@ sim_breaks = {
   'strangers': 'outsider',
   'claims': 'stolen',
   'unread': 'usurper',
-  'far': 'regions',
 }
 # These need a rare moment: one in a thousand seeds has it. They begin shortly before one that has.
 sim_rare = {'goodbye': '580', 'grace': '5645'}
@@ -73,3 +72,6 @@ foreach broken, profile : sim_breaks
 endforeach
 test('sim oracle catches logins below their level', sim_exe, suite: 'sim', timeout: 0,
   args: ['--break', 'level', '--profile', 'login-upgrades', '--seeds', '400', '--expect-caught'])
+# It shows only where all regions are far from each other, which one seed in hundreds draws.
+test('sim oracle catches broken far', sim_exe, suite: 'sim', timeout: 0,
+  args: ['--break', 'far', '--profile', 'regions', '--distance-ms', '150', '--seeds', '400', '--expect-caught'])

@@ -83,18 +83,44 @@ static bool is_taken(const struct points_model *model, const struct known_barrie
             return true;
         }
     }
-    return barrier->is_of_policy;
+    return barrier->is_judged;
 }
 
-void model_check_bulk_end(struct points_model *model, const struct store_event *event)
+/* The cluster itself ends a grant that has lost its basis, and then those derived from it: one barrier is for all. */
+static void ended_by_cluster(struct points_model *model, const struct store_event *event)
 {
-    if (event->barrier_id == 0 || event->barrier_id >= event->revision) {
-        return; /* it belongs to a command: ended() */
+    struct named_barrier named = model_named_barrier(event);
+    struct known_barrier *barrier = find_barrier(model, named.id);
+    if (barrier == NULL) {
+        barrier = open_barrier(model, named.id, event->grant->resource);
+        barrier->first = event->revision;
+        barrier_ends(barrier, event->grant->id);
+        expect_points(model, barrier, named.id);
+        barrier->done = barrier->n_expected == 0;
     }
-    const struct known_barrier *barrier = find_barrier(model, event->barrier_id);
+    check_named(model, barrier, &named);
+}
+
+void model_check_grant_end(struct points_model *model, const struct store_event *event)
+{
+    if (event->barrier_id == 0) {
+        if (event->type == STORE_EVENT_REVOKED && grant_id_is_zero(event->grant->parent)) {
+            sim_fail(model->sim, "G5", "revision %" PRIu64 " revokes a grant without a barrier", event->revision);
+        }
+        return;
+    }
+    if (event->barrier_id >= event->revision) {
+        if (event->actor.len == 0) {
+            ended_by_cluster(model, event);
+        }
+        return; /* a caller's is opened with its command: ended() */
+    }
+    struct known_barrier *barrier = find_barrier(model, event->barrier_id);
     if (barrier == NULL || barrier->revision != 0 || !is_taken(model, barrier, event->grant->id)) {
         sim_fail(model->sim, "G9", "revision %" PRIu64 " names barrier %" PRIu64 ", which is not about it",
                  event->revision, event->barrier_id);
+    } else if (barrier->is_judged) {
+        barrier_ends(barrier, event->grant->id);
     }
 }
 
@@ -126,10 +152,10 @@ void model_bulk_revocation_begins(struct points_model *model, const struct bulk_
         barrier->logins = 1;
         snprintf(barrier->person, sizeof(barrier->person), "%s", model->locks[barrier->lock - 1].target);
     }
-    barrier->is_of_policy = bulk_revocation->filter.policy.len > 0;
-    /* Only the policy knows which grants its next version would not allow. oracle_governance.c checks the remaining
-     * ones. */
-    for (uint32_t i = 0; i < model->n_grants && !barrier->is_of_policy; i++) {
+    barrier->is_judged = bulk_revocation->filter.policy.len > 0 || bulk_revocation->hold.len > 0;
+    /* Only the store knows which grants a policy's next version would not allow, or which have lost their basis.
+     * oracle_governance.c checks those that remain under a policy. */
+    for (uint32_t i = 0; i < model->n_grants && !barrier->is_judged; i++) {
         const struct known_grant *grant = &model->grants[i];
         if (!grant_state_is_ended(grant->state) && matches(&bulk_revocation->filter, grant)) {
             barrier_ends(barrier, grant->id);

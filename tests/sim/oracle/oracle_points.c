@@ -113,7 +113,7 @@ static void grant_event(struct points_model *model, const struct store_event *ev
     known->state = grant->state;
     known->ended = grant_state_is_ended(grant->state) ? event->revision : 0;
     known->barrier = model_named_barrier(event);
-    model_check_bulk_end(model, event);
+    model_check_grant_end(model, event);
 }
 
 /* Whether a caller was told that this grant, or an ancestor, is denied everywhere. */

@@ -74,7 +74,7 @@ struct known_barrier {
     uint32_t lock;            /* index in `locks` + 1; 0: it only concerns grants */
     uint64_t logins;          /* the first revision at which it ended logins; 0: it ended none */
     char person[LOCK_TARGET]; /* whose logins it ended; empty: anybody's */
-    bool is_of_policy;        /* only the policy determines which grants it ends */
+    bool is_judged;           /* of a policy or a hold: `grants` are those that it has ended so far */
     bool done;
     bool closing;     /* the command that is being applied reported ENFORCED */
     uint32_t counted; /* how many points it has, according to that event */
@@ -135,8 +135,8 @@ bool model_locks_equal(const struct points_model *model, const struct point_lock
 /* --- oracle_barriers.c --- */
 
 struct named_barrier model_named_barrier(const struct store_event *event);
-/* The event ended a grant. If it names a bulk revocation, that must be at work and select the grant. */
-void model_check_bulk_end(struct points_model *model, const struct store_event *event);
+/* The event ended a grant. A revocation must name a barrier; a bulk revocation's must be at work and select the grant. */
+void model_check_grant_end(struct points_model *model, const struct store_event *event);
 void model_bulk_revocation_begins(struct points_model *model, const struct bulk_revocation *bulk_revocation);
 void model_bulk_revocation_ends(struct points_model *model, const struct bulk_revocation *bulk_revocation,
                                 const struct store_event *event);
