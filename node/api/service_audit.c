@@ -178,8 +178,8 @@ static bool may_read(struct audit_call *call)
 {
     const struct core_call *asked = call->asked;
     const struct audit_job *job = &call->job;
-    const bool about_doors =
-        job->op == AUDIT_QUERY && !job->in_force && job->filter.types == EVENT_TYPE_BIT(STORE_EVENT_DOOR_TESTED);
+    const bool about_doors = job->op == AUDIT_QUERY && !job->in_force && event_types_count(job->filter.types) == 1 &&
+                             event_types_have(job->filter.types, STORE_EVENT_DOOR_TESTED);
     if ((asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0 || ((asked->roles & ROLE_APPROVER) != 0 && about_doors))
         return true;
     if (!call->opened)
@@ -240,13 +240,14 @@ static void on_core_answered(struct core_call *asked)
 
 /* --- what is asked ------------------------------------------------------------------------------------------------ */
 
-static lapse_result parse_types(const lapse_v1_AuditFilter *message, event_types *types, struct lapse_error *error)
+static lapse_result parse_types(const lapse_v1_AuditFilter *message, struct event_types *types,
+                                struct lapse_error *error)
 {
     for (pb_size_t i = 0; i < message->types_count; i++) {
         if (message->types[i] == 0 || message->types[i] >= EVENT_TYPES_MAX)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "filter.types: %" PRIu32 " is not a type of event",
                               message->types[i]);
-        *types |= EVENT_TYPE_BIT(message->types[i]);
+        event_types_add(types, message->types[i]);
     }
     return lapse_ok();
 }

@@ -120,9 +120,9 @@ enum audit_op {
 struct audit_filter {
     uint8_t grant[16]; /* all zero: any */
     struct slice subject, resource, actor;
-    bool covering;          /* also match what covers `resource` */
-    event_types types;      /* 0: all */
-    int64_t from_ms, to_ms; /* to: exclusive; 0: none */
+    bool covering;            /* also match what covers `resource` */
+    struct event_types types; /* empty: all */
+    int64_t from_ms, to_ms;   /* to: exclusive; 0: none */
 };
 
 /* A signed head that an outside party has kept; revision 0: none. */

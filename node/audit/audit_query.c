@@ -37,15 +37,15 @@ static bool is_subtree(struct slice resource)
     return resource.len > 2 && memcmp(resource.data + resource.len - 2, "/*", 2) == 0;
 }
 
-static void add_types(event_types types, char *sql)
+static void add_types(struct event_types types, char *sql)
 {
     const char *comma = "";
-    if (types == 0)
+    if (event_types_count(types) == 0)
         return;
     strcat(sql, " AND type IN (");
     for (unsigned type = 1; type < EVENT_TYPES_MAX; type++) {
         char number[8];
-        if ((types & EVENT_TYPE_BIT(type)) == 0)
+        if (!event_types_have(types, type))
             continue;
         (void)snprintf(number, sizeof number, "%s%u", comma, type);
         strcat(sql, number);
@@ -66,7 +66,7 @@ static bool is_indexed(const struct audit_job *job)
 #define COLUMNS AUDIT_ROW ", resource, grant_id"
 enum { COLUMN_RESOURCE = 4, COLUMN_GRANT };
 
-static void write_sql(const struct audit_job *job, event_types types, char sql[SQL_SIZE])
+static void write_sql(const struct audit_job *job, struct event_types types, char sql[SQL_SIZE])
 {
     const struct audit_filter *filter = &job->filter;
     (void)snprintf(sql, SQL_SIZE, "SELECT " COLUMNS " FROM records WHERE revision BETWEEN ?1 AND ?2");
@@ -233,7 +233,9 @@ static lapse_result read_slice(struct audit_db *db, struct page *page, const str
     lapse_result result = audit_db_segment(db, slice->first, &segment, &job->error);
     if (!lapse_is_ok(result) || segment == NULL)
         return result;
-    write_sql(job, is_before ? EVENT_TYPE_BIT(STORE_EVENT_ACTIVATED) : job->filter.types, sql);
+    struct event_types activations = {0};
+    event_types_add(&activations, STORE_EVENT_ACTIVATED);
+    write_sql(job, is_before ? activations : job->filter.types, sql);
     struct sqlite3_stmt *rows = sqlite_prepare(&segment->file, sql, &job->error);
     if (rows == NULL)
         return lapse_failed(job->error.code);

@@ -20,19 +20,6 @@
 #define GIVE_UP_MS_MAX (7LL * 24 * 3600 * 1000)
 
 _Static_assert(STORE_EVENT_LAST < EVENT_TYPES_MAX - 1, "a set has room for each type");
-#define BIT(type) EVENT_TYPE_BIT(type)
-/* Event types that nobody wants to be sent one by one. */
-#define CHATTER                                                                                                        \
-    (BIT(STORE_EVENT_RECEIPTS) | BIT(STORE_EVENT_USED) | BIT(STORE_EVENT_SESSION_BEGAN) |                              \
-     BIT(STORE_EVENT_SESSION_ENDED) | BIT(STORE_EVENT_USE_RECORDED))
-#define ALL_TYPES ((BIT(STORE_EVENT_LAST) << 1) - 2)
-/* What ends somebody's session: hook_body.c has a token for each. An offboarding begins with a lock. */
-#define CAEP_TYPES                                                                                                     \
-    (BIT(STORE_EVENT_REVOKED) | BIT(STORE_EVENT_EXPIRED) | BIT(STORE_EVENT_COMPLETED) | BIT(STORE_EVENT_EXHAUSTED) |   \
-     BIT(STORE_EVENT_LOCKED))
-
-/* What people needn't know unless they ask for it. */
-#define QUIET (BIT(STORE_EVENT_EXPIRED) | BIT(STORE_EVENT_COMPLETED) | BIT(STORE_EVENT_EXHAUSTED))
 
 static lapse_result no_such(const char *what, struct lapse_error *error)
 {
@@ -104,9 +91,9 @@ static lapse_result parse_events(const struct setting *setting, const char *valu
         if (type == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                               "there is no event %s; they are called as `lapse watch` prints them", name);
-        hook->types |= BIT(type);
+        event_types_add(&hook->types, (unsigned)type);
     }
-    return hook->types != 0 ? lapse_ok() : no_such("name at least one, or leave the line out", error);
+    return event_types_count(hook->types) > 0 ? lapse_ok() : no_such("name at least one, or leave the line out", error);
 }
 
 /* --- files -------------------------------------------------------------------------------------------------------- */
@@ -201,15 +188,22 @@ static lapse_result get_hook(void *arg, const char *name, uint32_t line, void **
     return lapse_ok();
 }
 
-/* Which events a kind can tell. */
-static event_types types_of(enum hook_kind kind)
+static bool can_tell(enum hook_kind kind, enum store_event_type type)
 {
-    event_types types = 0;
-    if (kind == HOOK_JSON || kind == HOOK_CAEP)
-        return kind == HOOK_JSON ? ALL_TYPES : CAEP_TYPES;
-    for (int type = 1; type <= STORE_EVENT_LAST; type++)
-        types |= hook_note_plural((enum store_event_type)type) != NULL ? BIT(type) : 0;
-    return types;
+    /* What ends somebody's session: hook_body.c has a token for each. An offboarding begins with a lock. */
+    if (kind == HOOK_CAEP)
+        return type == STORE_EVENT_REVOKED || type == STORE_EVENT_EXPIRED || type == STORE_EVENT_COMPLETED ||
+               type == STORE_EVENT_EXHAUSTED || type == STORE_EVENT_LOCKED;
+    return kind == HOOK_JSON || hook_note_plural(type) != NULL;
+}
+
+/* What is told only to who asks for it: people needn't know, or nobody wants it one by one. */
+static bool is_quiet(const struct hook_options *hook, enum store_event_type type)
+{
+    if (hook_is_chat(hook))
+        return type == STORE_EVENT_EXPIRED || type == STORE_EVENT_COMPLETED || type == STORE_EVENT_EXHAUSTED;
+    return type == STORE_EVENT_RECEIPTS || type == STORE_EVENT_USED || type == STORE_EVENT_SESSION_BEGAN ||
+           type == STORE_EVENT_SESSION_ENDED || type == STORE_EVENT_USE_RECORDED;
 }
 
 /* What its kind needs and can't have. */
@@ -226,7 +220,10 @@ static const char *fault_of(const struct hook_options *hook)
         return "secret-file is for kind = json; tokens of kind = caep are signed with signing-key-file";
     if (!hook_is_chat(hook) && hook->console[0] != '\0')
         return "console is for kind = slack and teams";
-    if ((hook->types & ~types_of(hook->kind)) == 0)
+    bool tells_all = true;
+    for (enum store_event_type type = 1; type <= STORE_EVENT_LAST; type++)
+        tells_all &= !event_types_have(hook->types, type) || can_tell(hook->kind, type);
+    if (tells_all)
         return NULL;
     return hook->kind == HOOK_CAEP ? "kind = caep tells REVOKED, EXPIRED, COMPLETED, EXHAUSTED and LOCKED"
                                    : "kind = slack and teams tell of requests, grants, locks and reviews; see "
@@ -238,11 +235,13 @@ static lapse_result complete(const char *file, struct hook_options *hook, struct
     const char *fault = fault_of(hook);
     if (fault != NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: [%s]: %s", file, hook->name, fault);
-    if (hook->types == 0)
-        hook->types = types_of(hook->kind) & ~(hook_is_chat(hook) ? QUIET : hook->kind == HOOK_JSON ? CHATTER : 0);
+    bool has_chosen = event_types_count(hook->types) > 0;
+    for (enum store_event_type type = 1; !has_chosen && type <= STORE_EVENT_LAST; type++)
+        if (can_tell(hook->kind, type) && !is_quiet(hook, type))
+            event_types_add(&hook->types, type);
     /* People are told of many revocations as of one. */
-    if (hook_is_chat(hook) && (hook->types & BIT(STORE_EVENT_REVOKED)) != 0)
-        hook->types |= BIT(STORE_EVENT_SWEEP_ENDED);
+    if (hook_is_chat(hook) && event_types_have(hook->types, STORE_EVENT_REVOKED))
+        event_types_add(&hook->types, STORE_EVENT_SWEEP_ENDED);
     return lapse_ok();
 }
 

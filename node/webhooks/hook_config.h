@@ -31,7 +31,7 @@ struct hook_options {
     char name[LIMIT_POLICY + 1];
     char url[HOOK_URL_SIZE];
     enum hook_kind kind;
-    event_types types;
+    struct event_types types;
     uint8_t secret[512];
     size_t secret_len; /* 0: unsigned */
     char authorization[1024];

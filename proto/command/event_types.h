@@ -1,9 +1,30 @@
-/* A set of types of events (lapse.v1.EventType), one bit for each. */
+/* A set of types of events (lapse.v1.EventType), one bit for each. Zeroed, it is empty. */
 #ifndef LAPSE_PROTO_COMMAND_EVENT_TYPES_H
 #define LAPSE_PROTO_COMMAND_EVENT_TYPES_H
 
-__extension__ typedef unsigned __int128 event_types;
+#include <stdbool.h>
+#include <stdint.h>
+
+/* All types are below it. */
 #define EVENT_TYPES_MAX 128
-#define EVENT_TYPE_BIT(type) ((event_types)1 << (type))
+
+struct event_types {
+    uint64_t words[EVENT_TYPES_MAX / 64];
+};
+
+static inline void event_types_add(struct event_types *types, unsigned type)
+{
+    types->words[type / 64] |= UINT64_C(1) << type % 64;
+}
+
+static inline bool event_types_have(struct event_types types, unsigned type)
+{
+    return (types.words[type / 64] >> type % 64 & 1) != 0;
+}
+
+static inline unsigned event_types_count(struct event_types types)
+{
+    return (unsigned)(__builtin_popcountll(types.words[0]) + __builtin_popcountll(types.words[1]));
+}
 
 #endif

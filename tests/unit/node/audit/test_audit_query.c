@@ -217,7 +217,7 @@ Test(audit_query, all_that_a_filter_has_must_hold)
     memcpy(job.filter.grant, &grant, 16);
     job.filter.resource = slice_str("db/prod/*");
     job.filter.actor = slice_str("user:oncall");
-    job.filter.types = 1 << 3;
+    job.filter.types = (struct event_types){{1 << 3}};
     job.filter.from_ms = AUDIT_TIME_MS + 500 * 1000;
     job.filter.to_ms = AUDIT_TIME_MS + 534 * 1000; /* revision 534 has this very time */
     audit_node_ask(&world->nodes[0], &job);
@@ -229,7 +229,7 @@ Test(audit_query, all_that_a_filter_has_must_hold)
     audit_node_ask(&world->nodes[0], &job);
     expect_eq(revisions(&job, got, 1000), 0);
     job.filter.actor = slice_str("user:oncall");
-    job.filter.types = 1 << 4;
+    job.filter.types = (struct event_types){{1 << 4}};
     audit_node_ask(&world->nodes[0], &job);
     expect_eq(revisions(&job, got, 1000), 0);
     audit_job_clear(&job);
