@@ -36,6 +36,8 @@ static const struct {
     [STORE_EVENT_REVIEW_CLOSED] = {.plural = "closed reviews"},
     [STORE_EVENT_HOLD_OPENED] = {.plural = "changes that wait for an operator"},
     [STORE_EVENT_HOLD_ENDED] = {.plural = "holds that have ended"},
+    [STORE_EVENT_DISABLED] = {.plural = "disabled people"},
+    [STORE_EVENT_NOT_DISABLED] = {.plural = "last operators who have left"},
 };
 
 const char *hook_note_plural(enum store_event_type type)
@@ -46,7 +48,7 @@ const char *hook_note_plural(enum store_event_type type)
 bool hook_note_calls(enum store_event_type type)
 {
     return type == STORE_EVENT_REQUESTED || type == STORE_EVENT_REVIEW_OPENED || type == STORE_EVENT_REVIEW_OVERDUE ||
-           type == STORE_EVENT_HOLD_OPENED;
+           type == STORE_EVENT_HOLD_OPENED || type == STORE_EVENT_NOT_DISABLED;
 }
 
 /* --- runs --------------------------------------------------------------------------------------------------------- */
@@ -394,6 +396,21 @@ static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *
     return true;
 }
 
+/* Who has never logged in loses nothing, and who is held is told of with the hold. */
+static bool write_leaver(struct hook_note *note, const struct hook_event *event)
+{
+    const json_t *leaver = json_object_get(event->value, "leaver");
+    bool disabled = event->type == STORE_EVENT_DISABLED;
+    if (*hook_text(leaver, "person") == '\0' || strcmp(hook_text(leaver, "state"), "LEAVER_HELD") == 0)
+        return false;
+    say(note, "The SCIM sender ");
+    name(note, hook_text(leaver, "sender"));
+    say(note, disabled ? " disabled " : " wants to disable ");
+    name(note, hook_text(leaver, "person"));
+    say(note, disabled ? "" : ", who is the last operator and still gets in: bind another operator");
+    return true;
+}
+
 static bool write_any(struct hook_note *note, const struct hook_event *event, const char *console)
 {
     switch (event->type) {
@@ -403,6 +420,9 @@ static bool write_any(struct hook_note *note, const struct hook_event *event, co
     case STORE_EVENT_HOLD_OPENED:
     case STORE_EVENT_HOLD_ENDED:
         return write_hold(note, event);
+    case STORE_EVENT_DISABLED:
+    case STORE_EVENT_NOT_DISABLED:
+        return write_leaver(note, event);
     case STORE_EVENT_ROLES_CHANGED:
         return write_lapsed_roles(note, event);
     case STORE_EVENT_SWEEP_ENDED:

@@ -278,3 +278,17 @@ Test(hook_chat, of_roles_only_the_lapse_is_told)
                        "Nobody certified the roles of `user:lead1`, and they have ended: `approver`, `auditor`\nOwner: "
                        "`user:boss`");
 }
+
+Test(hook_chat, of_leavers_those_are_told_who_had_access)
+{
+#define OF_LEAVER(type, state, person)                                                                                 \
+    "{\"type\":\"EVENT_" type "\",\"leaver\":{\"sender\":\"hr\",\"state\":\"LEAVER_" state "\",\"person\":\"" person   \
+    "\"}}"
+    add(&bare, OF_LEAVER("DISABLED", "DISABLED", ""));
+    add(&bare, OF_LEAVER("NOT_DISABLED", "HELD", "user:dev2"));
+    add(&bare, OF_LEAVER("NOT_DISABLED", "LAST_OPERATOR", "user:ops"));
+    add(&bare, OF_LEAVER("DISABLED", "DISABLED", "user:dev1"));
+    expect_text(&bare,
+                "The SCIM sender `hr` wants to disable `user:ops`, who is the last operator and still gets in: bind "
+                "another operator\n\nThe SCIM sender `hr` disabled `user:dev1`");
+}
