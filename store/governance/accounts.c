@@ -452,13 +452,22 @@ static void remove_with_logins(struct apply *apply, const struct object *object)
     logins_end_account(apply, &account);
 }
 
-/* An operator with two names that count as two people could approve for themselves. */
+/* An operator with two names that count as two people could approve for themselves. And a leaver's other name is
+ * shut out only as long as it is theirs. */
 lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
 {
     const struct object *at = NULL;
     struct slice name;
-    if (!accounts_next_name(apply->store, person, &at, &name) ||
-        !accounts_same(apply->store, apply->command->principal, person))
+    struct leaver leaver = {0};
+    if (!accounts_next_name(apply->store, person, &at, &name))
+        return lapse_ok();
+    const struct object *bar = locks_of_principal(apply->store, person, apply->now_ms);
+    if (bar != NULL && bar->kind == OBJECT_LEAVER && leaver_read(bar->value, &leaver) && leaver.state != LEAVER_RETIRED)
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "%.*s is disabled, and their certificate %.*s would get in again: offboard them first (lapse offboard)",
+            SHOWN(person), SHOWN(name));
+    if (!accounts_same(apply->store, apply->command->principal, person))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "%.*s and %.*s are one person, you: whether that is over, another operator says", SHOWN(person),

@@ -131,7 +131,22 @@ static const struct object *first_key(const struct store *store, char mark, stru
 
 /* --- asking ------------------------------------------------------------------------------------------------------- */
 
-/* One that isn't returning comes first. The name of somebody who is retired may be given to another person. */
+/* The name of somebody who is retired may be given to another person, once all of their accounts are removed. */
+static bool name_is_free(const struct store *store, const struct leaver *leaver)
+{
+    const struct object *object = NULL;
+    struct account account;
+    if (leaver->state != LEAVER_RETIRED)
+        return false;
+    while ((object = accounts_index_next(store, leaver->person, object)) != NULL) {
+        CHECK(lapse_is_ok(account_decode(object->value, true, &account, NULL)));
+        if (account.revision < leaver->revision)
+            return false;
+    }
+    return true;
+}
+
+/* One that isn't returning comes first. */
 const struct object *leavers_of(const struct store *store, struct slice person)
 {
     const struct object *found = NULL, *key;
@@ -145,7 +160,7 @@ const struct object *leavers_of(const struct store *store, struct slice person)
         if (object == NULL)
             continue;
         const struct leaver leaver = read_leaver(object);
-        if (leaver.state == LEAVER_RETIRED && !slice_equal(person_of(store, leaver.name), person))
+        if (name_is_free(store, &leaver))
             continue;
         if (leaver.state != LEAVER_RETURNING || leaver.ending)
             return object;
@@ -456,9 +471,7 @@ void leavers_enable(struct apply *apply, const struct scim_sender *sender, struc
     if (object == NULL)
         return;
     struct leaver leaver = read_leaver(object);
-    bool name_is_free =
-        leaver.state == LEAVER_RETIRED && !slice_equal(person_of(apply->store, leaver.name), leaver.person);
-    if (!is_shut_out(&leaver) || leaver.person.len == 0 || name_is_free) {
+    if (!is_shut_out(&leaver) || leaver.person.len == 0 || name_is_free(apply->store, &leaver)) {
         remove_one(apply, object, slice_str("enabled by its sender"));
     } else if (leaver.state != LEAVER_RETURNING) {
         leaver.state = LEAVER_RETURNING;

@@ -6,11 +6,15 @@
  *   an inactive user becomes active           the account is enabled, if the externalId is the same as before
  *   a user is created, active                 nothing, also when the account is disabled
  *   a member leaves a group                   the account and its logins lose the group
+ *   a group is renamed                        nothing; who leaves it later loses it under its former names, too
  *   a member joins                            nothing: groups come with a login */
 #include "base/check.h"
 #include "proto/grant/principal.h"
 #include "proto/model.h"
 #include "store/governance/leavers.h"
+
+/* How many former names of a group are remembered: the latest. */
+#define FORMER_NAMES 8u
 
 const struct object *scim_first(const struct store *store, enum object_kind kind, struct slice start)
 {
@@ -62,6 +66,46 @@ static void change_keys(struct store *store, const struct scim_place *place, con
             governance_touch(store,
                              &(struct object){OBJECT_SCIM_KEY, scim_key_name(place, by, value_of(now, by), room)});
     }
+}
+
+/* The value of this key has a group's former names, the latest first, with a newline behind each. */
+static struct slice former_key(const struct scim_place *group, char room[SCIM_NAME_SIZE])
+{
+    return scim_member_name(group->sender, slice_str("was"), group->id, room);
+}
+
+static struct slice former_names(const struct store *store, const struct scim_place *group)
+{
+    char room[SCIM_NAME_SIZE];
+    const struct object *key = store_object(store, OBJECT_SCIM_KEY, former_key(group, room));
+    return key == NULL ? (struct slice){0} : key->value;
+}
+
+static bool take_name(struct slice *names, struct slice *name)
+{
+    const uint8_t *end = names->len == 0 ? NULL : memchr(names->data, '\n', names->len);
+    if (end == NULL || end - names->data > LIMIT_SCIM_NAME)
+        return false;
+    *name = slice_of(names->data, (size_t)(end - names->data));
+    *names = slice_of(end + 1, names->len - name->len - 1);
+    return true;
+}
+
+static void remember_name(struct store *store, const struct scim_place *group, struct slice was, struct slice now)
+{
+    char room[SCIM_NAME_SIZE], names[FORMER_NAMES * (LIMIT_SCIM_NAME + 1)];
+    struct slice earlier = former_names(store, group), name = was;
+    size_t len = 0;
+    uint32_t n = 0;
+    do {
+        if (n > 0 && (slice_equal(name, was) || slice_equal(name, now)))
+            continue;
+        memcpy(names + len, name.data, name.len);
+        len += name.len;
+        names[len++] = '\n';
+        n++;
+    } while (n < FORMER_NAMES && take_name(&earlier, &name));
+    governance_touch(store, &(struct object){OBJECT_SCIM_KEY, former_key(group, room), slice_of(names, len)});
 }
 
 /* Whether any sender of the issuer has an inactive user with this externalId. */
@@ -171,6 +215,8 @@ static lapse_result put(struct apply *apply, const struct change *change, struct
     now->revision = store->revision + 1;
     tell(apply, *now);
     change_keys(store, &change->place, was, now);
+    if (change->place.type == SCIM_GROUPS && was->revision != 0 && !slice_equal(was->called, now->called))
+        remember_name(store, &change->place, was->called, now->called);
     if (disables_former)
         leavers_disable(apply, &change->sender, was->external_id, was->called);
     const struct object object = encode(store, now);
@@ -195,8 +241,18 @@ static void lose_group(struct apply *apply, struct slice account, struct slice c
         movers_lost(apply, person);
 }
 
+/* Whether the user is a member of the group that has this name now. */
+static bool is_in_group_called(const struct store *store, struct slice sender, struct slice user, struct slice name)
+{
+    char room[SCIM_NAME_SIZE];
+    const struct scim_place groups = {.sender = sender, .type = SCIM_GROUPS};
+    const struct object *key = scim_first(store, OBJECT_SCIM_KEY, scim_key_name(&groups, SCIM_BY_NAME, name, room));
+    return key != NULL &&
+           store_object(store, OBJECT_SCIM_MEMBER, scim_member_name(sender, scim_id_of(key->name), user, room)) != NULL;
+}
+
 /* Tokens name a group by its externalId (Entra) or by its name (Okta, authentik). Whoever owns a group may choose its
- * name, so a name that is another group's externalId counts for nothing. */
+ * name, so a name that is another group's externalId counts for nothing. An account has the name of its last login. */
 static void leave(struct apply *apply, const struct change *change, const struct scim_resource *user)
 {
     const struct scim_resource *group = &change->was;
@@ -205,8 +261,12 @@ static void leave(struct apply *apply, const struct change *change, const struct
         return;
     const struct slice account = account_name(change->sender.issuer, user->external_id, room);
     lose_group(apply, account, group->external_id);
-    if (count_others(apply->store, &change->place, SCIM_BY_EXTERNAL_ID, group->called) == 0)
-        lose_group(apply, account, group->called);
+    struct slice former = former_names(apply->store, &change->place), name = group->called;
+    do {
+        if (count_others(apply->store, &change->place, SCIM_BY_EXTERNAL_ID, name) == 0 &&
+            !is_in_group_called(apply->store, change->place.sender, scim_id_of(user->name), name))
+            lose_group(apply, account, name);
+    } while (take_name(&former, &name));
 }
 
 /* A member whom the sender has never described is passed over: refusing it would lose the others. */
@@ -267,6 +327,8 @@ static lapse_result delete_one(struct apply *apply, const struct change *change)
         leavers_disable(apply, &change->sender, last.external_id, last.called);
     }
     change_keys(store, place, &last, &(struct scim_resource){0});
+    if (!is_user)
+        scim_forget(store, OBJECT_SCIM_KEY, former_key(place, room));
     scim_forget(store, OBJECT_SCIM_RESOURCE, apply->command->name);
     return result;
 }

@@ -251,6 +251,35 @@ Test(store_leavers, roles_and_eligibility_go_after_the_operators_time)
     points_finish(store);
 }
 
+Test(store_leavers, removing_the_account_of_somebody_who_is_retired_opens_none_of_their_others)
+{
+    struct store *store = store_with_dev1();
+    fixture_must(store, give_roles("user:*", ROLE_REQUESTER), T0);
+    say(store, 1, DEV1, false);
+    pass(store, 31 * DAY_MS);
+    fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
+    expect_eq(store_roles_of(store, slice_str("user:spare")), 0);
+    say(store, 1, DEV1, true);
+    expect_eq(store_roles_of(store, slice_str("user:spare")), 0, "a stolen token would bring a certificate back");
+    points_finish(store);
+}
+
+Test(store_leavers, a_certificate_is_not_parted_from_somebody_who_is_disabled_while_it_has_its_roles)
+{
+    struct store *store = store_with_dev1();
+    const struct command remove = by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " user:spare");
+    say(store, 1, DEV1, false);
+    expect_refused(store, remove, LAPSE_FAILED_PRECONDITION, "would get in");
+    expect_refused(store, by_operator(COMMAND_FREE_NAME, DEV1), LAPSE_FAILED_PRECONDITION, "would get in");
+    fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " DEV1), T0);
+    struct command offboard = by_operator(COMMAND_OFFBOARD, NULL);
+    offboard.member = offboard.text = slice_str(DEV1);
+    fixture_must(store, offboard, T0);
+    fixture_must(store, remove, T0);
+    expect_eq(store_roles_of(store, slice_str("user:spare")), 0);
+    points_finish(store);
+}
+
 Test(store_leavers, accounts_match_by_external_id_and_never_by_name)
 {
     struct store *store = store_with_dev1();
@@ -479,6 +508,78 @@ Test(store_leavers, what_came_by_a_group_ends_when_the_sender_says_that_it_is_le
     pass(store, 1);
     expect_eq(fixture_state(store, 1), GRANT_REVOKED);
     points_finish(store);
+}
+
+static void call_group(struct store *store, unsigned number, const char *name)
+{
+    fixture_must(store, put(store, (struct scim_resource){name_of("Groups", number), slice_str(name)}), T0);
+}
+
+Test(store_leavers, who_leaves_a_renamed_group_loses_it_under_the_name_that_their_login_has)
+{
+    struct store *store = store_with_dev1();
+    fixture_must(store, give_roles("group:dba", ROLE_AUDITOR), T0);
+    fixture_must(store, log_in("user:dev3", 3, "group:dba"), T0);
+    say(store, 3, "user:dev3", true);
+    call_group(store, 1, "dba");
+    for (unsigned i = 0; i < 40; i++)
+        call_group(store, 1, i % 2 == 0 ? "databases" : "data");
+    call_group(store, 2, "dba");
+    set_member(store, 2, 3, true);
+    expect(store_roles_of_login(store, slice_str(DEV1), key(1)) & ROLE_AUDITOR, "a new name takes nothing");
+    set_member(store, 1, 1, false);
+    set_member(store, 1, 3, false);
+    expect_eq(store_roles_of_login(store, slice_str(DEV1), key(1)) & ROLE_AUDITOR, 0);
+    expect(store_roles_of_login(store, slice_str("user:dev3"), key(3)) & ROLE_AUDITOR, "the name is another group's");
+
+    uint32_t keys = store->objects.kinds[OBJECT_SCIM_KEY].n;
+    for (unsigned i = 0; i < 100; i++) {
+        char name[LIMIT_SCIM_NAME + 1];
+        (void)snprintf(name, sizeof name, "%0*u", LIMIT_SCIM_NAME, i);
+        call_group(store, 1, name);
+    }
+    fixture_must(store, (struct command){.type = COMMAND_SCIM_DELETE, .name = name_of("Groups", 1)}, T0);
+    expect_eq(store->objects.kinds[OBJECT_SCIM_KEY].n, keys - 2, "its name, and its former ones");
+    call_group(store, 2, "admins");
+    points_finish(store);
+}
+
+/* Another sender's places are filled in directly: by commands it would take minutes. */
+static void fill(struct store *store, enum object_kind kind, uint32_t n)
+{
+    char name[SCIM_NAME_SIZE];
+    for (uint32_t i = store->objects.kinds[kind].n; i < n; i++) {
+        (void)snprintf(name, sizeof name, "other %08x", i);
+        governance_touch(store, &(struct object){kind, slice_str(name)});
+    }
+}
+
+Test(store_leavers, a_sender_without_room_can_still_take_access_away)
+{
+    struct store *store = store_with_dev1();
+    char name[16];
+    for (unsigned i = 1; i <= LIMIT_SCIM_GROUPS; i++) {
+        (void)snprintf(name, sizeof name, "g%u", i);
+        call_group(store, i, name);
+    }
+    expect_refused(store, put(store, (struct scim_resource){name_of("Groups", 0), slice_str("dba")}),
+                   LAPSE_RESOURCE_EXHAUSTED, "groups, which is the limit");
+    fill(store, OBJECT_SCIM_RESOURCE, LIMIT_SCIM_RESOURCES - (LIMIT_SCIM_GROUPS + 1) - 2);
+    say(store, 2, "user:dev2", true);
+    expect_refused(store, put(store, (struct scim_resource){name_of("Users", 3), slice_str("dev3")}),
+                   LAPSE_RESOURCE_EXHAUSTED, "users and groups");
+    fill(store, OBJECT_SCIM_MEMBER, LIMIT_SCIM_MEMBERS - 2);
+    set_member(store, 1, 1, true);
+    const struct command join = {.type = COMMAND_SCIM_MEMBERS,
+                                 .name = name_of("Groups", 1),
+                                 .value = scim_id_of(name_of("Users", 2)),
+                                 .count = 1};
+    expect_refused(store, join, LAPSE_RESOURCE_EXHAUSTED, "memberships");
+    set_member(store, 1, 1, false);
+    say(store, 1, DEV1, false);
+    delete_user(store, 2);
+    expect(is_disabled(store, DEV1) && is_disabled(store, "user:dev2"));
+    store_free(store);
 }
 
 Test(store_leavers, senders_are_the_operators_and_their_word_is_the_clusters)

@@ -153,6 +153,8 @@ static void word_of_sender(struct random_commands *world, struct command *comman
     if (i < 3) {
         now.external_id = object != NULL && random_chance(world, 70) ? was.external_id : random_person(world);
         now.inactive = random_chance(world, 35);
+    } else if (random_chance(world, 30)) {
+        now.called = slice_str(random_chance(world, 50) ? "dba" : "renamed");
     }
     scim_resource_write(&writer, &now);
     command->revision = was.revision;
