@@ -72,13 +72,17 @@ static bool ends_grant(const char *type, const json_t *event)
     return strcmp(type, "EVENT_USED") == 0 && audit_number(event, "grant.max_uses") > 0;
 }
 
-/* Only its sender can disable an account, and it won't say so twice. So the person is locked instead. */
+/* Only its sender can disable an account, and it won't say so twice. So the person is locked instead: for each account,
+ * until an operator or a login has enabled it. A sender's word alone is not enough. */
 static void note_leaver(struct since *since, const char *type, const json_t *event)
 {
     const char *person = audit_text(event, "leaver.person");
-    char name[LIMIT_PRINCIPAL + 32];
-    (void)snprintf(name, sizeof name, "subject:%s (was disabled)", person);
-    if (strcmp(type, "EVENT_ENABLED") == 0)
+    char name[LIMIT_PRINCIPAL + LIMIT_OBJECT_NAME + 32];
+    bool enabled = strcmp(type, "EVENT_ENABLED") == 0;
+    (void)snprintf(name, sizeof name, "subject:%s (%s was disabled)", person, audit_text(event, "leaver.name"));
+    if (enabled && audit_text(event, "actor")[0] == '\0' && audit_text(event, "leaver.reason")[0] == '\0')
+        return;
+    if (enabled)
         json_object_del(since->known[LOCKS], name);
     else if (person[0] == '\0')
         note_by_hand(since, "DISABLED", audit_text(event, "leaver.name"));

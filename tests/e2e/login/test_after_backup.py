@@ -62,7 +62,9 @@ class AfterBackup(unittest.TestCase):
         cluster.lapse("operator", "cluster", "backup", kept)
 
         said("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
-        okta.set_active(okta.create("dev9"), False)
+        dev9 = okta.create("dev9")
+        for active in False, True:  # a sender's word alone brings nobody back
+            okta.set_active(dev9, active)
         for subject in "user:dev6", "user:dev7":
             cluster.lapse("operator", "logout", subject, "--reason", "laptop stolen")
         said("operator", "unlock", "resource:api/*")
