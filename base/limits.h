@@ -301,7 +301,7 @@
 /* Disabled accounts. Those that have never logged in get half of the places at most. */
 #define LIMIT_LEAVERS 262144u
 /* The SCIM port: connections that have asked for nothing; requests of one sender at once, and the bytes of their bodies;
- * one body about a group (80,000 members as Okta lists them), and about a user; the resources of one answer. */
+ * one body (80,000 members as Okta lists them), and a usual one about a user; the resources of one answer. */
 #define LIMIT_SCIM_CONNECTIONS 256u
 #define LIMIT_SCIM_REQUESTS 16u
 #define LIMIT_SCIM_BODIES (16u * 1024 * 1024)

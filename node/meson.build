@@ -46,7 +46,7 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'core/core_cluster.c', 'core/core_directory.c', 'core/core_disk.c', 'core/core_find.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_locks.c', 'core/core_logins.c', 'core/core_memory.c', 'core/core_objects.c',
     'core/core_point.c', 'core/core_points.c', 'core/core_question.c', 'core/core_refusals.c', 'core/core_removal.c', 'core/core_sessions.c', 'core/core_upgrade.c', 'core/core_uses.c', 'core/housekeeping.c', 'core/run_queue.c',
     'core/visibility.c'),
-  files('scim/scim_filter.c', 'scim/scim_patch.c', 'scim/scim_schema.c'),
+  files('scim/scim_body.c', 'scim/scim_filter.c', 'scim/scim_patch.c', 'scim/scim_schema.c'),
   files('scim_port/scim_asking.c', 'scim_port/scim_port.c', 'scim_port/scim_reading.c', 'scim_port/scim_writing.c'),
   files('login_port/login_files.c', 'login_port/login_port.c', 'login_port/login_steps.c'),
   files(

@@ -21,6 +21,12 @@ bool scim_fail(struct scim_error *error, unsigned status, const char *type, cons
 /* The functions that return a json_t return a new reference, unless they say otherwise. */
 json_t *scim_error_json(const struct scim_error *error);
 
+/* --- scim_body.c -------------------------------------------------------------------------------------------------- */
+
+/* The JSON object in a body, which is changed: within strings, NUL and what isn't Unicode become a control character.
+ * NULL: 400, or 413 if it has too many values. */
+json_t *scim_body_parse(uint8_t *body, size_t len, struct scim_error *error);
+
 /* --- scim_schema.c ------------------------------------------------------------------------------------------------ */
 
 struct scim_attribute {
@@ -76,12 +82,13 @@ struct scim_draft {
     json_t *attributes;    /* an object, with the names as the schema spells them; without members */
     json_t *members;       /* an object: for each id that was named, whether it is a member afterwards */
     bool replaces_members; /* who wasn't named isn't a member afterwards */
+    bool disables;         /* the request's last word on `active` is false; also known after a failure */
 };
 /* Begins with what is kept; `resource` NULL: with nothing. */
 void scim_draft_init(struct scim_draft *draft, enum scim_type type, const struct scim_resource *resource);
 void scim_draft_free(struct scim_draft *draft);
 /* Takes the body of a POST or a PUT. If it leaves out active, externalId or members, these stay as they are. After a
- * failure the draft can only be freed, as with the next function. */
+ * failure the draft has all of the request that was understood, as with the next function. */
 bool scim_draft_replace(struct scim_draft *draft, const json_t *body, struct scim_error *error);
 /* Takes the body of a PATCH. `remove` of members with a value removes those members, though by RFC 7644 it would remove
  * all: that is what Entra and authentik mean. */

@@ -202,11 +202,15 @@ static bool change(struct scim_draft *draft, enum verb verb, const struct scim_p
         change_complex(draft->attributes, verb, path, value);
         return true;
     }
-    if (value == NULL && strcmp(attribute->name, "active") == 0) /* it takes a clear word to enable somebody */
+    bool is_active = strcmp(attribute->name, "active") == 0;
+    if (value == NULL && is_active) /* it takes a clear word to enable somebody */
         return true;
-    return set_simple(draft->attributes, attribute, value) || !attribute->is_strict ||
-           scim_fail(error, 400, "invalidValue", "%s must be %s", attribute->name,
-                     attribute->type == SCIM_BOOLEAN ? "true or false" : "a string");
+    if (!set_simple(draft->attributes, attribute, value))
+        return !attribute->is_strict || scim_fail(error, 400, "invalidValue", "%s must be %s", attribute->name,
+                                                  attribute->type == SCIM_BOOLEAN ? "true or false" : "a string");
+    if (is_active)
+        draft->disables = json_is_false(json_object_get(draft->attributes, "active"));
+    return true;
 }
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
@@ -217,19 +221,19 @@ static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *
 {
     const char *key;
     json_t *value;
+    struct scim_error ignored;
+    bool good = true;
     if (!json_is_object(values))
         return scim_fail(error, 400, "invalidValue", "the attributes must be a JSON object");
     json_object_foreach((json_t *)(uintptr_t)values, key, value)
     {
         struct scim_path path;
-        if ((skips_null && json_is_null(value)) || !scim_path_parse(draft->type, key, &path, error))
+        if ((skips_null && json_is_null(value)) || !scim_path_parse(draft->type, key, &path, &ignored))
             continue;
-        bool good = change(draft, verb, &path, value, error);
+        good &= change(draft, verb, &path, value, good ? error : &ignored);
         scim_filter_free(path.filter);
-        if (!good)
-            return false;
     }
-    return true;
+    return good;
 }
 
 static bool has_name(const struct scim_draft *draft, struct scim_error *error)
@@ -275,12 +279,13 @@ static bool operate(struct scim_draft *draft, const json_t *operation, struct sc
 bool scim_draft_patch(struct scim_draft *draft, const json_t *body, struct scim_error *error)
 {
     const json_t *operations = scim_member(body, "Operations");
+    struct scim_error ignored;
+    bool good = true;
     if (!json_is_array(operations))
         return scim_fail(error, 400, "invalidSyntax", "a PATCH needs Operations, a list");
     if (json_array_size(operations) > LIMIT_SCIM_OPERATIONS)
         return scim_fail(error, 413, NULL, "a PATCH has at most %u operations", LIMIT_SCIM_OPERATIONS);
     for (size_t i = 0; i < json_array_size(operations); i++)
-        if (!operate(draft, json_array_get(operations, i), error))
-            return false;
-    return has_name(draft, error);
+        good &= operate(draft, json_array_get(operations, i), good ? error : &ignored);
+    return good && has_name(draft, error);
 }

@@ -101,12 +101,13 @@ static bool route(struct scim_visit *visit, const char *path)
            scim_fail(&visit->error, 405, NULL, "%.20s is not for this path", method);
 }
 
-/* Takes one of its sender's places, and room for its body. */
+/* Takes one of its token's places, and room for its body. A thief's requests may outlast the rotation that shuts them out. */
 static bool admit(struct scim_visit *visit)
 {
     struct scim_port *port = visit->port;
     const char *length = http1_header(visit->connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
-    size_t most = visit->type == SCIM_GROUPS ? LIMIT_SCIM_GROUP_BODY : LIMIT_SCIM_USER_BODY;
+    /* A user may have written a lot about themselves. Who doesn't say how much gets the usual room. */
+    size_t most = visit->type == SCIM_GROUPS || length != NULL ? LIMIT_SCIM_GROUP_BODY : LIMIT_SCIM_USER_BODY;
     uint64_t announced = length != NULL                            ? strtoull(length, NULL, 10)
                          : http1_announces_body(visit->connection) ? most
                                                                    : 0;
@@ -116,7 +117,7 @@ static bool admit(struct scim_visit *visit)
     const struct scim_visit *other;
     LIST_FOREACH(other, &port->visits, entry)
     {
-        bool is_own = strcmp(other->sender, visit->sender) == 0;
+        bool is_own = memcmp(other->token, visit->token, sizeof visit->token) == 0;
         n += is_own;
         bytes += is_own ? other->body_max : 0;
     }

@@ -36,7 +36,7 @@ struct scim_visit {
     LIST_ENTRY(scim_visit) entry;
     char sender[LIMIT_SCIM_SENDER_NAME + 1];
     uint8_t token[SHA256_BYTES];
-    size_t body_max; /* what it takes of its sender's room */
+    size_t body_max; /* what it takes of its token's room */
     bool oversize, begun;
 
     /* The request. Pointers are the connection's; NULL: it has no such thing. */

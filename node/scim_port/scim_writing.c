@@ -4,7 +4,8 @@
  *
  * Nothing is committed before the whole request is understood. Then a user takes one command, and a group one for each
  * LIMIT_SCIM_MEMBERS_PER_COMMAND members. What takes access away comes first. If the cluster fails in between, the answer
- * is 503, and sending the request again completes it. */
+ * is 503, and sending the request again completes it. The exception: a request that disables a user does so, whatever
+ * else is wrong with it. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -99,6 +100,30 @@ static bool plan_put(struct scim_visit *visit, const struct scim_draft *draft, c
     return true;
 }
 
+static bool commit_put(struct scim_visit *visit, const struct buf *value, const struct scim_resource *was)
+{
+    const struct command put = {.type = COMMAND_SCIM_PUT, .value = buf_slice(value), .revision = was->revision};
+    return value->len == 0 || scim_commit(visit, &put);
+}
+
+/* Of a request that was refused, only `active` and a good externalId count. People may choose a userName that is taken or
+ * malformed, and some providers send it with each change. */
+static bool only_disable(struct scim_visit *visit, const struct scim_draft *refused, const struct scim_resource *was,
+                         struct buf *value)
+{
+    const struct slice id = slice_str(json_string_value(json_object_get(refused->attributes, "externalId")));
+    struct scim_resource now = *was;
+    struct scim_draft draft;
+    now.inactive = true;
+    if (id.len > 0 && id.len <= LIMIT_PRINCIPAL && slice_is_text(id, false))
+        now.external_id = id;
+    scim_draft_init(&draft, SCIM_USERS, &now);
+    buf_clear(value);
+    bool good = plan_put(visit, &draft, was, value) && commit_put(visit, value, was);
+    scim_draft_free(&draft);
+    return good;
+}
+
 /* `was` has only a name if it is new. Members leave under the name that the group had. */
 static bool change(struct scim_visit *visit, const json_t *body, const struct scim_resource *was)
 {
@@ -114,11 +139,10 @@ static bool change(struct scim_visit *visit, const json_t *body, const struct sc
                             plan_put(visit, &draft, was, &value));
     good = good && plan_members(visit, &draft, scim_id_of(was->name), members) &&
            (was->revision == 0 || commit_members(visit, was->name, &members[0], false));
-    if (good && deletes)
-        good = scim_commit(visit, &(struct command){.type = COMMAND_SCIM_DELETE, .name = was->name});
-    else if (good && value.len > 0)
-        good = scim_commit(
-            visit, &(struct command){.type = COMMAND_SCIM_PUT, .value = buf_slice(&value), .revision = was->revision});
+    good = good && (deletes ? scim_commit(visit, &(struct command){.type = COMMAND_SCIM_DELETE, .name = was->name})
+                            : commit_put(visit, &value, was));
+    if (!good && draft.disables && was->revision != 0 && (visit->error.status == 400 || visit->error.status == 409))
+        good = only_disable(visit, &draft, was, &value);
     good = good && commit_members(visit, was->name, &members[1], true);
     if (deletes && visit->type == SCIM_USERS)
         link_receipts(visit, was->external_id);
@@ -176,14 +200,10 @@ static json_t *update(struct scim_visit *visit, const json_t *body)
 
 json_t *scim_write(struct scim_visit *visit)
 {
-    json_error_t error = {0};
-    json_t *body = visit->body.len == 0 ? NULL : json_loadb((const char *)visit->body.data, visit->body.len, 0, &error);
+    json_t *body = is(visit, "DELETE") ? NULL : scim_body_parse(visit->body.data, visit->body.len, &visit->error);
     json_t *answer = NULL;
     buf_wipe(&visit->body); /* Okta sends a password */
-    if (!json_is_object(body) && !is(visit, "DELETE"))
-        scim_fail(&visit->error, 400, "invalidSyntax", "the body is not a JSON object: look at byte %d",
-                  error.position);
-    else
+    if (body != NULL || is(visit, "DELETE"))
         answer = is(visit, "POST") ? create(visit, body) : update(visit, body);
     json_decref(body);
     return answer;

@@ -30,7 +30,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0)
         return 0;
     char *text = strndup((const char *)data + 1, size - 1);
-    json_t *body = json_loads(text, 0, NULL);
+    uint8_t *bytes = memcpy(mem_alloc(size), data, size);
+    json_t *body = scim_body_parse(bytes + 1, size - 1, &error);
+    free(bytes);
     scim_draft_init(&draft, data[0] % 2 == 0 ? SCIM_USERS : SCIM_GROUPS, &was);
     struct scim_filter *filter = scim_filter_parse(draft.type, text, &error);
     if (filter != NULL)

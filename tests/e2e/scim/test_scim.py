@@ -271,6 +271,71 @@ class Scim(unittest.TestCase):
             two.tls.minimum_version = two.tls.maximum_version = version
             two.at().must("GET", "/Users")
 
+    def test_nothing_that_people_write_about_themselves_keeps_them_from_being_disabled(self):
+        sender = self.sender(Authentik, "tricks")
+        sender.create("taken")
+        tricks = {"namesake": {"userName": "TAKEN@corp.example"}, "long": {"userName": "x" * 300}, "tab": {"userName": "a\tb"}, "nameless": {"userName": ""},
+                  "nul": {"displayName": "a\0b"}, "half": {"displayName": "\ud83d"}, "latin": {"displayName": "LATIN"}, "huge": {"displayName": "x" * 2_000_000},
+                  "number": {"employeeNumber": 10**30}}
+        for name, trick in tricks.items():
+            with self.subTest(name):
+                user = sender.create(name)
+                body = json.dumps(sender.user(name) | trick | {"active": False}).replace("LATIN", "\xe9")  # it is sent in Latin-1
+                self.assertIs(sender.must("PUT", f"/Users/{user}", body).body["active"], False)
+                self.assertEqual(sender.must("GET", "/Receipts", externalId=f"sub-{name}").body["state"], "disabled")
+        user = sender.create("patched")
+        nonsense, disable = {"op": "replace", "path": "emails[", "value": "x"}, {"op": "replace", "path": "active", "value": False}
+        self.assertEqual(sender.patch(f"/Users/{user}", nonsense).status, 400)
+        self.assertIs(sender.patch(f"/Users/{user}", nonsense, disable).body.get("active"), False)
+        self.assertEqual(sender.patch(f"/Users/{user}", nonsense, disable).status, 200, "it may be repeated")
+        self.assertEqual(sender.patch(f"/Users/{user}", disable | {"value": True}, nonsense).status, 400, "only a whole request enables")
+        self.assertEqual(sender.send("POST", "/Users", sender.user("other") | {"externalId": "sub-patched\0"}).status, 400)
+
+    def test_a_thief_neither_fills_the_memory_nor_keeps_the_senders_places_after_a_rotation(self):
+        thief, node = self.sender(Entra, "stolen"), self.cluster.nodes[0]
+        self.assertEqual(thief.send("POST", "/Groups", '{"displayName":"wide","x":[' + "{}," * 2_700_000 + "{}]}").status, 413)
+        self.assertEqual(thief.send("POST", "/Groups", '{"x":' + "[" * 100_000).status, 400)
+
+        def is_full():
+            connection = thief.connect()
+            self.addCleanup(connection.close)
+            connection.request("POST", "/scim/v2/Users", None, {"Authorization": thief.authorization(), "Content-Length": "1000"})
+            return thief.at().send("GET", "/Schemas").status == 429
+        eventually("the thief has all places", is_full, pause_s=0)
+        entra = thief.at(token=self.operator("scim", "rotate", "stolen", "--now", node=node).strip())
+        self.assertEqual(entra.send("POST", "/Users", entra.user("after")).status, 201)
+
+    def test_a_node_stops_in_order_while_requests_wait_for_a_leader_and_reloads_its_certificate(self):
+        okta, (node, *others) = self.sender(Okta, "stops"), self.cluster.nodes
+        user = okta.create("waits")
+
+        def threads():
+            with contextlib.suppress(OSError):
+                return sum(each.read_text() == "scim request\n" for each in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/comm"))
+        with concurrent.futures.ThreadPoolExecutor(8) as pool, contextlib.ExitStack() as paused:
+            for other in others:
+                other.pause()
+                paused.callback(other.resume)
+            for _ in range(8):
+                pool.submit(okta.at().set_active, user, False)
+            eventually("each has a thread", lambda: threads() == 8)
+            self.assertEqual(node.kill(signal.SIGTERM), 0)
+        node.start()
+        self.cluster.wait_ready()
+        self.assertEqual(okta.set_active(user, False).status, 200)
+        eventually("no thread is left", lambda: threads() == 0)
+
+        def shown():
+            with contextlib.closing(okta.connect()) as connection:
+                connection.connect()
+                return connection.sock.getpeercert()["serialNumber"]
+        before = shown()
+        self.cluster.pki.issue("renewed", f"lapse/node/{node.id}", (node.host, "localhost"))
+        for new, old in zip(self.cluster.pki.files("renewed")[:2], self.cluster.pki.files(f"node{node.id}")):
+            new.replace(old)
+        node.process.send_signal(signal.SIGHUP)
+        eventually("the port shows the new certificate", lambda: shown() != before)
+
 
 if __name__ == "__main__":
     unittest.main()
