@@ -171,7 +171,7 @@ lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_
                       offboards ? ", and lock the subject meanwhile" : "");
 }
 
-void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *asked, bool disallowed)
+static void begin(struct apply *apply, const struct bulk_revocation *asked, bool disallowed, uint64_t since_ms)
 {
     struct store *store = apply->store;
     struct bulk_revocation bulk_revocation = *asked;
@@ -179,6 +179,7 @@ void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *a
     bulk_revocation.id = store->revision + 1;
     struct bulk_revocation_entry *entry = add_entry(store, &bulk_revocation);
     entry->disallowed = disallowed;
+    entry->since_ms = since_ms;
     tell(apply, STORE_EVENT_SWEEP_BEGAN, entry);
     apply->outcome->revision = entry->id;
     barrier_begin(apply, scope_of(store, entry));
@@ -195,6 +196,16 @@ void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *a
     } else {
         seal(store, entry);
     }
+}
+
+void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *asked, bool disallowed)
+{
+    begin(apply, asked, disallowed, 0);
+}
+
+void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *asked)
+{
+    begin(apply, asked, false, 1);
 }
 
 lapse_result bulk_revocations_apply(struct apply *apply)

@@ -35,6 +35,8 @@ lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_
  * BULK_REVOCATION_DISALLOWED, which needs filter.policy, it takes only grants that policies_disallow() names; the
  * policy must not change until it is over. */
 void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *bulk_revocation, bool disallowed);
+/* Likewise, but its barrier names each point that has gone with open sessions, as a lock's does, whatever it revokes. */
+void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *bulk_revocation);
 /* Whether one with BULK_REVOCATION_DISALLOWED is at work for that policy. */
 bool bulk_revocations_disallow(const struct store *store, struct slice policy);
 /* One slice of the bulk revocation at work, of about `count` grants. */

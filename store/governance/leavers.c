@@ -344,7 +344,8 @@ static bool has_room_to_revoke(const struct store *store, uint32_t names)
 }
 
 /* Revokes what each name has or has asked for, if there is room; otherwise the leaver is due again soon. Revocations that
- * take turns end in order, so the last one's barrier is behind all of them. */
+ * take turns end in order, so the last one's barrier is behind all of them. It answers for the person, also for
+ * grants that others have ended. */
 static void end_grants(struct apply *apply, struct leaver *leaver)
 {
     const struct store *store = apply->store;
@@ -360,7 +361,7 @@ static void end_grants(struct apply *apply, struct leaver *leaver)
         bool by_index = store->bulk_revocations.n == 0 && (requester == NULL || requester->for_others == 0);
         *(by_index ? &revocation.filter.subject : &revocation.filter.person) = names[i];
         leaver->barrier = store->revision + 1;
-        bulk_revocations_begin(apply, &revocation, false);
+        bulk_revocations_begin_as_lock(apply, &revocation);
     }
     apply->outcome->revision = outcome;
     put(apply, 0, leaver);

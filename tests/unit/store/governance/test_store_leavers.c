@@ -209,6 +209,24 @@ Test(store_leavers, grants_end_for_good_behind_a_barrier)
     points_finish(store);
 }
 
+Test(store_leavers, the_receipts_name_a_dead_point_that_may_have_a_session_under_any_name)
+{
+    struct store *store = store_with_dev1();
+    struct command proxy = fixture_register("proxy", 7, SCOPE);
+    proxy.count = LEVEL_LEAVERS;
+    proxy.ends = POINT_ENDS_SESSIONS;
+    fixture_must(store, proxy, T0);
+    activate(store, 1, "user:req1", "user:spare");
+    fixture_must(store, points_end(7, POINT_END_LAPSED), T0 + 5);
+    for (int again = 0; again < 2; again++) { /* the second time no grant is left */
+        say(store, 1, DEV1, false);
+        pass(store, 1);
+        expect_eq(points_barrier(store, leaver_of(store, DEV1).barrier).not_ended, 1);
+        say(store, 1, DEV1, true);
+    }
+    points_finish(store);
+}
+
 Test(store_leavers, enabled_in_time_they_have_their_roles_but_only_when_the_issuer_agrees)
 {
     struct store *store = store_with_dev1();
