@@ -218,6 +218,8 @@ static void *run(void *arg)
     visit->status = 200;
     visit->until_ms = clock_boot_ms() + PATIENCE_MS;
     set_answer(visit, serve(visit));
+    if (visit->members > SCIM_MANY_MEMBERS)
+        CHECK(pthread_mutex_unlock(&port->large) == 0);
     MHD_resume_connection(visit->connection); /* the visit is the HTTPS thread's again */
     CHECK(pthread_mutex_lock(&port->lock) == 0);
     if (--port->threads == 0)
@@ -374,6 +376,7 @@ lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struc
     port->config = config;
     port->core = core;
     CHECK(pthread_mutex_init(&port->lock, NULL) == 0 && pthread_cond_init(&port->idle, NULL) == 0);
+    CHECK(pthread_mutex_init(&port->large, NULL) == 0);
     for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++)
         buf_init(&port->senders[i], LIMIT_OBJECT_BYTES);
     https_init(&port->https);
@@ -419,5 +422,6 @@ void scim_port_free(struct scim_port *port)
     for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++)
         buf_free(&port->senders[i]);
     CHECK(pthread_cond_destroy(&port->idle) == 0 && pthread_mutex_destroy(&port->lock) == 0);
+    CHECK(pthread_mutex_destroy(&port->large) == 0);
     free(port);
 }

@@ -12,6 +12,8 @@
 #define SCIM_ROOT "/scim/v2"
 /* "https://HOST:PORT/scim/v2" */
 #define SCIM_BASE_SIZE 320
+/* A member takes 400 bytes until the answer is text: all requests at once would take gigabytes. */
+#define SCIM_MANY_MEMBERS 8192u
 
 struct scim_visit;
 
@@ -22,6 +24,7 @@ struct scim_port {
     struct https_server https;
     uint16_t number;
     LIST_HEAD(, scim_visit) visits; /* the HTTPS thread's */
+    pthread_mutex_t large;          /* held by the one request whose answer has many members */
     pthread_mutex_t lock;           /* guards the rest */
     pthread_cond_t idle;            /* `threads` is 0 */
     uint32_t threads;
@@ -49,6 +52,7 @@ struct scim_visit {
 
     /* The answer. */
     unsigned status;
+    size_t members; /* that it has read; beyond SCIM_MANY_MEMBERS it holds the port's `large` */
     struct scim_error error;
     char *text; /* NULL: no body */
     char location[SCIM_BASE_SIZE + 16 + SCIM_ID_LEN], link[SCIM_BASE_SIZE + 64 + 3 * LIMIT_PRINCIPAL];

@@ -151,6 +151,10 @@ static bool add_members(struct scim_visit *visit, json_t *group)
     json_t *members = json_array();
     buf_init(&ids, SIZE_MAX);
     bool good = scim_fetch_members(visit, slice_str(json_string_value(json_object_get(group, "id"))), &ids);
+    bool had_few = visit->members <= SCIM_MANY_MEMBERS;
+    visit->members += ids.len / SCIM_ID_LEN;
+    if (had_few && visit->members > SCIM_MANY_MEMBERS)
+        CHECK(pthread_mutex_lock(&visit->port->large) == 0);
     for (size_t at = 0; good && at < ids.len; at += SCIM_ID_LEN)
         json_array_append_new(members, json_pack("{s:s%}", "value", ids.data + at, (size_t)SCIM_ID_LEN));
     json_object_set_new(group, "members", members);

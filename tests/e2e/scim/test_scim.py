@@ -238,6 +238,11 @@ class Scim(unittest.TestCase):
         self.assertNotIn("members", okta.must("GET", "/Groups", filter='displayName eq "everybody"', excludedAttributes="members").body["Resources"][0])
         self.assertEqual(okta.must("GET", "/Groups", filter=f'id eq "{group}" and members eq "{min(users)}"', attributes="id").body["totalResults"], 1)
         self.assertEqual(okta.send("GET", "/Users", filter="userName is 7").body["scimType"], "invalidFilter")
+        for i in range(8192 // n + 1):  # answers with so many members take turns
+            okta.create_group(f"copy{i}", members=sorted(users))
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            for answer in pool.map(lambda own: own.must("GET", "/Groups"), [okta.at() for _ in range(3)]):
+                self.assertEqual({len(each["members"]) for each in answer.body["Resources"]}, {n})
         self.assertEqual([okta.send(method, f"/Groups/{group}").status for method in ("DELETE", "GET")], [204, 404])
 
     def test_senders_see_only_their_own_and_strangers_cost_nothing(self):
