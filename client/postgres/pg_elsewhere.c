@@ -1,11 +1,12 @@
 #include "client/postgres/pg_elsewhere.h"
 
 /* A logical subscriber is a database of its own, with roles of its own. A base backup serves nobody, and neither does
- * pg_receivewal, which never says how far it has replayed. */
+ * pg_receivewal, whose replies never say how far it has replayed. Before its first reply it may be a standby. */
 const char pg_other_standbys[] =
     "select regexp_replace(concat(coalesce(nullif(r.application_name, ''), 'standby'),"
     " ' (' || host(r.client_addr) || ')'), '[[:cntrl:]]', '?', 'g') from pg_catalog.pg_stat_replication r"
-    " where (r.state = 'backup' or r.state = 'streaming' and r.replay_lsn is null) is not true and not exists"
+    " where (r.state = 'backup' or r.state = 'streaming' and r.reply_time is not null and r.replay_lsn is null)"
+    " is not true and not exists"
     " (select from pg_catalog.pg_replication_slots s where s.active_pid = r.pid and s.slot_type = 'logical')"
     " and (r.application_name = any($1::text[]) or host(r.client_addr) = any($1::text[])) is not true order by 1";
 

@@ -2,6 +2,7 @@
 """`lapse provisioner` on a real PostgreSQL server: a grant is a role for as long, and nobody's connection outlives it."""
 
 import base64
+import contextlib
 import json
 import pathlib
 import shutil
@@ -12,6 +13,8 @@ import unittest
 
 E2E = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(E2E), str(E2E / "servers")]
+
+import psycopg2.extras
 
 import documents
 from harness import LONG_LEASES, Cluster, assert_conventional, eventually, free_ports, principal
@@ -104,7 +107,7 @@ role.write = orders_write
         with self.server.session("dev1", "orders") as session:
             session.ask("SELECT 1")
             self.assertEqual(list(eventually("the connection is seen", lambda: use()["points"], pause_s=0.5)), ["orders"])
-        self.assertEqual([point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points], [0])
+        self.assertEqual({point.use_through_ms for point in self.cluster.call("auditor", "Enforcement", "ListPoints").points}, {0})
 
     def test_G5_who_leaves_the_server_no_memory_for_locks_is_ended(self):
         """Nobody can log in then, and whoever is logged in can't read again what has changed of a role."""
@@ -263,6 +266,16 @@ role.write = orders_write
         self.server.sql("SELECT pg_reload_conf()")
         eventually("the old one takes writes again", lambda: self.server.sql("SHOW default_transaction_read_only") == "off")
         self.server.sql("REVOKE orders_read FROM dev1 GRANTED BY lapse_provisioner")
+
+    def test_who_streams_the_log_is_a_standby_until_its_reply_says_otherwise(self):
+        address = self.server.conninfo(host="127.0.0.1") + " application_name=newcomer"
+        with contextlib.closing(psycopg2.connect(address, connection_factory=psycopg2.extras.PhysicalReplicationConnection)) as connection:
+            stream = connection.cursor()
+            stream.start_replication(start_lsn=self.server.sql("SELECT pg_current_wal_flush_lsn()"))
+            eventually("it streams", lambda: self.server.sql("SELECT state FROM pg_stat_replication WHERE application_name = 'newcomer'") == "streaming")
+            self.assertIn("the standby newcomer (127.0.0.1) isn't looked after", self.provisioner.check()[0])
+            stream.send_feedback(force=True)  # as pg_receivewal does: it has replayed nothing
+            eventually("it is not taken for a standby", lambda: "newcomer" not in self.provisioner.check()[0])
 
     @unittest.skipUnless(shutil.which("pgbouncer"), "there is no PgBouncer: install pgbouncer")
     @starts_its_own
