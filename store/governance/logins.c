@@ -524,7 +524,7 @@ static lapse_result log_out(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     const struct which which = {.subject = subject, .name = command->name};
-    if (subject.len > LIMIT_PRINCIPAL || end_logins(apply, &which, false) == 0)
+    if (subject.len == 0 || subject.len > LIMIT_PRINCIPAL || end_logins(apply, &which, false) == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "%.*s is not logged in; look at `lapse logins`",
                           SHOWN(subject));
     if (!apply_acts(apply, result))

@@ -8,8 +8,9 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "proto/command/levels.h"
 #include "proto/api/json.h"
+#include "proto/command/event_types.h"
+#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
@@ -25,16 +26,16 @@
 struct story {
     struct store *store;
     int64_t now_ms;
-    uint64_t told; /* event types that have a seed: bits 1 << type */
+    struct event_types told; /* those that have a seed */
 };
 
 static void on_event(void *arg, const struct store_event *event)
 {
     struct story *story = arg;
     char name[64];
-    if (story->told & UINT64_C(1) << event->type)
+    if (event_types_have(story->told, event->type))
         return;
-    story->told |= UINT64_C(1) << event->type;
+    event_types_add(&story->told, event->type);
     (void)snprintf(name, sizeof name, "event-%s", store_event_name(event->type));
     seed_write("json", name, SEED_NO_PREFIX, event->encoded);
     struct buf text;

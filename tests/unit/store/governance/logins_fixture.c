@@ -10,6 +10,8 @@ struct slice keep(const struct buf *value)
     static uint8_t bytes[16][2048];
     static unsigned next;
     CHECK(value->len <= sizeof bytes[0]);
+    if (value->len == 0)
+        return (struct slice){0};
     return slice_of(memcpy(bytes[next++ % ARRAY_LEN(bytes)], value->data, value->len), value->len);
 }
 
