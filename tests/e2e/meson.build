@@ -22,13 +22,14 @@ test('issuers', python, args: [files('login/test_issuers.py')], suite: 'e2e', ti
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: oidc_probe)
 
 # Real clusters and a client that Lapse did not write. They wait more than they work, so several run at one time; the longest begin first.
-e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks', 'bench_links', 'documents', 'proxy', 'login', 'probe', 'failover']
+e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks', 'bench_links', 'documents', 'proxy', 'login', 'probe', 'failover',
+  'probe_databases', 'provisioner', 'proxy_proof']
 # Into how many parts a long file goes, which run side by side: see load_tests in harness.py.
 e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
 e2e_tests = e2e_long + [
-  'main_job', 'backup', 'reload', 'run', 'connect', 'proxy_attacks', 'proxy_proof', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'barrier', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
+  'main_job', 'backup', 'reload', 'run', 'connect', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'barrier', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
   'nobody', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
-  'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'provisioner', 'why',
+  'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'why',
   'movers', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'probe_databases', 'standing']
 e2e_folders = {
   'governance': ['agents', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'nobody',

@@ -64,7 +64,7 @@ sim_breaks = {
   'unread': 'usurper',
 }
 # These need a rare moment: one in a thousand seeds has it. They begin shortly before one that has.
-sim_rare = {'goodbye': '580', 'grace': '5645'}
+sim_rare = {'goodbye': '596', 'grace': '6618'}
 foreach broken, profile : sim_breaks
   test('sim oracle catches broken ' + broken, sim_exe, suite: 'sim', timeout: 0,
     args: ['--break', broken, '--profile', profile, '--first', sim_rare.get(broken, '1'), '--seeds', broken in sim_rare ? '2500' : '400',

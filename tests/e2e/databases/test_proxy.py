@@ -35,7 +35,8 @@ GRANT SELECT ON orders TO orders_read, orders_write; GRANT UPDATE ON orders TO o
 
 
 class Proxy(Process):
-    def __init__(self, test, name="proxy", port=None, **settings):
+    def __init__(self, test, name="proxy", port=None, lease_ms=None, **settings):
+        self.lease = f"lease-ms = {lease_ms}" if lease_ms else ""
         self.port, self.metrics_port = port or free_ports(1)[0], free_ports(1)[0]
         self.cluster, self.server, self.dir = test.cluster, test.server, test.cluster.dir
         self.statements = self.dir / f"{name}.jsonl"
@@ -53,6 +54,7 @@ key = {key}
 authorities = {authorities}
 [point]
 id = {name}
+{self.lease}
 [metrics]
 listen = 127.0.0.1:{self.metrics_port}
 [proxy]

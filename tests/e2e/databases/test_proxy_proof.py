@@ -42,7 +42,8 @@ class ProofTest(ProxyCase):
         link.rename(self.dir / ".s.PGSQL.5432")
 
     def by_address(self, name):
-        proxy = Proxy(self, name, server=f"unix:{self.dir}/.s.PGSQL.5432").start()
+        """Its sessions have to last while a standby is made, which keeps the disk busy: a lease that ran out would end them."""
+        proxy = Proxy(self, name, lease_ms=10000, server=f"unix:{self.dir}/.s.PGSQL.5432").start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         return proxy
 
@@ -315,8 +316,8 @@ balance roundrobin
         old = self.work(proxy)
         self.fail_over()
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'lapse proxy: watchdog'")
-        eventually("the person is cut off", lambda: "a session may go on at the server" in proxy.log())
-        self.assertTrue(self.at_work(self.server))
+        eventually("the person is cut off", lambda: "a session may go on at the server" in proxy.log() or not self.at_work(self.server))
+        self.assertTrue(self.at_work(self.server), proxy.log())
         enforced, told = self.revoked(grant)
         self.assertFalse(enforced)
         self.assertIn("the address leads to another one by now", told)

@@ -204,6 +204,7 @@ Test(report_doors, hides_no_break_glass_behind_a_probe)
                                 .justification = "the database is down",
                                 .ticket = "",
                                 .policy = "",
+                                .rule = "",
                                 .parent = "",
                                 .basis.eligibility = "",
                                 .requested_ms = T0,
