@@ -76,7 +76,7 @@ static lapse_result try_everywhere(struct cli *cli, const struct lapse_issuer *i
 static lapse_result read_file(const struct cli *cli, struct issuer_file *file, struct lapse_error *error)
 {
     lapse_result result = issuer_yaml_read(cli->operands[0], file, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) && file->notes.len > 0)
         fwrite(file->notes.data, 1, file->notes.len, stderr);
     return result;
 }

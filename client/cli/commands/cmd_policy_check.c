@@ -175,7 +175,8 @@ static void comparison_print(struct comparison *comparison, const char *name, bo
     else
         fprintf(out, "%s: %s version %" PRIu64 "\n", name,
                 comparison->lines.len == 0 ? "nothing differs from" : "compared with", comparison->version);
-    fwrite(comparison->lines.data, 1, comparison->lines.len, out);
+    if (comparison->lines.len > 0)
+        fwrite(comparison->lines.data, 1, comparison->lines.len, out);
     if (first)
         fprintf(out, "No policy is in force yet: once there is one, every request needs a rule that allows it.\n");
     if (comparison->version != 0)
