@@ -9,6 +9,7 @@
 #include "bench/lapse/cluster.h"
 
 #define PATIENCE_MS 60000u
+#define ATTEMPTS 2
 
 struct ending {
     struct bench *bench;
@@ -20,7 +21,8 @@ struct ending {
     struct lapse_error refusal; /* LAPSE_OK: it was enforced */
 };
 
-/* Only one attempt: the server may be slower than the proxy waits, and a second answer would hide that. */
+/* No other attempt while connections close: the server may be slower than the proxy waits, and a second answer would
+ * hide that. */
 static void on_answer(void *arg, const struct lapse_error *error)
 {
     struct ending *ending = arg;
@@ -64,10 +66,19 @@ static lapse_result end_access(struct ending *ending, uint32_t n, struct lapse_e
         result = connections_open(ending->conninfo, n, PATIENCE_MS, &connections, error);
     if (!lapse_is_ok(result))
         return result;
-    bench_gate_expect(ending->answered, 1);
-    bench_loop_call(bench->writers, send_revoke, ending);
-    progress("revoked", 0, 0);
-    result = connections_wait_closed(connections, PATIENCE_MS, &last_ns, error);
+    for (int attempt = 1;; attempt++) {
+        bench_gate_expect(ending->answered, 1);
+        bench_loop_call(bench->writers, send_revoke, ending);
+        progress("revoked", 0, 0);
+        result = connections_wait_closed(connections, PATIENCE_MS, &last_ns, error);
+        /* A Revoke that met an election may never have been committed. */
+        if (result.code != LAPSE_DEADLINE_EXCEEDED || !bench_gate_wait(ending->answered, PATIENCE_MS))
+            break;
+        report_note(bench->report, "%u connections stayed open; Revoke had answered: %s", n,
+                    ending->refusal.code == LAPSE_OK ? "enforced" : ending->refusal.message);
+        if (ending->refusal.code != LAPSE_UNAVAILABLE || attempt == ATTEMPTS)
+            break;
+    }
     if (lapse_is_ok(result) && !bench_gate_wait(ending->answered, PATIENCE_MS))
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "Revoke was not answered within %u s", PATIENCE_MS / 1000);
     if (lapse_is_ok(result))
