@@ -1,8 +1,8 @@
 /* Which nodes were removed from the cluster, and whether this node was removed or is too old for it.
  *
  * Nothing in its own log tells a node that it was removed: the others hang up at once. But it dials them again, and is
- * told so, since they remember the data directories of former members. It believes a majority of the voters that it
- * knows: one of them may lag behind, or lie. */
+ * told so, since they remember the data directories of former members. It believes a majority of the other voters
+ * that it knows, as many as commit its removal: one of them may lag behind, lie, or be down. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -66,16 +66,14 @@ void core_welcomed(struct core *core, uint64_t by)
 static bool majority_says_so(const struct core *core)
 {
     const struct replica_member *members = NULL;
-    uint32_t n = replica_members(core->replica, &members), voters = 0, others = 0, say_so = 0;
+    uint32_t n = replica_members(core->replica, &members), others = 0, say_so = 0;
     for (uint32_t i = 0; i < n; i++) {
         bool votes = members[i].role == REPLICA_VOTER, is_other = members[i].id != core->config.node_id;
-        voters += votes;
         others += votes && is_other;
         for (uint32_t k = 0; k < core->n_turned_away_by && votes; k++)
             say_so += core->turned_away_by[k] == members[i].id;
     }
-    uint32_t majority = voters / 2 + 1;
-    return others > 0 && say_so >= (majority < others ? majority : others);
+    return say_so > others / 2;
 }
 
 bool core_turned_away(struct core *core, uint64_t by, bool removed, struct lapse_error *error)
