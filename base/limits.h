@@ -634,6 +634,35 @@
 #define LIMIT_STATEMENTS_BYTES (32 * 1024 * 1024)
 #define LIMIT_STATEMENTS_BYTES_PER_SECOND (256 * 1000)
 
+/* lapse mcp. A message of an agent (what the official servers take), and one of a server (files, pictures); an id or a
+ * name in them. */
+#define LIMIT_MCP_REQUEST_BYTES (4u * 1024 * 1024)
+#define LIMIT_MCP_RESULT_BYTES (16u * 1024 * 1024)
+#define LIMIT_MCP_ID 256u
+#define LIMIT_MCP_NAME 4096u
+/* Calls and sessions of all agents together; what one agent has by default. */
+#define LIMIT_MCP_CALLS 16384u
+#define LIMIT_MCP_SESSIONS 16384u
+#define LIMIT_MCP_AGENT_CALLS_DEFAULT 512u
+#define LIMIT_MCP_AGENT_SESSIONS_DEFAULT 128u
+/* Bytes that the gateway holds for one agent: of requests that aren't complete, again of those that are under way, and
+ * again of answers that it hasn't read. */
+#define LIMIT_MCP_AGENT_BYTES (64u * 1024 * 1024)
+/* Questions of the server in one session that the agent has not answered. */
+#define LIMIT_MCP_QUESTIONS 64u
+/* How long the server's side may take to stop a call whose access has ended. Revocations wait for it. */
+#define LIMIT_MCP_STOP_MS 1500u
+/* A call that its agent has cancelled, or whose connection broke, may go on at the server. For so long a revocation
+ * still names it. */
+#define LIMIT_MCP_CANCELLED_MS 60000u
+/* Its HTTP port: connections of known agents and of strangers; the head of a request; the time for a whole request, and
+ * between two; the time after which a session without calls and streams is closed. */
+#define LIMIT_MCP_CONNECTIONS 16384u
+#define LIMIT_MCP_STRANGERS 1024u
+#define LIMIT_MCP_HEAD_BYTES (16u * 1024)
+#define LIMIT_MCP_IDLE_MS 75000u
+#define LIMIT_MCP_SESSION_IDLE_MS (60u * 60 * 1000)
+
 /* lapse probe: doors, each with a thread; further ways of each that must never open; headers of a request. */
 #define LIMIT_PROBE_DOORS 64u
 #define LIMIT_PROBE_WAYS 8u
