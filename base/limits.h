@@ -157,8 +157,12 @@
 #define LIMIT_SESSIONS_PER_POINT 65536u
 #define LIMIT_SESSION_DESCRIPTION 256
 #define LIMIT_SESSION_RECORD 512
+#define LIMIT_ADVISORY 128 /* why callers can get past a point */
 /* Open sessions in one process, including those that the cluster isn't told of: about 500 bytes each. */
 #define LIMIT_GUARD_SESSIONS 1048576u
+/* Calls that may go on at a server, one for each grant and resource. A guard looks through them when a grant ends. Past
+ * it, every revocation names the point until the grants of the others are over. */
+#define LIMIT_GUARD_ASKED_CALLS 1024u
 /* The size of a guard's cache, unless its application sets another bound: about 400 bytes each. */
 #define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
 /* Calls of lapse_guard_use that wait for the cluster at once in one process. */

@@ -107,7 +107,7 @@ static bool is_without_grant(void *arg, const struct lapse_guard_session *sessio
     const struct session_tie *tie = SLIST_FIRST(&session->ties);
     while (tie != NULL && !is_missing(arg, tie->group->grant))
         tie = SLIST_NEXT(tie, in_session);
-    return tie != NULL || is_missing(arg, session->group->grant);
+    return tie != NULL || is_missing(arg, session_grant_of(session));
 }
 
 static bool is_locked(void *arg, const struct lapse_guard_session *session)
@@ -118,9 +118,10 @@ static bool is_locked(void *arg, const struct lapse_guard_session *session)
 
 /* Ends the sessions that a new lock denies. The caller holds the lock under which sessions begin, so none is missed.
  * Returns the old set, which the caller drops when the view is published. */
-static struct guard_lock_set *take_locks(struct lapse_guard *guard, uint64_t revision, const char *reason)
+static struct guard_lock_set *take_locks(struct lapse_guard *guard, uint64_t revision, uint64_t barrier,
+                                         const char *reason)
 {
-    const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision};
+    const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision, .barrier = barrier};
     const struct session_time now = guard_session_time(guard);
     struct guard_lock_set *old = guard->lock_set;
     guard->lock_set = guard_locks_set(guard->locks);
@@ -135,10 +136,10 @@ static void drop_locks(struct lapse_guard *guard, struct guard_lock_set *old)
         guard_reaper_defer(guard->reaper, &old->garbage, guard_lock_set_release);
 }
 
-void guard_publish_locks(struct lapse_guard *guard, uint64_t revision, const char *reason)
+void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event)
 {
     pthread_mutex_lock(&guard->lock);
-    struct guard_lock_set *old = take_locks(guard, revision, reason);
+    struct guard_lock_set *old = take_locks(guard, event->revision, event->barrier_id, event->lock.reason);
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     drop_locks(guard, old);
@@ -167,7 +168,7 @@ void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told)
 
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
 {
-    const struct session_end end = {.reason = "ENDED", .detail = "", .revision = missing_since};
+    const struct session_end end = {.reason = "ENDED", .detail = "", .revision = missing_since, .grant_ended = true};
     struct guard_cache *old = guard->cache;
     struct guard_use *use;
     guard_cache_share(guard->staging);
@@ -179,7 +180,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     guard->staging = NULL;
     const struct session_time now = guard_session_time(guard);
     guard_sessions_end_those(&guard->sessions, is_without_grant, guard, &end, &now);
-    struct guard_lock_set *old_locks = take_locks(guard, missing_since, "");
+    struct guard_lock_set *old_locks = take_locks(guard, missing_since, 0, "");
     for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
         use->ended = use->ended || is_missing(guard, use->grant);
     pthread_mutex_unlock(&guard->lock);
@@ -208,7 +209,7 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
     guard->locks = guard_locks_new();
     pthread_mutex_lock(&guard->lock);
     guard->cache = empty;
-    struct guard_lock_set *old_locks = take_locks(guard, 0, "");
+    struct guard_lock_set *old_locks = take_locks(guard, 0, 0, "");
     guard_uses_ended_all(guard);
     session_reports_forget(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
@@ -433,10 +434,11 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
 {
     bool always = options->ends == LAPSE_POINT_ENDS_ALWAYS;
     settings->ends = options->ends;
-    settings->end_sessions_when_stale = options->end_sessions_when_stale || always;
+    settings->end_sessions_when_stale = options->end_sessions_when_stale || options->ends >= LAPSE_POINT_ENDS_ALWAYS;
+    settings->calls = options->calls;
     settings->session_end_ms = options->session_end_ms == 0 ? SESSION_END_MS_DEFAULT : options->session_end_ms;
     settings->pause_ms = options->pause_ms;
-    if ((unsigned)options->ends > LAPSE_POINT_ENDS_ALWAYS)
+    if ((unsigned)options->ends > (options->calls ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_ALWAYS))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: %u is not a kind of enforcement point",
                           (unsigned)options->ends);
     if (options->ends != LAPSE_POINT_ENDS_NOTHING && !ends_sessions)
@@ -454,6 +456,7 @@ static lapse_result take_options(struct guard_settings *settings, const struct l
                                  bool ends_sessions, struct lapse_error *error)
 {
     const struct slice id = slice_str(options->id), address = slice_str(options->address);
+    const struct slice advisory = slice_str(options->advisory);
     if (id.len == 0 || !slice_to_cstr(id, settings->id, sizeof settings->id))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id: 1 to %d bytes, for example edge-eu-1", LIMIT_POINT_ID);
     settings->lease_ms = options->lease_ms == 0 ? LIMIT_LEASE_MS_DEFAULT : options->lease_ms;
@@ -461,14 +464,17 @@ static lapse_result take_options(struct guard_settings *settings, const struct l
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lease_ms is not in %u to %u", LIMIT_LEASE_MS_MIN,
                           LIMIT_LEASE_MS_MAX);
     settings->grants_max = options->grants_max == 0 ? LIMIT_GUARD_GRANTS_DEFAULT : options->grants_max;
-    settings->misses_use = options->misses_use;
+    settings->misses_use = options->misses_use || advisory.len > 0;
     settings->use_share = options->use_share == 0 ? USE_SHARE_DEFAULT : options->use_share;
     lapse_result result = take_ends(settings, options, ends_sessions, error);
     if (lapse_is_ok(result))
         result = point_address_validate(address, error);
+    if (lapse_is_ok(result))
+        result = printable_validate(advisory, LIMIT_ADVISORY, "advisory", error);
     if (!lapse_is_ok(result))
         return result;
     CHECK(slice_to_cstr(address, settings->address, sizeof settings->address));
+    CHECK(slice_to_cstr(advisory, settings->advisory, sizeof settings->advisory));
     if (options->n_scope < 1 || options->n_scope > LIMIT_SCOPE_PATTERNS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope: 1 to %d resources, paths or subtrees",
                           LIMIT_SCOPE_PATTERNS);
@@ -492,6 +498,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard_state_init(&guard->state);
     guard_sessions_init(&guard->sessions, &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
                                                                     .warned = guard->callbacks.on_warn_session != NULL,
+                                                                    .calls = guard->settings.calls,
                                                                     .end_us = guard->settings.session_end_ms * 1000LL,
                                                                     .find = find_grant,
                                                                     .moved = on_moved,

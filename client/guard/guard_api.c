@@ -170,14 +170,21 @@ void lapse_guard_session_ended(struct lapse_guard_session *session, const struct
     struct lapse_guard *guard = session->guard;
     if (guard_is_forked(guard))
         return;
+    struct lapse_guard_session *twin = end == NULL ? NULL : end->twin;
     pthread_mutex_lock(&guard->lock);
-    while (guard->calling == session && !client_is_own_thread(guard->client))
+    while (guard->calling != NULL && (guard->calling == session || guard->calling == twin) &&
+           !client_is_own_thread(guard->client))
         CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
     int64_t now_us = guard_now_us(guard), time_ms = guard_state_time_ms(&guard->state, now_us);
     if (session->phase != SESSION_OPEN)
         histogram_add(&guard_ending_times, now_us - session->ending_us);
-    bool is_told = !session->unrecorded || session->phase != SESSION_OPEN;
-    guard_sessions_remove(&guard->sessions, session, end, time_ms == INT64_MAX ? 0 : time_ms);
+    bool is_told = !session->unrecorded || session->phase != SESSION_OPEN || twin != NULL;
+    time_ms = time_ms == INT64_MAX ? 0 : time_ms;
+    if (twin != NULL) {
+        session->barrier = twin->barrier = session->barrier != 0 ? session->barrier : twin->barrier;
+        guard_sessions_remove(&guard->sessions, twin, end, time_ms);
+    }
+    guard_sessions_remove(&guard->sessions, session, end, time_ms);
     pthread_mutex_unlock(&guard->lock);
     if (is_told)
         guard_wake(guard);

@@ -78,9 +78,10 @@ struct guard_settings {
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_point_ends ends;
-    bool end_sessions_when_stale, misses_use;
+    bool end_sessions_when_stale, misses_use, calls;
     uint32_t session_end_ms, pause_ms;
     char address[LIMIT_POINT_ADDRESS + 1];
+    char advisory[LIMIT_ADVISORY + 1];
 };
 
 struct guard_former {
@@ -245,7 +246,7 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since);
 void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told);
 /* `locks` have changed at that revision: checks that begin from now on see it, and sessions that are denied are ended,
  * with the lock's reason. */
-void guard_publish_locks(struct lapse_guard *guard, uint64_t revision, const char *reason);
+void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event);
 /* Reads a SignedHead; false: it is malformed. */
 bool guard_head_read(struct slice bytes, struct guard_head *head);
 /* Something happened: the guard looks after everything in the loop's next turn. */

@@ -61,30 +61,49 @@ static size_t text_len(const char *text, size_t max, bool prose)
     return text_is_blank(slice_of(text, len)) ? 0 : len;
 }
 
-static void report_add(struct guard_sessions *sessions, const struct lapse_guard_session *session, bool ended,
-                       const char *text, size_t len, int64_t time_ms)
+static struct session_report *report_add(struct guard_sessions *sessions, const uint8_t *session,
+                                         const char *description, struct slice record, struct slice advisory)
 {
-    if (session->unrecorded)
-        return;
-    struct session_report *report = mem_calloc(1, sizeof *report + len + 1);
-    report->ended = ended;
-    report->time_ms = time_ms;
-    memcpy(report->session, session->id, sizeof report->session);
-    grant_id_format(session->group->grant, report->grant);
-    memcpy(report->text, text, len);
+    const size_t size = strlen(description) + record.len + advisory.len + 3;
+    struct session_report *report = mem_calloc(1, sizeof *report + size);
+    char *record_text = stpcpy(report->description, description) + 1, *advisory_text = record_text + record.len + 1;
+    CHECK(slice_to_cstr(record, record_text, record.len + 1) &&
+          slice_to_cstr(advisory, advisory_text, advisory.len + 1));
+    report->record = record_text;
+    report->advisory = advisory_text;
+    memcpy(report->session, session, sizeof report->session);
     STAILQ_INSERT_TAIL(&sessions->reports, report, entry);
     sessions->n_reports++;
+    return report;
 }
 
 void session_report_begin(struct guard_sessions *sessions, const struct lapse_guard_session *session)
 {
-    report_add(sessions, session, false, session->description, strlen(session->description), session->moved_ms);
+    if (session->unrecorded)
+        return;
+    struct session_report *report =
+        report_add(sessions, session->id, session->description, slice_str(""), slice_str(""));
+    grant_id_format(session->group->grant, report->grant);
+    report->began_ms = session->began_ms;
 }
 
-void session_report_end(struct guard_sessions *sessions, const struct lapse_guard_session *session, const char *record,
-                        int64_t time_ms)
+void session_report_end(struct guard_sessions *sessions, const struct lapse_guard_session *session,
+                        const struct lapse_guard_session_end *end, int64_t time_ms)
 {
-    report_add(sessions, session, true, record, text_len(record, LIMIT_SESSION_RECORD, true), time_ms);
+    if (session->unrecorded)
+        return;
+    const bool is_call = sessions->options.calls;
+    const char *record = end->record == NULL ? "" : end->record;
+    const char *advisory = end->advisory == NULL || !is_call ? "" : end->advisory;
+    struct session_report *report = report_add(sessions, session->id, session->description,
+                                               slice_of(record, text_len(record, LIMIT_SESSION_RECORD, true)),
+                                               slice_of(advisory, text_len(advisory, LIMIT_ADVISORY, false)));
+    grant_id_format(session->group->grant, report->grant);
+    report->ended = true;
+    report->began_ms = session->began_ms;
+    report->ended_ms = time_ms;
+    report->call_end = is_call ? end->call_end : 0;
+    report->barrier = is_call ? session->barrier : 0;
 }
 
 /* One for each revision: the receipt has one reason. */
@@ -143,6 +162,12 @@ void session_reports_again(struct guard_sessions *sessions)
     while ((report = STAILQ_FIRST(&all)) != NULL)
         if (report->ended) {
             STAILQ_REMOVE_HEAD(&all, entry);
+            if (sessions->options.calls) { /* many are shorter than a change of nodes, and none may be missing */
+                struct session_report *begin =
+                    report_add(sessions, report->session, report->description, slice_str(""), slice_str(""));
+                memcpy(begin->grant, report->grant, sizeof begin->grant);
+                begin->began_ms = report->began_ms;
+            }
             STAILQ_INSERT_TAIL(&sessions->reports, report, entry);
         } else {
             report_drop(sessions, &all);

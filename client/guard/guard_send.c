@@ -59,6 +59,8 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
             wire_put_bytes(&writer, 3, slice_of(guard->state.known.hash, sizeof guard->state.known.hash));
         wire_end(&writer, inner);
     }
+    wire_put_uint(&writer, 13, settings->calls);
+    wire_put_bytes(&writer, 14, slice_str(settings->advisory));
     wire_end(&writer, mark);
     CHECK(!writer.failed);
 }
@@ -196,12 +198,16 @@ static void send_reports(struct lapse_guard *guard)
         send_begin(&message, report->ended ? MESSAGE_ENDED : MESSAGE_BEGAN);
         wire_put_bytes(&message.writer, 1, slice_of(report->session, sizeof report->session));
         if (report->ended) {
-            wire_put_uint(&message.writer, 2, (uint64_t)report->time_ms);
-            wire_put_bytes(&message.writer, 3, slice_str(report->text));
+            wire_put_uint(&message.writer, 2, (uint64_t)report->ended_ms);
+            wire_put_bytes(&message.writer, 3, slice_str(report->record));
+            wire_put_uint(&message.writer, 4, report->call_end);
+            wire_put_uint(&message.writer, 5, report->barrier);
+            wire_put_bytes(&message.writer, 6, slice_str(report->advisory));
         } else {
             wire_put_bytes(&message.writer, 2, slice_str(report->grant));
-            wire_put_bytes(&message.writer, 3, slice_str(report->text));
-            wire_put_uint(&message.writer, 4, (uint64_t)report->time_ms);
+            wire_put_bytes(&message.writer, 3, slice_str(report->description));
+            wire_put_uint(&message.writer, 4, (uint64_t)report->began_ms);
+            wire_put_uint(&message.writer, 5, guard->settings.calls);
         }
         send_end(guard, &message);
         session_reports_sent(&guard->sessions, guard->state.next_ping);
@@ -284,7 +290,7 @@ void guard_deregister(struct lapse_guard *guard)
 {
     struct message message;
     pthread_mutex_lock(&guard->lock);
-    bool not_ended = guard->sessions.n > 0;
+    bool not_ended = guard->sessions.n > 0 || guard_sessions_any_asked(&guard->sessions, guard_session_time(guard).ms);
     pthread_mutex_unlock(&guard->lock);
     guard->refusals_due_us = 0; /* the last word */
     send_refusals(guard, guard_now_us(guard));

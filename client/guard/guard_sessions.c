@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 #define FOLLOWERS_MAX 16 /* grants, each after the other, that a warning looks ahead */
 
@@ -16,7 +17,15 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
     TAILQ_INIT(&sessions->calls);
     TAILQ_INIT(&sessions->ending);
     TAILQ_INIT(&sessions->holding);
+    TAILQ_INIT(&sessions->asked);
     session_reports_init(sessions);
+}
+
+static void forget_asked(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    TAILQ_REMOVE(&sessions->asked, session, in_ending);
+    sessions->n_asked--;
+    free(session);
 }
 
 void guard_sessions_free(struct guard_sessions *sessions)
@@ -28,6 +37,8 @@ void guard_sessions_free(struct guard_sessions *sessions)
             guard_sessions_remove(
                 sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->ties)->session, NULL, 0);
         }
+    while (!TAILQ_EMPTY(&sessions->asked))
+        forget_asked(sessions, TAILQ_FIRST(&sessions->asked));
     session_reports_forget(sessions);
     free(sessions->heap);
 }
@@ -132,6 +143,7 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
                         const struct session_end *end, struct grant_id grant, int64_t now_us)
 {
     atomic_store(&session->until_ms, 0);
+    session->grant_ended |= end->grant_ended;
     if (!sessions->options.awaited)
         return;
     if (session->phase == SESSION_OPEN) {
@@ -151,12 +163,75 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
     if (end->revision == 0 || (failed ? session->revision >= end->revision : session->revision != 0))
         return;
     session->revision = end->revision;
+    session->barrier = end->barrier;
     if (failed) {
         report_overdue(sessions, session);
     } else {
         session->holds = true;
         TAILQ_INSERT_TAIL(&sessions->holding, session, in_holding);
     }
+}
+
+/* ---- Calls that were only asked to stop */
+
+static void report_asked(struct guard_sessions *sessions, uint64_t revision, const char *description)
+{
+    char reason[LIMIT_SESSION_DESCRIPTION + 40];
+    (void)snprintf(reason, sizeof reason, "asked to stop: %s", description);
+    session_report_failure(sessions, revision, reason);
+}
+
+/* Takes over a session that has left its group. One of each grant and question is enough. */
+static void keep_asked(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    const struct lapse_guard_session *kept;
+    TAILQ_FOREACH(kept, &sessions->asked, in_ending)
+    {
+        if (grant_id_compare(kept->ended_grant, session->ended_grant) == 0 &&
+            slice_equal(kept->query.resource, session->query.resource) &&
+            slice_equal(kept->query.key, session->query.key)) {
+            free(session);
+            return;
+        }
+    }
+    if (sessions->n_asked == LIMIT_GUARD_ASKED_CALLS) {
+        sessions->asked_until_ms = max_i64(sessions->asked_until_ms, session->end_ms);
+        free(session);
+        return;
+    }
+    session->phase = SESSION_ASKED;
+    session->group = NULL;
+    TAILQ_INSERT_TAIL(&sessions->asked, session, in_ending);
+    sessions->n_asked++;
+}
+
+static void end_asked(struct guard_sessions *sessions,
+                      bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
+                      const struct session_end *end, int64_t time_ms)
+{
+    /* No barrier waits for a grant that has expired. */
+    const bool is_awaited = end->revision != 0 && strcmp(end->reason, "EXPIRED") != 0;
+    for (struct lapse_guard_session *next, *session = TAILQ_FIRST(&sessions->asked); session != NULL; session = next) {
+        next = TAILQ_NEXT(session, in_ending);
+        if (!ends(arg, session))
+            continue;
+        if (is_awaited)
+            report_asked(sessions, end->revision, session->description);
+        if (end->grant_ended)
+            forget_asked(sessions, session);
+    }
+    if (is_awaited && time_ms < sessions->asked_until_ms)
+        report_asked(sessions, end->revision, "more calls than this point can remember");
+}
+
+static bool is_under(void *grant, const struct lapse_guard_session *session)
+{
+    return grant_id_compare(session_grant_of(session), *(const struct grant_id *)grant) == 0;
+}
+
+bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms)
+{
+    return sessions->n_asked > 0 || time_ms < sessions->asked_until_ms;
 }
 
 /* ---- Moving */
@@ -177,7 +252,7 @@ static bool move(struct guard_sessions *sessions, struct lapse_guard_session *se
     if (session->warn_ms == INT64_MAX)
         session->warn_ms = next_warning_ms(sessions, grant.deadline_ms, time_ms);
     session_group_enter(sessions, &grant, session);
-    session->moved_ms = time_ms;
+    session->began_ms = time_ms;
     if (sessions->options.moved != NULL)
         sessions->options.moved(sessions->options.arg, grant.id, time_ms);
     atomic_store(&session->until_ms, grant.deadline_ms);
@@ -204,6 +279,7 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
                               const struct session_time *now)
 {
     struct session_group *group = session_group_find(sessions, grant);
+    end_asked(sessions, is_under, &grant, end, now->ms);
     if (group == NULL)
         return;
     /* The event of the grant's end has come: it decides about those that have moved away from it. */
@@ -220,6 +296,7 @@ void guard_sessions_end_those(struct guard_sessions *sessions,
                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
                               const struct session_end *end, const struct session_time *now)
 {
+    end_asked(sessions, ends, arg, end, now->ms);
     for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
         for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {
             struct lapse_guard_session *session;
@@ -315,6 +392,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     keep_texts(session, terms);
     session->data = terms->data;
     session->stays = terms->stays;
+    session->began_ms = sessions->options.calls ? time_ms : 0;
     session->unrecorded = terms->unrecorded;
     session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);
     SLIST_INIT(&session->ties);
@@ -330,17 +408,27 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
                            const struct lapse_guard_session_end *end, int64_t time_ms)
 {
     struct session_group *group = session->group;
-    if (end != NULL && end->failure != NULL && session->phase == SESSION_ENDING && session->revision != 0)
+    static const struct lapse_guard_session_end no_more;
+    end = end == NULL ? &no_more : end;
+    const bool asked = sessions->options.calls && end->call_end == LAPSE_CALL_ASKED;
+    if (session->holds && end->failure != NULL)
         session_report_failure(sessions, session->revision, end->failure);
+    else if (session->holds && asked)
+        report_asked(sessions, session->revision, session->description);
+    session->ended_grant = group->grant;
+    session->end_ms = group->deadline_ms;
     stop_waiting_for(sessions, session);
     if (session->phase == SESSION_OPEN)
         count_out(sessions, group);
-    session_report_end(sessions, session, end == NULL || end->record == NULL ? "" : end->record, time_ms);
+    session_report_end(sessions, session, end, time_ms);
     session_ties_drop(sessions, session);
     TAILQ_REMOVE(&group->sessions, session, in_group);
     session_group_drop(sessions, group);
     sessions->n--;
     sessions->n_recorded -= !session->unrecorded;
     free(session->detail);
-    free(session);
+    if (asked && !session->grant_ended)
+        keep_asked(sessions, session);
+    else
+        free(session);
 }

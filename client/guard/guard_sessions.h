@@ -9,6 +9,9 @@
  * committed just before, and its event be still to come. The event of that grant's end decides: REVOKED ends the
  * session, and a snapshot without the event, too.
  *
+ * A call that was only asked to stop may go on at its server. Its session is over for the application, but stays here
+ * as ASKED, outside its group, until its grant ends: each revocation or lock that would have ended it gets a failure.
+ *
  * Sessions of one grant form a group; groups stand in a heap by when there is something to do. An ENDING session holds
  * back `enforced` below the revision that ended its grant. All functions run under the guard's lock; none calls back to
  * the application. */
@@ -23,7 +26,7 @@
 
 #define SESSION_ID_SIZE 16
 
-enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_FAILED };
+enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_FAILED, SESSION_ASKED };
 
 struct session_group {
     struct session_group *next; /* in its bucket */
@@ -48,6 +51,8 @@ struct session_end {
     const char *reason; /* static */
     const char *detail; /* copied */
     uint64_t revision;  /* at which the cluster said so; 0: it has not (a deadline, or stale) */
+    uint64_t barrier;   /* that the event names; 0: none */
+    bool grant_ended;   /* the cluster has nothing more to say of the grant */
     bool moves;         /* the grant's time is over, nobody has taken it away: another may carry its sessions on */
 };
 
@@ -79,7 +84,7 @@ struct lapse_guard_session {
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_tie) ties;
-    int64_t moved_ms; /* cluster time at which it came under its grant; 0: it began there */
+    int64_t began_ms; /* cluster time at which it came under its grant; 0: it began there, and is not a call */
     int64_t warn_ms;  /* when to look whether a warning is due; INT64_MAX: not any more */
     int64_t end_ms;   /* what it is warned of */
     enum session_phase phase;
@@ -88,23 +93,33 @@ struct lapse_guard_session {
     char *detail;      /* NULL until it is ENDING */
     int64_t ending_us; /* since when it is ENDING */
     uint64_t revision; /* that ended its grant, or locked it; 0: none yet (its deadline, or stale) */
-    unsigned calls;    /* enum session_call: in `calls` */
+    uint64_t barrier;  /* of that revision; 0: none is known */
+    bool grant_ended;
+    unsigned calls; /* enum session_call: in `calls` */
     TAILQ_ENTRY(lapse_guard_session) in_calls;
-    TAILQ_ENTRY(lapse_guard_session) in_ending; /* ENDING, oldest first */
+    TAILQ_ENTRY(lapse_guard_session) in_ending; /* ENDING, oldest first; or ASKED */
     bool holds;                                 /* in `holding` */
     TAILQ_ENTRY(lapse_guard_session) in_holding;
     char texts[];
 };
 
+static inline struct grant_id session_grant_of(const struct lapse_guard_session *session)
+{
+    return session->phase == SESSION_ASKED ? session->ended_grant : session->group->grant;
+}
+
 /* What the cluster is to be told, in order. Kept until the node has answered a ping that was sent behind it. */
 struct session_report {
     STAILQ_ENTRY(session_report) entry;
     bool ended;
-    int64_t time_ms; /* cluster time; 0: now */
+    int64_t began_ms, ended_ms; /* cluster time; 0: now */
     uint8_t session[SESSION_ID_SIZE];
     char grant[GRANT_ID_TEXT_SIZE];
     uint64_t ping; /* the first one behind it; once it is sent */
-    char text[];   /* its description; of an end its record */
+    enum lapse_call_verdict call_end;
+    uint64_t barrier;
+    const char *record, *advisory; /* behind the description */
+    char description[];
 };
 STAILQ_HEAD(session_reports, session_report);
 
@@ -123,6 +138,7 @@ STAILQ_HEAD(session_failures, session_failure);
 struct session_options {
     bool awaited;   /* somebody ends sessions; otherwise they count as ended at once */
     bool warned;    /* somebody wants to hear before */
+    bool calls;     /* the sessions are calls */
     int64_t end_us; /* how long an end may take */
     session_find find;
     void (*moved)(void *arg, struct grant_id grant, int64_t time_ms); /* a session has; may be NULL */
@@ -138,6 +154,9 @@ struct guard_sessions {
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending;
     TAILQ_HEAD(, lapse_guard_session) holding; /* ENDING with a revision, which ascend */
+    TAILQ_HEAD(, lapse_guard_session) asked;
+    uint32_t n_asked;
+    int64_t asked_until_ms; /* the latest deadline of those for which `asked` had no room */
     struct session_reports reports, reports_sent;
     struct session_failures failures, failures_sent;
     uint32_t n_reports;
@@ -176,6 +195,9 @@ void guard_sessions_end_due(struct guard_sessions *sessions, const struct sessio
 /* The cluster time at which the next of those comes; INT64_MAX: none. */
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions);
 
+/* Whether a call may go on under a grant that has not ended by this cluster time. */
+bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms);
+
 /* Those that did not end in time become FAILED. Returns when to look again; INT64_MAX: never. */
 int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us);
 /* All sessions under grants that ended up to here are ended, or reported as failed. */
@@ -203,8 +225,8 @@ void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_sessi
 
 void session_reports_init(struct guard_sessions *sessions);
 void session_report_begin(struct guard_sessions *sessions, const struct lapse_guard_session *session);
-void session_report_end(struct guard_sessions *sessions, const struct lapse_guard_session *session, const char *record,
-                        int64_t time_ms);
+void session_report_end(struct guard_sessions *sessions, const struct lapse_guard_session *session,
+                        const struct lapse_guard_session_end *end, int64_t time_ms);
 void session_report_failure(struct guard_sessions *sessions, uint64_t revision, const char *reason);
 
 /* The first of `reports`, or of `failures`, was sent, in front of that ping. */

@@ -66,7 +66,7 @@ struct ending {
     struct lapse_guard *guard;
     const struct lapse_grant *grant; /* that ended, perhaps with others below it */
     struct grant_id id;
-    uint64_t revision;
+    uint64_t revision, barrier;
     struct session_time now;
 };
 
@@ -79,6 +79,8 @@ static void on_ended(void *arg, struct grant_id id)
     const struct session_end end = {.reason = itself || expired ? lapse_grant_state_name(state) : "REVOKED",
                                     .detail = ending->grant->reason,
                                     .revision = ending->revision,
+                                    .barrier = ending->barrier,
+                                    .grant_ended = true,
                                     .moves = expired || (itself && state == LAPSE_STATE_COMPLETED)};
     guard_sessions_end_grant(&ending->guard->sessions, id, &end, &ending->now);
     guard_uses_ended(ending->guard, id, itself && ending->grant->state == LAPSE_STATE_EXHAUSTED);
@@ -96,7 +98,7 @@ static void refuse_event(struct lapse_guard *guard, const char *why)
 static void take_grant_event(struct lapse_guard *guard, const struct lapse_event *event)
 {
     const struct lapse_grant *grant = &event->grant;
-    struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision};
+    struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
     bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &ending.id));
     pthread_mutex_lock(&guard->lock);
     ending.now = guard_session_time(guard);
@@ -118,7 +120,7 @@ static void take_lock_event(struct lapse_guard *guard, const struct lapse_event 
         refuse_event(guard, "an event with a lock that can't be");
         return;
     }
-    guard_publish_locks(guard, event->revision, event->lock.reason);
+    guard_publish_locks(guard, event);
 }
 
 static bool has_id(void *arg, const struct lapse_guard_session *session)

@@ -67,7 +67,7 @@ struct lapse_guard_options {
      * NOTHING need on_end_session. With ALWAYS the application ends its sessions with its process, too, and asks
      * lapse_guard_session_may_pass before each piece that it passes on. */
     enum lapse_point_ends ends;
-    bool end_sessions_when_stale; /* also end all sessions when the guard's lease runs out; ALWAYS implies it */
+    bool end_sessions_when_stale; /* also end all sessions when the guard's lease runs out; ALWAYS and ASKS imply it */
     /* An earlier process of this id may have left sessions behind: nothing is confirmed as enforced before
      * lapse_guard_settled says that each has been ended, or begun anew here. */
     bool unsettled;
@@ -90,6 +90,12 @@ struct lapse_guard_options {
     /* People get in without this guard being asked, so it doesn't see all use: no grant in its scope is ever reported
      * as never used. */
     bool misses_use;
+    /* Its sessions are calls to a server: each is recorded with its own time, also when its grant has ended before the
+     * cluster hears of it, and ends with a verdict. ASKS needs this. Takes feature level 4. */
+    bool calls;
+    /* With `calls`: why those whom it guards can get past it, for the evidence; one line of at most 128 bytes. Implies
+     * `misses_use`. NULL: it knows of no way. */
+    const char *advisory;
 };
 
 enum lapse_guard_state {
@@ -245,6 +251,12 @@ struct lapse_guard_session_end {
     /* For the record, which is kept for good: what was done, or where that stands. Text of at most 512 bytes; more is cut
      * off. NULL: nothing. */
     const char *record;
+    /* The rest is for a guard with `calls`. With LAPSE_CALL_ASKED a revocation that waits for the call names this point,
+     * and so does each later one of its grant, and each lock: the guard remembers the call until its grant ends. */
+    enum lapse_call_verdict call_end;
+    const char *advisory; /* why this caller can get past the point; cut off at 128 bytes. NULL: no way is known */
+    /* Another session of the same call, under another grant. It ends in the same step, with the same verdict. */
+    struct lapse_guard_session *twin;
 };
 /* It is over, of itself or after on_end_session; `end` NULL: and there is no more to say. Frees the session, exactly
  * once. While the guard's thread is in a callback about it this waits for that to return, so that `data` may be freed

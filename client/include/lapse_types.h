@@ -136,7 +136,9 @@ enum lapse_point_ends {
      * answers for them. */
     LAPSE_POINT_ENDS_SESSIONS = 1,
     /* All sessions, also when its lease runs out or its process dies. */
-    LAPSE_POINT_ENDS_ALWAYS = 2
+    LAPSE_POINT_ENDS_ALWAYS = 2,
+    /* It can only ask a server to stop. A call that isn't answered then may go on, and no later process can find out. */
+    LAPSE_POINT_ENDS_ASKS = 3
 };
 
 /* An instance of an enforcement point that is registered with the cluster. */
@@ -161,6 +163,7 @@ struct lapse_point {
      * is known, unless `use_complete`: it has sent its last batch, and nothing was used here afterwards. */
     int64_t use_through_ms, use_lost_ms;
     bool use_complete;
+    const char *advisory; /* in the event POINT_REGISTERED: why callers can get past it; "": it knows of no way */
 };
 
 /* How one grant was used at one place since the last record of it. */
@@ -216,6 +219,14 @@ struct lapse_receipt {
     bool not_ended;   /* what it had let in may go on */
 };
 
+/* How a call to a server has ended, as far as its gateway knows. 0: the session is not a call. */
+enum lapse_call_verdict {
+    LAPSE_CALL_ANSWERED = 1, /* ended: its result has arrived */
+    LAPSE_CALL_KILLED = 2,   /* ended: all processes of its server are dead */
+    LAPSE_CALL_UNSENT = 3,   /* ended: the server never got it */
+    LAPSE_CALL_ASKED = 4     /* it was asked to stop, or its connection broke: it may go on */
+};
+
 /* A use of a grant that lasts, as an enforcement point reports it. */
 struct lapse_session {
     struct lapse_bytes id;
@@ -227,6 +238,10 @@ struct lapse_session {
     const char *record;             /* SESSION_ENDED: what its enforcement point says that was done */
     const char *subject, *resource; /* of its grant; lapse_list_sessions only */
     const char *reason;             /* SESSION_ENDING: why */
+    /* SESSION_ENDED of a call. */
+    enum lapse_call_verdict call_end;
+    uint64_t barrier;     /* the revocation or lock that has cut it short; 0: none, or the point has missed its event */
+    const char *advisory; /* why its caller can get past the point; "": the point knows of no way */
 };
 
 /* A revocation of all grants that match. */

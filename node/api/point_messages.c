@@ -82,6 +82,8 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
                                     .ends = (enum point_ends)registration->ends,
                                     .grace_ms = registration->grace_ms,
                                     .address = slice_str(registration->address),
+                                    .calls = registration->calls,
+                                    .advisory = slice_str(registration->advisory),
                                     .count = registration->level};
     if (lapse_is_ok(result))
         result = fill_write(write, &command, error);
@@ -241,6 +243,7 @@ static lapse_result handle_session_began(struct point_stream *stream, const laps
                               .text = slice_str(began->description),
                               .instance = stream->instance,
                               .session = session,
+                              .calls = began->call,
                               .until_ms = began->began_ms < 0 ? 0 : began->began_ms};
     struct point_write *write = point_write_new(stream, POINT_WRITE_SESSION);
     write->session = session;
@@ -264,6 +267,10 @@ static lapse_result handle_session_ended(struct point_stream *stream, const laps
                                     .text = slice_str(ended->record),
                                     .instance = stream->instance,
                                     .session = session,
+                                    .calls = ended->call_end != 0,
+                                    .count = (uint32_t)ended->call_end,
+                                    .barrier = ended->barrier,
+                                    .advisory = slice_str(ended->advisory),
                                     .until_ms = ended->ended_ms < 0 ? 0 : ended->ended_ms};
     struct point_write *write = point_write_new(stream, POINT_WRITE_SESSION);
     write->session = session;

@@ -94,7 +94,12 @@ static void name_not_ended(void *arg, const struct receipt *receipt, struct slic
     struct names *names = arg;
     if (!receipt->not_ended)
         return;
-    lapse_result named = buf_printf(&names->text, "%s%.*s", separator(names, ", "), (int)point.len, point.data);
+    const struct slice reason = beginning(receipt->reason);
+    const char *between = separator(names, ", ");
+    if (reason.len > 0 && lapse_is_ok(buf_printf(&names->text, "%s%.*s (%.*s)", between, (int)point.len, point.data,
+                                                 (int)reason.len, reason.data)))
+        return;
+    lapse_result named = buf_printf(&names->text, "%s%.*s", between, (int)point.len, point.data);
     names->left_out += !lapse_is_ok(named);
 }
 

@@ -1,6 +1,7 @@
 /* The core's answers about sessions: who is connected now, where, and under which grant; and the end of one.
  *
  *   END_SESSION applied here --> WAITING --its SESSION_ENDED----------------------------> answered
+ *                                   |-----the same, of a call that was only asked-------> ABORTED "NOT ENDED: ..."
  *                                   |-----its point is over, and ends all that it has---> answered
  *                                   |-----its point is over, and may have left it open--> ABORTED "NOT ENDED: ..."
  *                                   '-----its time is over------------------------------> DEADLINE_EXCEEDED */
@@ -134,7 +135,11 @@ void core_sessions_event(struct core *core, const struct store_event *event)
         next = call->next_wait;
         if (ended && is_same(&event->session->id, &call->ending.session)) {
             stop_waiting(call);
-            answer_over(call);
+            if (event->session->call_end == CALL_ASKED)
+                core_call_refuse(call, LAPSE_ABORTED,
+                                 "NOT ENDED: the call was asked to stop, and may go on at its server");
+            else
+                answer_over(call);
         } else if (event->type == STORE_EVENT_POINT_ENDED && is_same(&event->point->instance, &call->ending.instance)) {
             point_is_over(call, event->point);
         }

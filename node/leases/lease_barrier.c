@@ -232,12 +232,13 @@ void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrie
     leader->barrier_complete |= ++barrier->ready >= barrier->needed;
 }
 
+/* A bulk revocation ends grants from its id up to its revision: a failure may be told before it is through. */
 static const struct leader_failure *failure_in(const struct lease_point *point, const struct lease_barrier *barrier)
 {
     const struct leader_failure *failure;
     STAILQ_FOREACH(failure, &point->failures, next)
     {
-        if (failure->first <= barrier->revision && barrier->revision <= failure->last)
+        if (failure->first <= barrier->revision && barrier->id <= failure->last)
             return failure;
     }
     return NULL;

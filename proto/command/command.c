@@ -34,6 +34,8 @@ static uint64_t hash_points(uint64_t hash, const struct command *command)
     /* Keys without an address hash as they did before addresses existed. */
     if (command->address.len > 0)
         hash = hash_chain_text(hash, command->address);
+    if (command->calls)
+        hash = hash_chain_text(hash_chain(hash, &command->barrier, sizeof command->barrier), command->advisory);
     hash = hash_chain_text(hash, command->scope);
     hash = hash_chain_text(hash, command->receipts);
     hash = filter_hash(hash, &command->filter);

@@ -117,8 +117,12 @@ enum receipt_level {
 enum point_ends {
     POINT_ENDS_NOTHING = 0,
     POINT_ENDS_SESSIONS = 1, /* while its process runs */
-    POINT_ENDS_ALWAYS = 2    /* also when its lease runs out or its process dies */
+    POINT_ENDS_ALWAYS = 2,   /* also when its lease runs out or its process dies */
+    POINT_ENDS_ASKS = 3      /* it can only ask a server to stop */
 };
+
+/* The numbers are those of lapse.v1.CallEnd. */
+enum call_end { CALL_ANSWERED = 1, CALL_KILLED = 2, CALL_UNSENT = 3, CALL_ASKED = 4 };
 
 /* One receipt of COMMAND_RECEIPTS. */
 struct receipt {
@@ -166,6 +170,10 @@ struct command {
     struct slice address; /* where programs reach what it guards */
     /* SESSION_*: `grant` and `text`, its description, at the begin. */
     struct random_id session;
+    /* REGISTER, SESSION_*: the point's sessions are calls. SESSION_END then has an enum call_end in `count`. */
+    bool calls;
+    struct slice advisory;      /* why callers can get past the point */
+    uint64_t barrier;           /* SESSION_END: the one that has cut the call short */
     struct slice receipts;      /* RECEIPTS: encoded, read with receipts_next */
     struct store_filter filter; /* REVOKE_MATCHING; `text` is the reason */
     /* Governance: see the types. */

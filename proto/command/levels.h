@@ -33,6 +33,8 @@
 #define LEVEL_USE 4u
 /* Roles by grants, and terms of standing ones (0061). */
 #define LEVEL_POWER 4u
+/* Calls to servers, and their verdicts (0065). */
+#define LEVEL_CALLS 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"

@@ -23,6 +23,7 @@ struct point {
     /* What its batches of use cover, as in lapse.v1.Point. */
     int64_t use_through_ms, use_lost_ms;
     bool use_complete;
+    struct slice advisory; /* POINT_REGISTERED only */
 };
 
 /* Whether a point's sessions may go on after its instance is over. A point that always ends them was waited out for
@@ -65,6 +66,10 @@ struct session {
     struct slice record;            /* SESSION_ENDED only */
     struct slice subject, resource; /* of its grant; in lists only */
     struct slice reason;            /* SESSION_ENDING only */
+    /* SESSION_ENDED of a call only. */
+    enum call_end call_end;
+    uint64_t barrier;
+    struct slice advisory;
 };
 
 /* One RevokeMatching at work. */

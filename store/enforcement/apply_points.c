@@ -33,6 +33,8 @@ static void tell_point(struct apply *apply, enum store_event_type type, uint32_t
     struct point point;
     point_read(points_at(&apply->store->points, item), apply->store->strings.chunks, &point);
     point.ended = ended;
+    if (type == STORE_EVENT_POINT_REGISTERED)
+        point.advisory = apply->command->advisory;
     const struct store_event event = {.type = type, .point = &point};
     transition_tell(apply, &event);
 }
@@ -191,7 +193,8 @@ void points_fence(struct apply *apply, struct slice id)
     }
 }
 
-/* A new instance that ends the same things takes over what earlier instances of its id may have left open. */
+/* A new instance that ends the same things takes over what earlier instances of its id may have left open. One that
+ * only asks can't: it doesn't know their calls. */
 static void answer_for_gone(struct apply *apply)
 {
     struct store *store = apply->store;
@@ -201,7 +204,7 @@ static void answer_for_gone(struct apply *apply)
     uint32_t i = points_first_of_id(points, chunks, command->text);
     while (i < points->n && slice_equal(string_at(chunks, points_at(points, points->by_id[i])->id), command->text)) {
         const struct point_item *item = points_at(points, points->by_id[i]);
-        if (item->state == POINT_GONE && item->ends == command->ends &&
+        if (item->state == POINT_GONE && item->ends == command->ends && item->ends != POINT_ENDS_ASKS &&
             slice_equal(string_at(chunks, item->principal), command->principal))
             retire_point(store, points->by_id[i]); /* the next one takes its place */
         else
@@ -298,7 +301,8 @@ static uint64_t successor_since(const struct store *store, uint32_t item)
     uint8_t *const *chunks = store->strings.chunks;
     uint32_t i = points_behind(points, chunks, string_at(chunks, point->id), u48_get(point->revision));
     const struct point_item *next = i < points->n ? points_at(points, points->by_id[i]) : NULL;
-    return next != NULL && next->id == point->id && next->ends == point->ends ? u48_get(next->revision) : UINT64_MAX;
+    bool answers = next != NULL && next->id == point->id && next->ends == point->ends && next->ends != POINT_ENDS_ASKS;
+    return answers ? u48_get(next->revision) : UINT64_MAX;
 }
 
 static void end_point(struct apply *apply, uint32_t item, enum point_end end, int64_t time_ms)
@@ -390,6 +394,10 @@ static lapse_result check_session_grant(struct apply *apply, uint32_t point)
     if (!scope_overlaps(scope, store_string(store, store_record(store, slot)->resource)))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the grant is for nothing that this point guards");
+    /* A call may be told after its grant has ended, and is then the one that an auditor asks about. */
+    struct grant grant;
+    if (apply->command->calls && store_get(store, apply->command->grant, &grant) && grant.activated_ms != 0)
+        return lapse_ok();
     enum grant_state state = state_at(store, slot, apply->now_ms);
     if (state != GRANT_ACTIVE)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -449,6 +457,11 @@ static void tell_session(struct apply *apply, enum store_event_type type, uint32
     if (type == STORE_EVENT_SESSION_ENDED) {
         session.ended_ms = session_ended_ms(apply, session.began_ms);
         session.record = apply->command->type == COMMAND_SESSION_END ? apply->command->text : (struct slice){0};
+    }
+    if (apply->command->type == COMMAND_SESSION_END && apply->command->calls) {
+        session.call_end = (enum call_end)apply->command->count;
+        session.barrier = apply->command->barrier;
+        session.advisory = apply->command->advisory;
     }
     if (type == STORE_EVENT_SESSION_ENDING)
         session.reason = apply->command->text;
@@ -520,7 +533,8 @@ lapse_result apply_session_begin(struct apply *apply)
     if (lapse_is_ok(result))
         result = check_session_room(apply, point);
     if (apply_acts(apply, result))
-        insert_session(apply, point, apply->now_ms, (struct grant_id){{0}});
+        insert_session(apply, point, apply->command->calls ? session_ended_ms(apply, 1) : apply->now_ms,
+                       (struct grant_id){{0}});
     return result;
 }
 

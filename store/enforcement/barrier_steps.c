@@ -434,7 +434,10 @@ void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_
     struct store *store = apply->store;
     uint32_t item = barriers_find(&store->barriers, receipt->barrier);
     struct receipt given = *receipt;
-    if (given.level == RECEIPT_ENFORCED && points_at(&store->points, point)->ends == POINT_ENDS_NOTHING) {
+    /* A point that can only ask has not failed when a call goes on: it never promised more. */
+    const enum point_ends ends = points_at(&store->points, point)->ends;
+    if ((given.level == RECEIPT_ENFORCED && ends == POINT_ENDS_NOTHING) ||
+        (given.level == RECEIPT_FAILED && ends == POINT_ENDS_ASKS)) {
         given.level = RECEIPT_RECEIVED;
         given.not_ended = true;
     }

@@ -88,7 +88,7 @@ static lapse_result validate_instance(const struct command *command, struct laps
 {
     if (random_id_is_zero(&command->instance))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "instance is missing; draw 16 random bytes");
-    return lapse_ok();
+    return printable_validate(command->advisory, LIMIT_ADVISORY, "advisory", error);
 }
 
 static lapse_result validate_register(const struct command *command, struct lapse_error *error)
@@ -105,7 +105,7 @@ static lapse_result validate_register(const struct command *command, struct laps
                             LIMIT_LEASE_MS_MAX);
     if (lapse_is_ok(result) && command->grace_ms > LIMIT_GRACE_MS_MAX)
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "grace must be at most %u ms", LIMIT_GRACE_MS_MAX);
-    if (lapse_is_ok(result) && command->ends > POINT_ENDS_ALWAYS)
+    if (lapse_is_ok(result) && command->ends > (command->calls ? POINT_ENDS_ASKS : POINT_ENDS_ALWAYS))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: not a value of PointEnds that this node knows");
     if (lapse_is_ok(result))
         result = point_address_validate(command->address, error);
@@ -126,6 +126,8 @@ static lapse_result validate_session(const struct command *command, struct lapse
         result = validate_session_id(command, error);
     if (!lapse_is_ok(result))
         return result;
+    if (command->calls && (command->count > CALL_ASKED || command->barrier > INT64_MAX))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "call_end or barrier: not a value that this node knows");
     return command->type == COMMAND_SESSION_BEGIN
                ? printable_validate(command->text, LIMIT_SESSION_DESCRIPTION, "description", error)
                : text_validate(command->text, LIMIT_SESSION_RECORD, "record", error);

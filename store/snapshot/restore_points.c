@@ -28,7 +28,7 @@ static bool point_valid(const struct disk_point *point)
     bool listed = point->state == POINT_LIVE || point->state == POINT_FENCED || point->state == POINT_GONE;
     if (random_id_is_zero(&point->instance) || !lapse_is_ok(point_id_validate(point->id, NULL)) ||
         point->lease_ms < LIMIT_LEASE_MS_MIN || point->lease_ms > LIMIT_LEASE_MS_MAX ||
-        point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > POINT_ENDS_ALWAYS ||
+        point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > POINT_ENDS_ASKS ||
         (point->gone_ms != 0) != (point->state == POINT_GONE) ||
         !lapse_is_ok(point_address_validate(point->address, NULL)))
         return false;

@@ -25,7 +25,7 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
         if (receipts[i].time_ms != 0)
             value_format_time(receipts[i].time_ms, now_ms, when, sizeof when);
         snprintf(note, sizeof note, "%s", receipts[i].reason);
-        if (receipts[i].not_ended)
+        if (receipts[i].not_ended && *note == '\0')
             snprintf(note, sizeof note, "what it had let in may go on");
         if (receipts[i].level == LAPSE_RECEIPT_WAITING && receipts[i].left_ms > 0)
             snprintf(note, sizeof note, "waited out in %" PRIu32 " ms at the latest", receipts[i].left_ms);
@@ -180,7 +180,7 @@ static int cmd_revoke_matching(struct cli *cli)
 
 static void add_point(struct output_table *table, const void *item, int64_t now_ms)
 {
-    static const char *const ends[] = {"nothing", "sessions", "always"};
+    static const char *const ends[] = {"nothing", "sessions", "always", "asks"};
     const struct lapse_point *point = item;
     char lease[32];
     (void)now_ms;
