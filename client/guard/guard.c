@@ -499,6 +499,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard_sessions_init(&guard->sessions, &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
                                                                     .warned = guard->callbacks.on_warn_session != NULL,
                                                                     .calls = guard->settings.calls,
+                                                                    .advisory = guard->settings.advisory,
                                                                     .end_us = guard->settings.session_end_ms * 1000LL,
                                                                     .find = find_grant,
                                                                     .moved = on_moved,

@@ -94,7 +94,7 @@ void session_report_end(struct guard_sessions *sessions, const struct lapse_guar
         return;
     const bool is_call = sessions->options.calls;
     const char *record = end->record == NULL ? "" : end->record;
-    const char *advisory = end->advisory == NULL || !is_call ? "" : end->advisory;
+    const char *advisory = !is_call ? "" : end->advisory != NULL ? end->advisory : sessions->options.advisory;
     struct session_report *report = report_add(sessions, session->id, session->description,
                                                slice_of(record, text_len(record, LIMIT_SESSION_RECORD, true)),
                                                slice_of(advisory, text_len(advisory, LIMIT_ADVISORY, false)));

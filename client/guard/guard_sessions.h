@@ -136,10 +136,11 @@ STAILQ_HEAD(session_failures, session_failure);
 
 /* What they do differs with the application. */
 struct session_options {
-    bool awaited;   /* somebody ends sessions; otherwise they count as ended at once */
-    bool warned;    /* somebody wants to hear before */
-    bool calls;     /* the sessions are calls */
-    int64_t end_us; /* how long an end may take */
+    bool awaited;         /* somebody ends sessions; otherwise they count as ended at once */
+    bool warned;          /* somebody wants to hear before */
+    bool calls;           /* the sessions are calls */
+    const char *advisory; /* of calls that have none of their own; borrowed; "": none */
+    int64_t end_us;       /* how long an end may take */
     session_find find;
     void (*moved)(void *arg, struct grant_id grant, int64_t time_ms); /* a session has; may be NULL */
     void *arg;                                                        /* of both */

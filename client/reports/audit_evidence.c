@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
+#include "client/reports/calls.h"
 #include "client/reports/session_end.h"
 #include "client/reports/use_sum.h"
 #include "proto/grant/grant.h"
@@ -48,8 +49,8 @@ void evidence_free(struct evidence *evidence)
     json_t *const all[] = {evidence->grant,    evidence->timeline, evidence->sessions, evidence->barriers,
                            evidence->receipts, evidence->sweeps,   evidence->points,   evidence->policies,
                            evidence->review,   evidence->end,      evidence->locks,    evidence->policy,
-                           evidence->swept,    evidence->parents,  evidence->leases,   evidence->named,
-                           evidence->use};
+                           evidence->swept,    evidence->parents,  evidence->advisory, evidence->leases,
+                           evidence->named,    evidence->use};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     free(evidence->id);
@@ -162,6 +163,14 @@ static bool scope_has(const json_t *scope, const char *resource)
     return false;
 }
 
+/* For each point that ends while the grant lives, or is there when it ends. Accepts NULL. */
+static void note_advisory(struct evidence *evidence, json_t *point)
+{
+    if (evidence->advisory == NULL && evidence->activated && *audit_text(point, "advisory") != '\0' &&
+        scope_has(audit_member(point, "scope"), audit_text(evidence->grant, "resource")))
+        evidence->advisory = json_incref(point);
+}
+
 /* Writes "at 2026-01-31T18:00:00.000Z, recorded 12 min later" for an expiry while the cluster was down, else "". */
 static const char *late_record(const json_t *event, char out[2 * AUDIT_CLOCK_SIZE + 32])
 {
@@ -208,8 +217,11 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
     const char *instance;
     json_t *point;
     evidence->points_in_scope = 0;
-    json_object_foreach(evidence->points, instance, point) evidence->points_in_scope +=
-        scope_has(audit_member(point, "scope"), audit_text(event, "grant.resource"));
+    json_object_foreach(evidence->points, instance, point)
+    {
+        evidence->points_in_scope += scope_has(audit_member(point, "scope"), audit_text(event, "grant.resource"));
+        note_advisory(evidence, point);
+    }
 }
 
 static void tell_grant(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
@@ -263,9 +275,12 @@ static void tell_session(struct evidence *evidence, const struct lapse_audit_rec
 {
     const json_t *session = audit_member(event, "session");
     bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_BEGAN") == 0;
-    const char *other = audit_text(session, "other_grant_id"), *record_text = audit_text(session, "record");
+    const char *other = audit_text(session, "other_grant_id"), *record_text = call_detail(session);
     char title[512], detail[1024];
-    if (*other == '\0')
+    if (*call_verdict(session) != '\0')
+        snprintf(title, sizeof title, "A call %s at %s", call_may_go_on(session) ? "was asked to stop" : "ended",
+                 audit_text(session, "point"));
+    else if (*other == '\0')
         snprintf(title, sizeof title, "A session %s at %s", began ? "began" : "ended", audit_text(session, "point"));
     else
         snprintf(title, sizeof title,
@@ -310,6 +325,8 @@ static void take_enforced(struct evidence *evidence, const struct lapse_audit_re
 static void take_point(struct evidence *evidence, const json_t *event)
 {
     const char *type = audit_text(event, "type"), *instance = audit_text(event, "point.instance");
+    if (evidence->end == NULL)
+        note_advisory(evidence, json_object_get(evidence->points, instance));
     session_end_note(evidence->leases, event);
     if (strcmp(type, "EVENT_POINT_REGISTERED") == 0)
         json_object_set(evidence->points, instance, audit_member(event, "point"));

@@ -1,15 +1,17 @@
 /* Writes the document, with its checks: which evidence is present, and which is missing.
  *
- * A check is PRESENT, MISSING, OPEN (not over yet) or NOT_NEEDED; enforcement may also be NOT_ENDED. The evidence is
+ * A check is PRESENT, MISSING, OPEN (not over yet) or NOT_NEEDED; enforcement and calls may also be NOT_ENDED, and a gateway ADVISORY. The evidence is
  * complete when no check is MISSING or OPEN. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "client/auditor/audit_match.h"
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
+#include "client/reports/calls.h"
 #include "client/reports/session_end.h"
 
 #define DETAIL 512
@@ -138,6 +140,24 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
               : evidence->end == NULL                   ? "OPEN"
                                                         : "MISSING",
               json_object_size(evidence->sessions) == 0 ? "no enforcement point reported one" : detail);
+}
+
+/* Also of a grant that has expired, for which no barrier speaks. */
+static void check_calls(struct checks *checks, const struct evidence *evidence)
+{
+    struct call_sum sum = {0};
+    const char *id;
+    json_t *session;
+    char detail[DETAIL];
+    json_object_foreach(evidence->sessions, id, session) call_sum_add(&sum, session);
+    if (sum.ended + sum.asked > 0)
+        check_add(checks, "Calls", sum.asked == 0 ? "PRESENT" : "NOT_ENDED", call_sum_text(&sum, detail));
+    checks->not_ended |= sum.asked > 0;
+    if (sum.advisory == NULL && evidence->advisory == NULL)
+        return;
+    snprintf(detail, sizeof detail, "the agent could get past it, so there may be calls without a record: %s",
+             sum.advisory != NULL ? sum.advisory : audit_text(evidence->advisory, "advisory"));
+    check_add(checks, "Gateway", "ADVISORY", detail);
 }
 
 /* Sessions for which a proxy logged the statements: session.record, written by client/proxy/statement_log.c. */
@@ -344,6 +364,10 @@ static json_t *sessions_json(const struct evidence *evidence)
         int64_t late_ms = session_end_late_ms(evidence->leases, copy, ended_ms);
         if (late_ms != 0)
             json_object_set_new(copy, "after_end_ms", json_integer(late_ms));
+        if (*call_verdict(copy) != '\0')
+            json_object_set_new(copy, "verdict", json_string(call_verdict(copy)));
+        if (audit_number(copy, "barrier") != 0 && (uint64_t)audit_number(copy, "barrier") == barrier_id(evidence))
+            json_object_set_new(copy, "after_ms", json_integer(max_i64(0, audit_number(copy, "ended_ms") - ended_ms)));
         json_array_append_new(array, copy);
     }
     free(all);
@@ -440,8 +464,8 @@ static json_t *proof_json(const struct evidence_proof *proof)
 json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t made_ms)
 {
     static void (*const all[])(struct checks *, const struct evidence *) = {
-        check_request,  check_policy,     check_decision,    check_access, check_end,
-        check_sessions, check_statements, check_enforcement, check_review, check_timeline};
+        check_request, check_policy,     check_decision,    check_access, check_end,     check_sessions,
+        check_calls,   check_statements, check_enforcement, check_review, check_timeline};
     struct checks checks = {json_array(), true, false};
     CHECK(evidence->grant != NULL);
     for (size_t i = 0; i < ARRAY_LEN(all); i++)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence.h"
 #include "client/reports/html_page.h"
@@ -23,7 +24,7 @@ static void print_verdict(FILE *out, const json_t *document)
     json_array_foreach(audit_member(document, "checks"), i, check)
     {
         const char *standing = audit_text(check, "standing");
-        if (strcmp(standing, "MISSING") != 0 && strcmp(standing, "OPEN") != 0)
+        if (strcmp(standing, "PRESENT") == 0 || strcmp(standing, "NOT_NEEDED") == 0)
             continue;
         fputs("<p>", out);
         html_text(out, audit_text(check, "what"));
@@ -177,8 +178,10 @@ static void print_enforcement(FILE *out, const json_t *document)
         const char *cells[] = {audit_text(receipt, "point"), audit_word(receipt, "level"),
                                audit_clock(audit_number(receipt, "time_ms"), clock),
                                audit_duration(audit_number(receipt, "after_ms"), after),
-                               json_is_true(audit_member(receipt, "not_ended")) ? "what it had let in may go on"
-                                                                                : audit_text(receipt, "reason")};
+                               json_is_true(audit_member(receipt, "not_ended")) &&
+                                       *audit_text(receipt, "reason") == '\0'
+                                   ? "what it had let in may go on"
+                                   : audit_text(receipt, "reason")};
         html_cells(out, 5, cells);
     }
     html_table_end(out);
@@ -187,22 +190,25 @@ static void print_enforcement(FILE *out, const json_t *document)
 
 static void print_sessions(FILE *out, const json_t *document)
 {
-    static const char *const titles[] = {"Enforcement point", "What", "Began", "Ended", "After the grant"};
+    static const char *const titles[] = {"Enforcement point", "What", "Began", "Ended", "After the grant", "Verdict"};
     char began[AUDIT_CLOCK_SIZE], ended[AUDIT_CLOCK_SIZE], late[AUDIT_CLOCK_SIZE];
     size_t i;
     json_t *session;
     if (json_array_size(audit_member(document, "sessions")) == 0)
         return;
     html_section(out, "Sessions");
-    html_table(out, 5, titles);
+    html_table(out, 6, titles);
     json_array_foreach(audit_member(document, "sessions"), i, session)
     {
-        int64_t after = audit_number(session, "after_end_ms"), end = audit_number(session, "ended_ms");
-        const char *cells[] = {audit_text(session, "point"), audit_text(session, "description"),
+        int64_t after = max_i64(audit_number(session, "after_end_ms"), audit_number(session, "after_ms")),
+                end = audit_number(session, "ended_ms");
+        const char *cells[] = {audit_text(session, "point"),
+                               audit_text(session, "description"),
                                audit_clock(audit_number(session, "began_ms"), began),
                                end == 0 ? "no end recorded" : audit_clock(end, ended),
-                               after == 0 ? "" : audit_duration(after, late)};
-        html_cells(out, 5, cells);
+                               after == 0 ? "" : audit_duration(after, late),
+                               audit_text(session, "verdict")};
+        html_cells(out, 6, cells);
     }
     html_table_end(out);
     html_section_end(out);
@@ -212,10 +218,9 @@ static void print_checks(FILE *out, const json_t *document)
 {
     static const struct {
         const char *standing, *tone, *word;
-    } tones[] = {{"PRESENT", "good", "present"},
-                 {"MISSING", "bad", "missing"},
-                 {"OPEN", "open", "not over"},
-                 {"NOT_NEEDED", "plain", "not needed"}};
+    } tones[] = {{"PRESENT", "good", "present"},   {"MISSING", "bad", "missing"},
+                 {"OPEN", "open", "not over"},     {"NOT_ENDED", "open", "not ended"},
+                 {"ADVISORY", "open", "advisory"}, {"NOT_NEEDED", "plain", "not needed"}};
     size_t i;
     json_t *check;
     html_section(out, "How complete the evidence is");

@@ -33,6 +33,7 @@ struct evidence {
     json_t *swept;
     json_t *parents;  /* parents of delegated grants, by child */
     json_t *points;   /* registered, by instance */
+    json_t *advisory; /* a point that has guarded the grant, and could be passed by; NULL: none is recorded */
     json_t *leases;   /* of all points, by id */
     json_t *policies; /* the newest versions by name */
 };

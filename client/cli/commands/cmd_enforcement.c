@@ -6,6 +6,7 @@
 #include "base/duration.h"
 #include "base/limits.h"
 #include "client/cli/command.h"
+#include "client/cli/ended_calls.h"
 #include "client/cli/flags.h"
 #include "client/cli/nobody.h"
 #include "client/cli/lists.h"
@@ -37,14 +38,9 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
 
 static int cmd_barrier(struct cli *cli)
 {
-    struct lapse_get_barrier_args args = {0};
+    const struct lapse_get_barrier_args args = cli_barrier_named(cli->operands[0]);
     struct lapse_barrier_view view;
     struct lapse_error error;
-    if (*cli->operands[0] != '\0' && strlen(cli->operands[0]) < 20 &&
-        strspn(cli->operands[0], "0123456789") == strlen(cli->operands[0]))
-        sscanf(cli->operands[0], "%" SCNu64, &args.barrier);
-    else
-        args.grant_id = cli->operands[0];
     if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON) {
@@ -147,8 +143,12 @@ static int cmd_revoke(struct cli *cli)
     struct lapse_error error;
     if (cli_given(cli, "progress"))
         return follow(cli, &(struct lapse_follow_args){.revoke = args});
-    if (!lapse_is_ok(lapse_revoke(cli->client, &args, cli->timeout_ms, &done, &error)))
-        return cli_fail(&error);
+    if (!lapse_is_ok(lapse_revoke(cli->client, &args, cli->timeout_ms, &done, &error))) {
+        int code = cli_fail(&error);
+        if (code == CLI_NOT_ENDED && cli_output(cli) == CLI_TABLE)
+            (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = args.grant_id}, false);
+        return code;
+    }
     output_mutation(cli, &done, cli_request_id());
     if (cli_output(cli) == CLI_TABLE && done.barrier.points > 0)
         output_barrier(cli->out, &done.barrier);
@@ -220,7 +220,7 @@ EXAMPLES(revoke_examples) = {
     {"only wait for the commit", "lapse revoke $GRANT --until committed", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_revoke = {
     "revoke", GRANT_ID, 1, 1, "end an approved or active grant everywhere",
-    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point could not end a session. It is 7 when all access is denied, but connections that were already open may go on at the named points, which can't end them or went away before ending them.",
+    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point could not end a session. It is 7 when all access is denied, but connections that were already open may go on at the named points, which can't end them or went away before ending them. So it is with a call to an MCP server that was only asked to stop; `lapse sessions --ended-by` has the verdict of each call.",
     revoke_flags, revoke_examples, cmd_revoke, true};
 
 static const struct cli_flag revoke_matching_flags[] = {

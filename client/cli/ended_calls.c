@@ -1,0 +1,151 @@
+#include "client/cli/ended_calls.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/limits.h"
+#include "base/minmax.h"
+#include "client/auditor/audit_event.h"
+#include "client/cli/lists.h"
+#include "client/reports/calls.h"
+
+/* A gateway confirms a revocation first, and tells of each call afterwards: so long after the barrier at most. */
+#define TOLD_MS 5000
+#define LOOK_US 50000
+
+struct lapse_get_barrier_args cli_barrier_named(const char *text)
+{
+    const size_t len = strlen(text);
+    if (len > 0 && len < 20 && strspn(text, "0123456789") == len)
+        return (struct lapse_get_barrier_args){.barrier = strtoull(text, NULL, 10)};
+    return (struct lapse_get_barrier_args){.grant_id = text};
+}
+
+struct untold {
+    const struct lapse_barrier_view *view;
+    size_t n;
+    int64_t now_ms;
+};
+
+static lapse_result count_untold(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    const struct lapse_session *session = item;
+    struct untold *untold = arg;
+    (void)error;
+    untold->now_ms = now_ms;
+    for (size_t i = 0; i < untold->view->n_receipts; i++)
+        untold->n += strcmp(untold->view->receipts[i].point, session->point) == 0;
+    return lapse_ok();
+}
+
+/* Waits for the sessions that are still open under revoked grants, at the barrier's points. `*open`: how many stay. */
+static lapse_result wait_until_told(struct cli *cli, const struct lapse_barrier_view *view, size_t *open,
+                                    struct lapse_error *error)
+{
+    static const enum lapse_grant_state revoked[] = {LAPSE_STATE_REVOKED};
+    const struct lapse_list_sessions_args args = {
+        .filter = {.states = revoked, .n_states = 1}, .page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    for (;; (void)usleep(LOOK_US)) {
+        struct untold untold = {.view = view};
+        lapse_result result = cli_list_each(cli, &cli_sessions, &args, count_untold, &untold, error);
+        *open = untold.n;
+        if (!lapse_is_ok(result) || untold.n == 0 ||
+            untold.now_ms > max_i64(view->barrier.done_ms, view->barrier.time_ms) + TOLD_MS)
+            return result;
+    }
+}
+
+static lapse_result read_calls(struct cli *cli, const struct lapse_barrier *barrier, json_t *calls,
+                               struct lapse_error *error)
+{
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_ENDED};
+    char token[sizeof cli->page_token] = "";
+    /* A gateway gives up on a call long before that. */
+    const struct lapse_audit_query_args args = {
+        .filter = {.types = types,
+                   .n_types = 1,
+                   .from_ms = barrier->time_ms,
+                   .to_ms = barrier->done ? barrier->done_ms + LIMIT_LEASE_MS_MAX : 0},
+        .page_size = LIMIT_PAGE,
+        .page_token = token};
+    do {
+        struct lapse_audit_page page;
+        lapse_result result = lapse_audit_query(cli->client, &args, cli->timeout_ms, &page, error);
+        if (!lapse_is_ok(result))
+            return result;
+        for (size_t i = 0; i < page.n_records; i++) {
+            json_t *event =
+                audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, error);
+            json_t *session = audit_member(event, "session");
+            if ((uint64_t)audit_number(session, "barrier") == barrier->id) {
+                const int64_t after_ms = max_i64(0, audit_number(session, "ended_ms") - barrier->time_ms);
+                json_object_set_new(session, "after_ms", json_integer(after_ms));
+                json_array_append(calls, session);
+            }
+            json_decref(event);
+        }
+        (void)snprintf(token, sizeof token, "%s", page.next_page_token);
+        lapse_audit_page_free(&page);
+    } while (token[0] != '\0');
+    return lapse_ok();
+}
+
+static void print_table(FILE *out, const json_t *calls, const struct call_sum *sum)
+{
+    static const char *const titles[] = {"CALL", "GRANT", "POINT", "VERDICT", "AFTER", "NOTE"};
+    struct output_table *table = output_table_new(6, titles);
+    char after[AUDIT_CLOCK_SIZE], text[CALL_SUM_SIZE];
+    size_t i;
+    json_t *call;
+    json_array_foreach(calls, i, call) output_table_texts(
+        table, audit_text(call, "description"), audit_text(call, "grant_id"), audit_text(call, "point"),
+        call_verdict(call), audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
+    output_table_print(table, out, "It has cut no call short.");
+    output_table_free(table);
+    if (json_array_size(calls) > 0)
+        fprintf(out, "%s.\n", call_sum_text(sum, text));
+    if (sum->advisory != NULL) {
+        fputs("ADVISORY: ", out);
+        output_text(out, sum->advisory);
+        fputc('\n', out);
+    }
+}
+
+int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *which, bool always)
+{
+    struct lapse_barrier_view view;
+    struct lapse_error error;
+    struct call_sum sum = {0};
+    char id[AUDIT_HEX_SIZE];
+    size_t i, open;
+    if (!lapse_is_ok(lapse_get_barrier(cli->client, which, cli->timeout_ms, &view, &error)))
+        return always ? cli_fail(&error) : CLI_ERROR;
+    json_t *calls = json_array(), *call;
+    const bool done = view.barrier.done, goes_on = view.barrier.not_ended + view.barrier.failed > 0;
+    const bool read = lapse_is_ok(wait_until_told(cli, &view, &open, &error)) &&
+                      lapse_is_ok(read_calls(cli, &view.barrier, calls, &error));
+    lapse_barrier_view_free(&view);
+    json_array_foreach(calls, i, call)
+    {
+        call_sum_add(&sum, call);
+        if (read && cli_output(cli) == CLI_JSON) {
+            (void)json_dumpf(call, cli->out, JSON_COMPACT);
+            fputc('\n', cli->out);
+        } else if (read && cli_output(cli) == CLI_ID) {
+            fprintf(cli->out, "%s\n", audit_hex(call, "id", id));
+        }
+    }
+    if (read && cli_output(cli) == CLI_TABLE && (always || json_array_size(calls) > 0))
+        print_table(cli->out, calls, &sum);
+    json_decref(calls);
+    fflush(cli->out);
+    if (!read)
+        return always ? cli_fail(&error) : CLI_ERROR;
+    /* Calls that were cancelled before it, or whose gateway is gone, have no record that names it. */
+    if (always && (!done || open > 0 || (goes_on && sum.asked == 0)))
+        fprintf(stderr, "lapse: this may not be all: see `lapse barrier` and `lapse sessions`\n");
+    return !done ? CLI_CONFLICT : goes_on || sum.asked > 0 ? CLI_NOT_ENDED : CLI_OK;
+}
