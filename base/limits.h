@@ -245,6 +245,9 @@
  * LIMIT_POLICY_LOOKS grants in that time exceeds every limit. */
 #define LIMIT_POLICY_WINDOW_MS (3600LL * 1000)
 #define LIMIT_POLICY_LOOKS 10000u
+/* Items of one Preview. Each is judged as a request is, so a call gets no further one once it has looked at
+ * LIMIT_POLICY_LOOKS grants. */
+#define LIMIT_PREVIEW_ITEMS 24u
 /* The file of a policy or its tests as people write it: larger than the stored policy, with room for comments and for a
  * thousand tests. */
 #define LIMIT_YAML_FILE (512u * 1024)
@@ -576,6 +579,17 @@
 /* Checks that wait for the cluster (to count a use, or to see a revision), and how long one may wait. */
 #define LIMIT_AGENT_WAITING 1024u
 #define LIMIT_AGENT_WAIT_MS 5000u
+/* The MCP gateway's questions to the cluster (client/mcp/access.h): threads for requests and as many for uses, and how
+ * long one question may take. With the longest wait for an approver, a call stays below the minute after which official
+ * clients give up. */
+#define LIMIT_MCP_ACCESS_WORKERS 8u
+#define LIMIT_MCP_ACCESS_CALL_MS 5000u
+#define LIMIT_MCP_ACCESS_WAIT_MS 45000u
+/* Agents that it remembers while they have no call, and grants of each. Beyond that the cluster is asked again. */
+#define LIMIT_MCP_ACCESS_IDLE_AGENTS 1024u
+#define LIMIT_MCP_ACCESS_GRANTS 32u
+/* Entries of one page of a list about which the cluster is asked; of the others only those with a grant are shown. */
+#define LIMIT_MCP_ACCESS_LISTED 1024u
 #define LIMIT_AGENT_WORKERS 8u
 /* The agent's local socket. PAM asks and leaves, so few clients are connected at once. A datagram holds a question with
  * every field full; searches go through all sessions. */

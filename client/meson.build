@@ -104,6 +104,13 @@ proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c
   implicit_include_directories: false, dependencies: proxy_deps)
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 
+# The MCP gateway, a subcommand, too.
+mcp_deps = [agent_dep, client_dep, jansson_dep]
+mcp_lib = static_library('lapse-mcp',
+  files('mcp/access.c', 'mcp/access_agents.c', 'mcp/access_cluster.c', 'mcp/access_list.c', 'mcp/mapping.c'),
+  implicit_include_directories: false, dependencies: mcp_deps)
+mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
+
 # The prober, a subcommand, too.
 probe_deps = [agent_dep, client_dep, http1_dep, http_client_dep, mariadb_dep, pg_client_dep, systemd_dep]
 probe_lib = static_library('lapse-probe',

@@ -23,7 +23,7 @@ store_lib = static_library('lapse-store',
     'snapshot/view_points.c'),
   files(
     'operations/apply.c', 'operations/apply_approve.c', 'operations/apply_request.c', 'operations/binding.c',
-    'operations/command_validate.c', 'operations/known.c', 'operations/points.c', 'operations/query.c', 'operations/store.c', 'operations/waiting.c'),
+    'operations/command_validate.c', 'operations/known.c', 'operations/points.c', 'operations/presenters.c', 'operations/query.c', 'operations/store.c', 'operations/waiting.c'),
   implicit_include_directories: false, # our limits.h is not libc's
   override_options: busy_options, dependencies: model_dep)
 store_dep = declare_dependency(link_with: store_lib, dependencies: model_dep)

@@ -15,6 +15,7 @@
 #include "proto/command/event.h"
 #include "proto/grant/chain.h"
 #include "proto/grant/principal.h"
+#include "proto/grant/prospect.h"
 #include "proto/policy/account.h"
 #include "proto/policy/lifecycle.h"
 #include "store/points.h"
@@ -319,6 +320,19 @@ bool store_list(const struct store *store, const struct store_filter *filter, ui
  * A grant below an ended one allows nothing, also while its own end is still due. */
 enum grant_verdict store_check(const struct store *store, const struct grant_query *query, int64_t now_ms,
                                struct grant *grant, bool *found);
+
+/* Who asks for a preview, and about whom. */
+struct store_previewer {
+    struct slice caller, login; /* as in a command */
+    /* Whom the caller has seen as a door, with `key` only if it is a login's. Without a subject the caller is meant. */
+    struct grant_query presenter;
+};
+/* What a request for this would come to at `now_ms`; it changes nothing. Adds to `*looked` how many grants it has
+ * looked at. The prospect's slices are valid until the next apply or preview, its refusal lies in `error`.
+ * PERMISSION_DENIED, FAILED_PRECONDITION: this caller is told nothing about the presenter. */
+lapse_result store_preview(const struct store *store, const struct store_previewer *who, struct slice resource,
+                           struct slice action, int64_t now_ms, struct prospect *prospect, uint32_t *looked,
+                           struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Snapshots. `store_freeze` fixes the state in O(slabs) (well under 10 ms at a million grants); afterwards the store
  * goes on applying commands, copying what it changes (copy-on-write by slab). `store_view_read` may run on another

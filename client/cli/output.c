@@ -264,6 +264,7 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     GRANT_TEXTS(LINE)
 #undef LINE
     line(out, "requester", grant->requester);
+    line(out, "through", grant->through);
     lines_of_terms(out, grant);
     line_time(out, "requested", grant->requested_ms, now_ms);
     if (grant->state == LAPSE_STATE_PENDING)

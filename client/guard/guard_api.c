@@ -122,6 +122,8 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
         return result;
     if (options->grant != NULL && !lapse_is_ok(grant_id_parse(slice_str(options->grant), &grant)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant: not the id of a grant");
+    if (options->query.identifies && options->query.token_sha256.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "identifies: without a token there is no grant for a session");
     result = printable_validate(slice_str(options->description), LIMIT_SESSION_DESCRIPTION, "description", error);
     if (!lapse_is_ok(result))
         return result;

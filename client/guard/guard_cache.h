@@ -91,6 +91,9 @@ static inline struct slice guard_entry_subject(const struct guard_entry *entry)
 
 /* Whether this grant allows the question: grant_allows(). */
 enum grant_verdict guard_entry_allows(const struct guard_entry *entry, const struct grant_query *query, int64_t now_ms);
+/* The same for its own resource and action, whatever uses are left: whether its token says who somebody is. */
+enum grant_verdict guard_entry_identifies(const struct guard_entry *entry, const struct grant_query *query,
+                                          int64_t now_ms);
 
 /* `grants_max`: more are not taken (guard_cache_refused counts them). `reaper` may be NULL when nobody will read. */
 struct guard_cache *guard_cache_new(struct guard_reaper *reaper, uint32_t grants_max);

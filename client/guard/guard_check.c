@@ -104,6 +104,26 @@ static bool begin(const struct guard_view *view, const struct lapse_guard_query 
     return guard_question_of(view, query, question) && state == LAPSE_GUARD_DECIDING;
 }
 
+/* `entry`: the token's; NULL: there is no token, and nothing is left to ask. */
+static const struct guard_entry *identify(const struct guard_view *view, const struct guard_entry *entry,
+                                          const struct grant_query *asked, int64_t now_us,
+                                          struct lapse_guard_decision *decision)
+{
+    int64_t time_ms = guard_state_time_ms(&view->state, now_us);
+    if (entry == NULL) {
+        decision->permit = asked->subject.len > 0;
+        decision->verdict = decision->permit ? "ALLOWS" : "NO_SUBJECT";
+        CHECK(slice_to_cstr(asked->subject, decision->subject, sizeof decision->subject));
+        return NULL;
+    }
+    enum grant_verdict verdict = guard_entry_identifies(entry, asked, time_ms);
+    memcpy(decision->grant, entry->id, sizeof decision->grant);
+    decision->verdict = grant_verdict_name(verdict);
+    if (verdict == GRANT_ALLOWS)
+        permit(view, entry, now_us, time_ms, decision);
+    return entry;
+}
+
 const struct guard_entry *guard_decide(const struct guard_view *view, const struct lapse_guard_query *query,
                                        int64_t now_us, struct guard_question *question,
                                        struct lapse_guard_decision *decision)
@@ -126,6 +146,8 @@ const struct guard_entry *guard_decide(const struct guard_view *view, const stru
         decision->verdict = grant_verdict_name(GRANT_LOCKED);
         return NULL;
     }
+    if (query->identifies)
+        return identify(view, match.entry, asked, now_us, decision);
     if (!by_token)
         match = guard_cache_find(view->cache, asked, time_ms);
     if (match.entry != NULL)
@@ -165,7 +187,7 @@ const struct guard_entry *guard_decide_under(const struct guard_view *view, cons
         guard_is_locked(view, asked) ? GRANT_LOCKED : guard_entry_allows(entry, asked, time_ms);
     memcpy(decision->grant, entry->id, sizeof decision->grant);
     decision->verdict = grant_verdict_name(verdict);
-    if (verdict == GRANT_ALLOWS)
+    if (verdict == GRANT_ALLOWS || verdict == GRANT_USED_UP) /* which is tested last */
         permit(view, entry, now_us, time_ms, decision);
     return entry;
 }

@@ -154,6 +154,19 @@ enum grant_verdict guard_entry_allows(const struct guard_entry *entry, const str
                : verdict;
 }
 
+enum grant_verdict guard_entry_identifies(const struct guard_entry *entry, const struct grant_query *query,
+                                          int64_t now_ms)
+{
+    struct grant grant;
+    struct grant_query own = *query;
+    blank(&grant);
+    grant_of(entry, &grant);
+    grant.max_uses = 0;
+    own.resource = grant.resource;
+    own.action = grant.actions[0];
+    return grant_allows(&grant, &own, now_ms);
+}
+
 struct guard_match guard_cache_find_token(const struct guard_cache *cache, struct grant_query *query, int64_t now_ms)
 {
     const struct guard_table *table = atomic_load_explicit(&cache->table, memory_order_acquire);

@@ -143,6 +143,17 @@ struct lapse_mutation {
 void lapse_mutation_free(struct lapse_mutation *mutation);
 typedef void (*lapse_mutation_cb)(void *arg, const struct lapse_mutation *result, const struct lapse_error *error);
 
+/* Whom an enforcement point has seen, and what they have shown there. Hashes have 32 bytes, or are empty. */
+struct lapse_presenter {
+    const char *subject;
+    struct lapse_bytes login_sha256; /* of the public key of their certificate, if that is a login's */
+    struct lapse_bytes token_sha256;
+    /* For grants that are bound. */
+    const char *spiffe_id;
+    struct lapse_bytes certificate_sha256;
+    const char *address;
+};
+
 /* A time that lies ahead is in milliseconds since 1970, here and in all other arguments. A negative one is so many
  * milliseconds from now by the cluster's clock, which may not agree with this machine's. */
 struct lapse_request_args {
@@ -168,6 +179,9 @@ struct lapse_request_args {
     /* An active grant that is to go on: the new one has its subject, resource, actions, binding and labels, which stay
      * empty here. `duration_ms` counts from its deadline; 0: as long as it had. */
     const char *extends;
+    /* For an enforcement point, below "mcp/": it asks in this one's name, and leaves `subject` empty. If a door has
+     * requested the same for them, and that is undecided or live, it is the result, with `repeated_call`. */
+    struct lapse_presenter presenter;
 };
 
 struct lapse_decision_args {
@@ -194,7 +208,10 @@ struct lapse_end_args {
 struct lapse_use_args {
     const char *request_id;
     const char *grant_id;
-    uint32_t count; /* 0 means 1 */
+    uint32_t count; /* 0 means 1, unless it `lasts` */
+    /* The use takes time. The last one then doesn't end the grant, which allows no more and can still be revoked. When
+     * the work is done, call again with this and count 0: that ends a grant that is used up. */
+    bool lasts;
 };
 
 /* Asks for a grant; the caller is its requester. INVALID_ARGUMENT, OUT_OF_RANGE. */
@@ -846,6 +863,64 @@ lapse_result lapse_end_session(struct lapse_client *client, const struct lapse_e
 lapse_result lapse_end_session_async(struct lapse_client *client, const struct lapse_end_session_args *args,
                                      uint32_t timeout_ms, lapse_end_session_cb callback, void *arg,
                                      struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_preview_item {
+    const char *resource; /* a path or a subtree */
+    const char *action;
+};
+
+struct lapse_preview_args {
+    struct lapse_presenter presenter;       /* for an enforcement point, below "mcp/"; empty: the caller is meant */
+    const struct lapse_preview_item *items; /* 1 to 24 */
+    size_t n_items;
+};
+
+enum lapse_outlook {
+    LAPSE_OUTLOOK_UNSPECIFIED = 0,
+    LAPSE_OUTLOOK_REFUSED = 1,
+    LAPSE_OUTLOOK_PARTLY = 2, /* not for the whole subtree; but there is a grant, or a rule, for a part of it */
+    LAPSE_OUTLOOK_NEEDS_APPROVAL = 3,
+    LAPSE_OUTLOOK_AT_ONCE = 4,
+    LAPSE_OUTLOOK_WAITS = 5, /* a request is undecided, or its time has not come */
+    LAPSE_OUTLOOK_HAS = 6
+};
+
+struct lapse_prospect {
+    enum lapse_outlook outlook;
+    /* HAS, WAITS: the grant. Otherwise the one that somebody else has denied or revoked last, unless an approver has
+     * said yes since; or "". */
+    const char *grant_id;
+    const char *resource; /* HAS: that grant's */
+    uint32_t max_uses;    /* HAS: that grant's; otherwise the most that the rule allows. 0: uses aren't counted */
+    /* NEEDS_APPROVAL, AT_ONCE: what the rule wants of a request. */
+    int64_t max_duration_ms; /* 0: any */
+    bool needs_justification, needs_ticket, binds_spiffe_id, binds_certificate, binds_network;
+    const struct lapse_grant_step *steps; /* NEEDS_APPROVAL, WAITS; none: any one approver */
+    size_t n_steps;
+    const char *refusal; /* REFUSED, PARTLY: what a request would be told */
+    bool held;           /* NEEDS_APPROVAL: as in struct lapse_grant */
+};
+
+struct lapse_preview {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    /* In the order of the items. For somebody with thousands of grants there are fewer, at least one: ask again for the
+     * rest. */
+    const struct lapse_prospect *prospects;
+    size_t n_prospects;
+};
+void lapse_preview_free(struct lapse_preview *preview);
+typedef void (*lapse_preview_cb)(void *arg, const struct lapse_preview *result, const struct lapse_error *error);
+
+/* What would come of a request for each item; it changes nothing. INVALID_ARGUMENT. With a presenter: PERMISSION_DENIED
+ * unless the caller guards all items, or when their login or token has ended; FAILED_PRECONDITION below feature level
+ * 4. */
+lapse_result lapse_preview(struct lapse_client *client, const struct lapse_preview_args *args, uint32_t timeout_ms,
+                           struct lapse_preview *result, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_preview_async(struct lapse_client *client, const struct lapse_preview_args *args,
+                                 uint32_t timeout_ms, lapse_preview_cb callback, void *arg, struct lapse_call **call,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
 
 struct lapse_find_points_args {
     const char *grant_id;

@@ -182,6 +182,9 @@ struct lapse_guard_query {
     /* Nobody is let in by this answer: it is a look ahead, or a second look. Otherwise each permission is recorded as a
      * use of its grant. */
     bool only_asks;
+    /* It asks who somebody is, not what they may do; it is no use of a grant. Nobody and nothing in the question may be
+     * locked. A token's grant must be active and presented as it is bound, whatever resource, actions and uses it is for. */
+    bool identifies;
 };
 
 struct lapse_guard_decision {

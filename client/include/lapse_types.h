@@ -125,6 +125,7 @@ struct lapse_grant {
      * The count stops at UINT32_MAX. */
     uint32_t times_used;
     int64_t first_use_ms, last_use_ms;
+    const char *through; /* the door that has requested it in its requester's name; "": none did */
 };
 
 /* What an enforcement point ends of that which it had let in, when access ends. The cluster counts on it: a revocation

@@ -47,8 +47,6 @@ lapse_result mcp_access_new(struct point *point, const char *server, const struc
 void mcp_access_configure(struct mcp_access *access, const struct mcp_access_config *config);
 /* For point_callbacks.renewed. */
 void mcp_access_renewed(struct mcp_access *access);
-/* For lapse_guard_callbacks.on_grant, on the guard's thread: calls that wait look again. Accepts NULL. */
-void mcp_access_on_grant(struct mcp_access *access, const struct lapse_grant *grant);
 /* Before point_end, when all asks are freed: closes its handles. Accepts NULL. */
 void mcp_access_close(struct mcp_access *access);
 /* After point_end. Accepts NULL. */
@@ -75,6 +73,9 @@ struct mcp_question {
 struct mcp_answer {
     /* NULL: it must not go on. Otherwise the caller's, to be ended by lapse_guard_session_ended. */
     struct lapse_guard_session *session;
+    /* The caller's, too: a second session, under the grant of the agent's token, with the same `data`. on_end_session may
+     * name either, or both, and the call has to end. NULL: there is no other grant behind the call. */
+    struct lapse_guard_session *twin;
     const char *verdict;  /* "ALLOWS", "PENDING", "NO_REASON", "DENIED", "LOCKED", ...; static. Counted and logged */
     const char *text;     /* of a refusal, for the model: what has happened, and how to go on */
     const char *resource; /* "" if the call has no valid name */
@@ -83,9 +84,7 @@ struct mcp_answer {
 /* `answer` lives as long as the ask. */
 typedef void (*mcp_answer_cb)(void *arg, const struct mcp_answer *answer);
 
-/* Asks whether a call may go on; the answer comes within `wait_ms` and a few seconds. A call of an agent with a token
- * has a second session, under the token's grant and with the same `data`: on_end_session may name either, or both, and
- * the call has to end. mcp_ask_free ends that one. */
+/* Asks whether a call may go on; the answer comes within `wait_ms` and LIMIT_MCP_ACCESS_CALL_MS. */
 struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
                                void *arg);
 /* lapse_guard_session_may_pass of both sessions; only while the answer's session is open. */

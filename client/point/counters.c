@@ -8,14 +8,13 @@
 #define LOG_WINDOW_US 10000000
 
 /* Every reason that there is; the last one stands for those of a newer guard. */
-static const char *const names[] = {"ALLOWS",         "NO_GRANT",        "STARTING",      "STALE",
-                                    "FENCED",         "FAILED",          "NOT_ACTIVE",    "NOT_YET",
-                                    "PAST_DEADLINE",  "USED_UP",         "OTHER_SUBJECT", "OTHER_RESOURCE",
-                                    "OTHER_ACTION",   "BINDING_MISSING", "USES",          "BAD_REQUEST",
-                                    "NO_MAP",         "NO_SUBJECT",      "NO_VALUE",      "UNCLEAR_VALUE",
-                                    "BAD_VALUE",      "NO_ACTION",       "BUSY",          "NOT_KNOWN",
-                                    "BEHIND",         "LOCKED",          "UNKNOWN_TOKEN", "BAD_TOKEN",
-                                    "FOREIGN_CALLER", "PUBLIC",          "OUT_OF_SCOPE",  "OTHER"};
+static const char *const names[] = {
+    "ALLOWS",       "NO_GRANT",        "STARTING",      "STALE",       "FENCED",         "FAILED",
+    "NOT_ACTIVE",   "NOT_YET",         "PAST_DEADLINE", "USED_UP",     "OTHER_SUBJECT",  "OTHER_RESOURCE",
+    "OTHER_ACTION", "BINDING_MISSING", "USES",          "BAD_REQUEST", "NO_MAP",         "NO_SUBJECT",
+    "NO_VALUE",     "UNCLEAR_VALUE",   "BAD_VALUE",     "NO_ACTION",   "BUSY",           "NOT_KNOWN",
+    "BEHIND",       "LOCKED",          "UNKNOWN_TOKEN", "BAD_TOKEN",   "FOREIGN_CALLER", "PUBLIC",
+    "OUT_OF_SCOPE", "NO_REASON",       "PENDING",       "DENIED",      "REFUSED",        "OTHER"};
 _Static_assert(ARRAY_LEN(names) <= COUNTERS_REASONS, "one counter for each reason");
 
 bool counters_count(struct counters *counters, const char *reason, int64_t took_us, int64_t now_us)

@@ -7,7 +7,7 @@
 
 #include "base/exposition.h"
 
-#define COUNTERS_REASONS 32
+#define COUNTERS_REASONS 36
 
 struct counters {
     struct {

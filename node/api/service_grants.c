@@ -16,7 +16,17 @@ static lapse_result prepare_request(const struct unary_request *request, struct 
     DECODE(lapse_v1_RequestRequest, message, request->bytes, error);
     if (lapse_is_ok(result))
         result = proto_request_borrow(message, &command, error);
+    if (lapse_is_ok(result) && message->presenter.subject[0] != '\0') {
+        const lapse_v1_Presenter *presenter = &message->presenter;
+        if (command.terms.subject.len > 0)
+            result =
+                lapse_fail(error, LAPSE_INVALID_ARGUMENT, "subject: leave it out, since the presenter gets access");
+        command.terms.subject = slice_str(presenter->subject);
+        command.terms.through = slice_str(call->principal);
+    }
     if (lapse_is_ok(result)) {
+        command.shown_login = slice_of(message->presenter.login_sha256.bytes, message->presenter.login_sha256.size);
+        command.shown_token = slice_of(message->presenter.token_sha256.bytes, message->presenter.token_sha256.size);
         command.grant = edge_new_grant_id(request->edge);
         if (command.terms.subject.len == 0 && grant_id_is_zero(command.terms.extends))
             command.terms.subject = slice_str(call->principal);
@@ -78,7 +88,8 @@ static lapse_result prepare_use(const struct unary_request *request, struct core
     struct command command = {.type = COMMAND_USE};
     DECODE(lapse_v1_UseRequest, message, request->bytes, error);
     if (lapse_is_ok(result)) {
-        command.count = message->count == 0 ? 1 : message->count;
+        command.lasts = message->lasts;
+        command.count = message->count == 0 && !message->lasts ? 1 : message->count;
         result = parse_command(call, &command, message->request_id, message->grant_id, error);
     }
     free(message);
@@ -140,6 +151,16 @@ static lapse_result prepare_explain(const struct unary_request *request, struct 
     return result;
 }
 
+static lapse_result prepare_preview(const struct unary_request *request, struct core_call *call,
+                                    struct lapse_error *error)
+{
+    DECODE(lapse_v1_PreviewRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result = parse_preview(call, message, error);
+    free(message);
+    return result;
+}
+
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Grants/Request", CORE_WRITE, prepare_request, .takes_turns = true),
     UNARY_METHOD("/lapse.v1.Grants/Approve", CORE_WRITE, prepare_decision, .command = COMMAND_APPROVE,
@@ -154,6 +175,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Grants/Get", CORE_GET, prepare_get),
     UNARY_METHOD("/lapse.v1.Grants/List", CORE_LIST, prepare_list),
     UNARY_METHOD("/lapse.v1.Grants/Check", CORE_CHECK, prepare_check),
+    UNARY_METHOD("/lapse.v1.Grants/Preview", CORE_PREVIEW, prepare_preview),
     UNARY_METHOD("/lapse.v1.Grants/Explain", CORE_EXPLAIN, prepare_explain),
 };
 

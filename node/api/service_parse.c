@@ -247,6 +247,47 @@ lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *mess
     return lapse_ok();
 }
 
+lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *message, struct lapse_error *error)
+{
+    lapse_v1_Presenter *seen = &message->presenter;
+    struct core_preview *preview = &call->preview;
+    if (message->items_count == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "items: give 1 to %u", LIMIT_PREVIEW_ITEMS);
+    lapse_result result = principal_make(seen->subject, call->own, "presenter.subject", error);
+    if (lapse_is_ok(result))
+        result = principal_make(seen->spiffe_id, call->own, "presenter.spiffe_id", error);
+    if (lapse_is_ok(result) && seen->subject[0] != '\0')
+        result = principal_validate(slice_str(seen->subject), "presenter.subject", error);
+    const pb_size_t login = seen->login_sha256.size, token = seen->token_sha256.size;
+    if (lapse_is_ok(result) &&
+        (login % SHA256_BYTES != 0 || token % SHA256_BYTES != 0 || (seen->subject[0] == '\0' && login + token > 0)))
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "presenter: give a subject, and hashes of %d bytes or none",
+                            SHA256_BYTES);
+    /* Each item is its resource and its action, with a space behind each: neither can hold one. */
+    struct buf items;
+    buf_init(&items, LIMIT_PREVIEW_ITEMS * (LIMIT_PATH + LIMIT_ACTION + 2));
+    for (pb_size_t i = 0; i < message->items_count && lapse_is_ok(result); i++) {
+        const struct slice resource = slice_str(message->items[i].resource),
+                           action = slice_str(message->items[i].action);
+        result = resource_validate(resource, resource.len <= LIMIT_RESOURCE, error);
+        if (lapse_is_ok(result))
+            result = action_validate(action, error);
+        CHECK(lapse_is_ok(buf_append(&items, resource.data, resource.len)) && lapse_is_ok(buf_append(&items, " ", 1)) &&
+              lapse_is_ok(buf_append(&items, action.data, action.len)) && lapse_is_ok(buf_append(&items, " ", 1)));
+    }
+    preview->items = keep(call, buf_slice(&items));
+    buf_free(&items);
+    preview->presenter = (struct grant_query){
+        .subject = keep_text(call, seen->subject),
+        .spiffe_id = keep_text(call, seen->spiffe_id),
+        .certificate_sha256 = keep(call, slice_of(seen->certificate_sha256.bytes, seen->certificate_sha256.size)),
+        .address = keep_text(call, seen->address),
+        .key = keep(call, slice_of(seen->login_sha256.bytes, login)),
+        .token_sha256 = keep(call, slice_of(seen->token_sha256.bytes, token)),
+    };
+    return result;
+}
+
 /* --- revocations --- */
 
 /* What is left for the answer's way back: 5 % of the time, within these bounds. */

@@ -38,6 +38,8 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_query(struct core_call *call, lapse_v1_CheckRequest *message,
                          struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result parse_preview(struct core_call *call, lapse_v1_PreviewRequest *message,
+                           struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result parse_explain(struct core_call *call, lapse_v1_ExplainRequest *message,
                            struct lapse_error *error) LAPSE_MUST_USE;
 

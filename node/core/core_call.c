@@ -148,6 +148,26 @@ static void run_check(struct core_call *call)
     answer_check(call);
 }
 
+static void run_preview(struct core_call *call)
+{
+    const struct store_previewer who = {slice_str(call->principal), core_call_login(call), call->preview.presenter};
+    struct position position = core_call_position(call);
+    struct slice items = call->preview.items, resource, action;
+    lapse_result result = PROTO_ENCODE(&call->response, preview_response, PROTO_POINT(position));
+    for (uint32_t looked = 0; looked < LIMIT_POLICY_LOOKS && lapse_is_ok(result) && scope_next(&items, &resource) &&
+                              scope_next(&items, &action);) {
+        struct prospect prospect;
+        struct lapse_error why;
+        if (!lapse_is_ok(store_preview(core_call_store(call), &who, resource, action, call->time_ms, &prospect, &looked,
+                                       &why))) {
+            core_call_refuse(call, why.code, why.message);
+            return;
+        }
+        result = PROTO_ENCODE_ITEM(&call->response, prospect, ANSWER_PREVIEW_RESPONSE_PROSPECTS, &prospect);
+    }
+    core_call_finish(call, result);
+}
+
 static struct slice told_of_cluster(const struct store *store, const char *name)
 {
     const struct object *object = store_object(store, OBJECT_CLUSTER, slice_str(name));
@@ -278,6 +298,7 @@ static const struct {
     [CORE_GET] = {run_get, .quorum = true, .stale = true},
     [CORE_LIST] = {run_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_CHECK] = {run_check, .quorum = true},
+    [CORE_PREVIEW] = {run_preview, .quorum = true, .is_long = true},
     [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
     [CORE_EVALUATE] = {answer_check, .quorum = true, .unasked = true},
     [CORE_CALLER] = {core_call_answer},

@@ -18,6 +18,7 @@ enum core_op {
     CORE_GET,          /* `grant` -> GetResponse */
     CORE_LIST,         /* `scan` -> ListResponse */
     CORE_CHECK,        /* `check` -> CheckResponse */
+    CORE_PREVIEW,      /* `preview` -> PreviewResponse */
     CORE_EXPLAIN,      /* `explain` -> ExplainResponse */
     CORE_EVALUATE,     /* the same without a caller: who asks was admitted by the configuration (http_evaluation.h) */
     CORE_CALLER,       /* -> `roles`; without a quorum, unless there are none */
@@ -107,6 +108,11 @@ struct core_explain {
     int64_t at_ms;            /* as in ExplainRequest */
 };
 
+struct core_preview {
+    struct grant_query presenter; /* as in struct store_previewer */
+    struct slice items;           /* resource and action of each, a space behind every one */
+};
+
 /* What the login port knows beside the command. */
 struct core_word {
     uint32_t given;       /* as in struct issuer_identity */
@@ -139,6 +145,7 @@ struct core_call {
             scan; /* LIST, POINTS, FIND_POINTS, SESSIONS, OBJECTS, SCAN, SCAN_LOCKS, WATCH_OPEN, GUARD_OPEN, AUDIT_OPEN */
         struct grant_query check; /* CHECK, EVALUATE */
         struct core_explain explain;
+        struct core_preview preview;
         struct core_node node; /* TRANSFER, ADD_NODE, REMOVE_NODE */
         struct core_find find;
         struct core_upgrade upgrade;

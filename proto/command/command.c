@@ -56,6 +56,11 @@ uint32_t command_content_hash(const struct command *command)
     hash = hash_chain_text(hash, command->text);
     hash = hash_chain_text(hash, command->member);
     hash = hash_chain_text(hash, command->cluster);
+    /* Other commands hash as they did before doors could ask. */
+    if (command->type == COMMAND_REQUEST && command->terms.through.len > 0)
+        hash = hash_chain_text(hash_chain_text(hash, command->shown_login), command->shown_token);
+    if (command->lasts)
+        hash = hash_chain(hash, "lasts", sizeof "lasts");
     if (command->type >= COMMAND_SET_ROLES)
         hash = hash_points(hash, command);
     return (uint32_t)(command->type == COMMAND_REQUEST ? terms_hash(hash, &command->terms) : hash);

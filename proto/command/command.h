@@ -188,6 +188,9 @@ struct command {
     struct slice cluster;      /* name and unique id of the cluster */
     struct slice recovery_key; /* INIT: its public half, 32 bytes; empty: none */
     struct slice login;        /* the caller's key, as in a lapse.v1.Login; empty: their certificate is of no login */
+    /* REQUEST with terms.through: the key of the login, and the hash of the token, that the subject has shown there. */
+    struct slice shown_login, shown_token;
+    bool lasts; /* USE: as in lapse.v1.UseRequest */
 };
 
 /* Appends the canonical bytes of a command. RESOURCE_EXHAUSTED at the buffer's bound. */

@@ -25,6 +25,8 @@
 #define LEVEL_REGIONS 4u
 /* Who tests from outside whether access ends (the role prober, and what it reports). */
 #define LEVEL_PROBES 4u
+/* Doors ask for agents, and count uses that last (0066). */
+#define LEVEL_DOORS_ASK 4u
 /* Grants end with their basis; lifecycle settings and holds (0059). */
 #define LEVEL_MOVERS 4u
 /* Enforcement points report standing access at databases (0063). */

@@ -11,8 +11,8 @@
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1   2   3   4 */                                             \
     ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 59)                                                                      \
-    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 30)                                                           \
-    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 38)                                                   \
+    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 33)                                                           \
+    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 39)                                                   \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2, 2, 2, 2)                                                                     \
     ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 12)                                                             \

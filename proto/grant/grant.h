@@ -107,6 +107,7 @@ struct grant {
     struct slice ticket;
     struct slice task;
     struct slice requester;
+    struct slice through; /* the door that has requested it in the requester's name; empty: none did */
     struct grant_approval approvals[LIMIT_APPROVALS];
     uint32_t n_approvals;
     struct grant_binding binding;

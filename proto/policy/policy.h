@@ -114,6 +114,7 @@ struct policy_request {
         waits; /* the subject's groups are not known yet, so they deny nothing; the question is asked again once they are */
     bool long_ago;    /* the groups of that time are forgotten, so they neither deny anything nor are missed */
     bool granted;     /* it is a grant already: uncertain groups count for it, and no login is asked for */
+    bool previews;    /* what a rule wants of duration, uses, binding and texts counts as given */
     bool plain_roles; /* below LEVEL_POWER: the resources of roles (power.h) are like any others */
 };
 
@@ -161,6 +162,9 @@ struct policy_decision {
 lapse_result policy_decide(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                            const struct policy_lookups *lookups, struct policy_decision *decision,
                            struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Whether a rule may allow a part of the subtree that is requested, and none denies all of it. */
+bool policy_allows_part(const struct policy *const *policies, uint32_t n, const struct policy_request *request);
 
 /* Decides again for a request that waited until its subject's groups were known. No rule may deny it now, and the same
  * rule must allow it as without the groups. PERMISSION_DENIED names the rule that prevents it. */

@@ -242,9 +242,11 @@ static lapse_result require_login(const struct requirement *at, const struct pol
 static lapse_result require_terms(const struct requirement *at, const struct policy_request *request)
 {
     const struct grant *terms = request->terms;
-    lapse_result result = require_duration(at, request);
+    lapse_result result = request->previews ? lapse_ok() : require_duration(at, request);
     if (lapse_is_ok(result))
         result = require_login(at, request);
+    if (request->previews)
+        return result;
     if (lapse_is_ok(result))
         result = require_binding(at, request);
     if (lapse_is_ok(result))
@@ -425,6 +427,26 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
         return refuse_unmatched(policies, n, request->terms, error);
     const struct requirement at = {search.unmet.policy, search.unmet.rule, error};
     return require_all(&at, request, lookups);
+}
+
+bool policy_allows_part(const struct policy *const *policies, uint32_t n, const struct policy_request *request)
+{
+    const struct question question = question_of(request);
+    const struct grant *terms = request->terms;
+    bool allowed = false;
+    for (uint32_t p = 0; p < n; p++)
+        for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
+            const struct policy_rule *rule = &policies[p]->rules[r];
+            if (rule->deny && denies(rule, &question, true) &&
+                resource_in(&rule->resources, terms->resource, resource_covers))
+                return false;
+            allowed = allowed ||
+                      (!rule->deny && !rule->break_glass &&
+                       resource_in(&rule->resources, terms->resource, resource_overlaps) &&
+                       (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
+                       policy_principal_in(&rule->requesters, &question.requester, false) && is_for(rule, &question));
+        }
+    return allowed;
 }
 
 static struct search search_all(const struct policy *const *policies, uint32_t n, const struct policy_request *request)

@@ -78,6 +78,8 @@ lapse_result policies_apply(struct apply *apply) LAPSE_MUST_USE;
  * with a message that says what would be allowed. Where no policy has been applied the built-in rule holds: one
  * approver. The slices that it fills are valid until the next apply. */
 lapse_result policies_decide(struct apply *apply, struct grant *terms) LAPSE_MUST_USE;
+/* Whether a rule may let the caller have a part of the subtree in `terms`. */
+bool policies_allow_part(const struct apply *apply, const struct grant *terms);
 /* For a request that waited until its subject's groups were known: PERMISSION_DENIED when the rules no longer allow it
  * with these groups. */
 lapse_result policies_confirm(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;

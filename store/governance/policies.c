@@ -527,6 +527,29 @@ static bool passes_on(const struct apply *apply, const struct grant *terms)
                                       apply->command->principal);
 }
 
+/* Who shows a token and no login must not get past what is denied to their groups: these count, but allow nothing. They
+ * lie in `room` then. */
+static struct principal requester_of(const struct apply *apply, struct login *login, struct login *room)
+{
+    const struct command *command = apply->command;
+    struct principal caller = groups_of_caller(apply->store, command->principal, command->login, login);
+    if (apply->token_slot != 0 && command->login.len == 0) {
+        caller.groups = groups_of(apply->store, command->principal, room);
+        caller.groups.past = caller.groups.n;
+    }
+    return caller;
+}
+
+bool policies_allow_part(const struct apply *apply, const struct grant *terms)
+{
+    const struct policy_index *index = apply->store->policies;
+    struct login login, room;
+    const struct principal caller = requester_of(apply, &login, &room);
+    const struct policy_request request = {
+        .requester = caller.name, .terms = terms, .groups = caller.groups, .subject_groups = caller.groups};
+    return index != NULL && policy_allows_part((const struct policy *const *)index->policies, index->n, &request);
+}
+
 lapse_result policies_decide(struct apply *apply, struct grant *terms)
 {
     struct policy_index *index = apply->store->policies;
@@ -536,8 +559,7 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
     struct policy_decision decision;
     if (index == NULL || index->n == 0)
         return decide_without(apply, terms);
-    const struct command *command = apply->command;
-    const struct principal caller = groups_of_caller(apply->store, command->principal, command->login, &requester);
+    const struct principal caller = requester_of(apply, &requester, &subject);
     bool own = slice_equal(terms->subject, caller.name);
     const struct policy_request request = {.requester = caller.name,
                                            .terms = terms,
@@ -548,12 +570,14 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
                                            .subject_groups =
                                                own ? caller.groups : groups_of(apply->store, terms->subject, &subject),
                                            .waits = apply->waits,
+                                           .previews = apply->previews,
                                            .plain_roles = apply->store->level < LEVEL_POWER};
     lapse_result result = policy_decide((const struct policy *const *)index->policies, index->n, &request, &asked,
                                         &decision, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
     apply->eligibility = decision.rule->eligibility ? context.eligibility : (struct slice){0};
+    apply->rule = decision.rule;
     fill(apply, &decision, &request, terms);
     return basis_fill(apply, decision.rule, &request, terms);
 }

@@ -20,6 +20,11 @@ struct apply {
     bool waits;               /* REQUEST: it begins when its subject has been seen; store/operations/waiting.h */
     string_id arrived;        /* the person whose groups this command made known; 0: nobody, or nothing waits */
     struct slice eligibility; /* REQUEST: the name of the one that its policy's rule asked for; policies_decide() */
+    /* REQUEST through a door, and a preview (store/operations/presenters.h). Slots; 0: none. */
+    uint32_t token_slot;            /* the grant whose token the requester has shown */
+    uint32_t stopped_slot;          /* the one for the same that somebody else has denied or revoked */
+    bool previews;                  /* what a rule wants of time, uses, binding and texts counts as given */
+    const struct policy_rule *rule; /* that has allowed it; NULL: the built-in one. policies_decide() */
     /* While the command ends access that enforcement points must confirm: its events name the barrier and, once it is
      * known, how many points that waits for. id 0: it doesn't end any. */
     struct {

@@ -24,6 +24,7 @@
 #include "store/governance/transition.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/command_validate.h"
+#include "store/operations/presenters.h"
 #include "store/operations/waiting.h"
 
 /* How much each command cleans up of what views and time have left behind: little, but more than it adds. */
@@ -124,13 +125,19 @@ static lapse_result apply_use(struct apply *apply)
     if (max > 0 && count > max - uses)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u uses asked for, %u of %u left", count,
                           max - uses, max);
+    if (count == 0 && (max == 0 || uses < max))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the grant is not used up; count 0 only ends one that is");
     if (!apply_acts(apply, result))
         return result;
-    /* Without a maximum the counter stops at its limit; the grant goes on. */
-    uses = uses + count > LIMIT_USES_MAX ? LIMIT_USES_MAX : uses + count;
-    transition_edit(apply, slot)->uses = uses;
-    transition_move(apply, slot, transition);
-    if (uses == max)
+    if (count > 0) {
+        /* Without a maximum the counter stops at its limit; the grant goes on. */
+        uses = uses + count > LIMIT_USES_MAX ? LIMIT_USES_MAX : uses + count;
+        transition_edit(apply, slot)->uses = uses;
+        transition_move(apply, slot, transition);
+    }
+    /* A use that lasts is under way still: until it is over, the grant has to be there to be revoked. */
+    if (uses == max && (count == 0 || !apply->command->lasts))
         transition_end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0},
                               began_ms(apply->store, slot));
     return lapse_ok();
@@ -303,7 +310,7 @@ static bool has_other_names(const struct apply *apply)
 static lapse_result dispatch(struct apply *apply)
 {
     static lapse_result (*const handlers[COMMAND_LAST + 1])(struct apply *) = {
-        [COMMAND_REQUEST] = apply_request,
+        [COMMAND_REQUEST] = presenters_request,
         [COMMAND_APPROVE] = apply_approve,
         [COMMAND_DENY] = apply_end,
         [COMMAND_CANCEL] = apply_end,

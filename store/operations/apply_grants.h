@@ -6,6 +6,8 @@
 
 lapse_result apply_request(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_approve(struct apply *apply) LAPSE_MUST_USE;
+/* All that is checked of a request but the role. Completes `terms` with what it becomes. `parent`: a slot; 0: none. */
+lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent) LAPSE_MUST_USE;
 
 /* The grant that the command names, and the rule that lets this caller change it. NOT_FOUND, PERMISSION_DENIED, or
  * FAILED_PRECONDITION for its state. */

@@ -14,6 +14,7 @@
 #include "store/governance/power.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/binding.h"
+#include "store/operations/presenters.h"
 #include "store/operations/waiting.h"
 
 /* --- the requester and the subject -------------------------------------------------------------------------------- */
@@ -228,8 +229,7 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
     return slot;
 }
 
-/* Completes `terms` with what the request becomes. */
-static lapse_result check_request(struct apply *apply, struct grant *terms, uint32_t parent)
+lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent)
 {
     lapse_result result = grant_id_is_zero(terms->extends) ? lapse_ok() : extension_fill(apply, terms);
     if (lapse_is_ok(result))
@@ -241,6 +241,8 @@ static lapse_result check_request(struct apply *apply, struct grant *terms, uint
     apply->waits = lapse_is_ok(result) && waiting_is_for(apply->store, apply->command->principal, terms);
     if (lapse_is_ok(result))
         result = policies_decide(apply, terms);
+    if (lapse_is_ok(result))
+        presenters_hold(apply, terms);
     if (lapse_is_ok(result))
         result = decision_check_approvers(apply, terms);
     if (lapse_is_ok(result))
@@ -264,7 +266,7 @@ lapse_result apply_request(struct apply *apply)
     uint32_t parent = grant_id_is_zero(terms.parent) ? 0 : slot_find(apply->store, terms.parent);
     lapse_result result = transitions_permit(apply->store, transition, apply->command, 0, apply_error(apply));
     if (lapse_is_ok(result))
-        result = check_request(apply, &terms, parent);
+        result = request_check(apply, &terms, parent);
     bool decided = lapse_is_ok(result) && grant_approvals_needed(&terms) == 0;
     if (decided)
         result = decision_make(apply, &terms, parent, &decision);

@@ -1,6 +1,7 @@
 /* The form and the limits of each command. What a command may do in which state is decided in rules.c and apply.c. */
 #include "store/operations/command_validate.h"
 
+#include "base/sha256.h"
 #include "proto/command/command_internal.h"
 #include "proto/command/epoch.h"
 #include "proto/command/filter.h"
@@ -28,6 +29,22 @@ static lapse_result validate_undecided(const struct grant *terms, struct lapse_e
     return lapse_ok();
 }
 
+static lapse_result validate_through(const struct command *command, struct lapse_error *error)
+{
+    const struct grant *terms = &command->terms;
+    const size_t login = command->shown_login.len, token = command->shown_token.len;
+    if (terms->through.len == 0 && login == 0 && token == 0)
+        return lapse_ok();
+    if (!slice_equal(terms->through, command->principal) || (login != 0 && login != LOGIN_KEY_BYTES) ||
+        (token != 0 && token != SHA256_BYTES))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "presenter: give a subject, and hashes of %d bytes or none",
+                          SHA256_BYTES);
+    if (!grant_id_is_zero(terms->parent) || !grant_id_is_zero(terms->extends) || terms->break_glass)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "a door asks for a plain grant: leave out parent, extends and break_glass");
+    return lapse_ok();
+}
+
 /* A deadline is asked for as a duration or as a moment, never as both: the store keeps what was asked for. */
 static lapse_result validate_request(const struct command *command, struct lapse_error *error)
 {
@@ -46,7 +63,8 @@ static lapse_result validate_request(const struct command *command, struct lapse
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "deadline must be later than not_before");
     if (grant_id_compare(terms->parent, command->grant) == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a grant can't be its own parent");
-    return validate_undecided(terms, error);
+    result = validate_through(command, error);
+    return lapse_is_ok(result) ? validate_undecided(terms, error) : result;
 }
 
 static lapse_result validate_count(const struct command *command, uint32_t max, struct lapse_error *error)
@@ -194,7 +212,7 @@ lapse_result command_validate(const struct command *command, struct lapse_error 
     case COMMAND_REQUEST:
         return validate_request(command, error);
     case COMMAND_USE:
-        return validate_count(command, LIMIT_USES_MAX, error);
+        return command->lasts && command->count == 0 ? lapse_ok() : validate_count(command, LIMIT_USES_MAX, error);
     case COMMAND_ADVANCE:
         return validate_count(command, UINT32_MAX, error);
     case COMMAND_SET_ROLES:

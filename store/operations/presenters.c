@@ -1,0 +1,306 @@
+/* A door speaks for whom it has seen; and anybody may learn what a request of theirs would come to.
+ *
+ *   door guards it? --> login and token live? --> the command becomes the presenter's --> what do they have already?
+ *     REQUEST   the same is undecided or live: that is the outcome; otherwise apply_request()
+ *     preview   HAS or WAITS; otherwise request_check(), which changes nothing
+ *
+ * So there is one way to decide a request, whoever sends it. */
+#include "store/operations/presenters.h"
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/command/levels.h"
+#include "proto/policy/policy.h"
+#include "store/governance/governance.h"
+#include "store/operations/apply_grants.h"
+
+/* A preview asks for this long, so that no limit of time is in its way. */
+#define PREVIEW_MS 1000
+
+/* --- whom the door has seen --------------------------------------------------------------------------------------- */
+
+static lapse_result check_door(struct apply *apply)
+{
+    const struct store *store = apply->store;
+    const struct command *command = apply->command;
+    const struct slice resource = command->terms.resource;
+    if (store->level < LEVEL_DOORS_ASK)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "asking for a presenter takes feature level %u, and the cluster is at %u: upgrade all nodes "
+                          "and enforcement points, then call `lapse cluster upgrade`",
+                          LEVEL_DOORS_ASK, store->level);
+    if ((store_standing_roles(store, command->principal, command->login, apply->now_ms) & ROLE_ENFORCER) == 0 ||
+        !resource_covers(slice_str(DOORS_ASK_FOR), resource) ||
+        !roles_guard_all(&store->roles, command->principal, resource))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "only an enforcer of this resource may ask for a presenter, and only below %s; leave the "
+                          "presenter out",
+                          DOORS_ASK_FOR);
+    return lapse_ok();
+}
+
+/* Makes `as`, a copy of the door's command, the presenter's own. */
+static lapse_result take_presenter(struct apply *apply, struct command *as)
+{
+    const struct store *store = apply->store;
+    lapse_result result = check_door(apply);
+    if (!lapse_is_ok(result))
+        return result;
+    as->principal = as->terms.subject;
+    as->login = as->shown_login;
+    if (!store_login_lives(store, as->principal, as->login))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, "the presenter's login has ended; log in again");
+    if (as->shown_token.len == 0)
+        return lapse_ok();
+    const uint32_t slot = tokens_find(store, as->shown_token);
+    if (slot == 0 || state_at(store, slot, apply->now_ms) != GRANT_ACTIVE ||
+        !slice_equal(store_string(store, store_record(store, slot)->subject), as->principal))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "the token is not that of an active grant of the presenter; show one that is");
+    apply->token_slot = slot;
+    return locks_permit(apply, store_string(store, store_record(store, slot)->requester), (struct slice){0});
+}
+
+/* Who requests a grant for somebody else can hold its token. They must not become that other one by it. */
+static bool token_speaks_for_subject(const struct apply *apply)
+{
+    if (apply->token_slot == 0)
+        return true;
+    const struct record *record = store_record(apply->store, apply->token_slot);
+    return record->requester == record->subject;
+}
+
+static lapse_result check_token(struct apply *apply)
+{
+    if (token_speaks_for_subject(apply))
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                      "somebody else has requested this token's grant, so it allows nothing but that grant; ask its "
+                      "requester for more");
+}
+
+/* --- what they have ----------------------------------------------------------------------------------------------- */
+
+/* Slots; 0: none. */
+struct holdings {
+    uint32_t has, waits, part;
+    uint32_t stopped;                             /* denied or revoked last, by somebody else */
+    uint64_t stopped_revision, approved_revision; /* of that, and of the last yes of an approver */
+};
+
+/* `shown` NULL: for a door's request, which is the same as one that is bound in the same way. */
+static bool is_presented(const struct grant *grant, const struct grant *terms, const struct grant_query *shown)
+{
+    const struct grant_binding *has = &grant->binding, *asked = &terms->binding;
+    if (shown == NULL)
+        return grant->through.len > 0 && slice_equal(has->certificate_sha256, asked->certificate_sha256) &&
+               has->n_networks == asked->n_networks &&
+               (has->n_networks == 0 || slice_equal(has->networks[0], asked->networks[0]));
+    struct grant_query query = *shown;
+    query.resource = grant->resource;
+    query.action = grant->actions[0];
+    return shown->subject.len == 0 || grant_allows(grant, &query, 0) != GRANT_BINDING_MISSING;
+}
+
+static void consider(const struct apply *apply, uint32_t slot, const struct grant_query *shown, struct holdings *found)
+{
+    const struct grant *terms = &apply->command->terms;
+    struct grant grant;
+    uint32_t actions = 0;
+    slot_read(apply->store, slot, &grant);
+    for (uint32_t i = 0; i < grant.n_actions; i++)
+        for (uint32_t j = 0; j < terms->n_actions; j++)
+            actions += slice_equal(grant.actions[i], terms->actions[j]);
+    if (actions == 0)
+        return;
+    const enum grant_state state = state_at(apply->store, slot, apply->now_ms);
+    const bool covers = actions == terms->n_actions && resource_covers(grant.resource, terms->resource);
+    if (covers && grant.n_approvals > 0 && grant.approved_revision > found->approved_revision)
+        found->approved_revision = grant.approved_revision;
+    if (state == GRANT_DENIED || state == GRANT_REVOKED) {
+        /* One that a revocation of many has taken has no end of its own yet. */
+        const bool is_told = grant.state == state;
+        const uint64_t revision = is_told ? grant.ended_revision : apply->store->revision;
+        const bool by_other = grant.ended_by.len > 0 && !slice_equal(grant.ended_by, grant.subject);
+        if ((by_other || !is_told) && revision > found->stopped_revision) {
+            found->stopped = slot;
+            found->stopped_revision = revision;
+        }
+    }
+    if (grant_state_is_ended(state) || (grant.max_uses > 0 && grant.uses == grant.max_uses) ||
+        (slot != apply->token_slot && !token_speaks_for_subject(apply)) || !is_presented(&grant, terms, shown))
+        return;
+    /* The newest is taken. */
+    *(!covers ? &found->part : state == GRANT_ACTIVE ? &found->has : &found->waits) = slot;
+}
+
+/* Looks at the subject's first LIMIT_POLICY_LOOKS grants. Returns how many it has. */
+static uint32_t find_holdings(const struct apply *apply, const struct grant_query *shown, struct holdings *found)
+{
+    const struct store *store = apply->store;
+    const struct grant *terms = &apply->command->terms;
+    const struct index_list *list = index_find(store, INDEX_SUBJECT, terms->subject);
+    *found = (struct holdings){0};
+    if (list == NULL)
+        return 0;
+    for (uint32_t slot = list->head, n = 0; slot != 0 && n < LIMIT_POLICY_LOOKS;
+         slot = index_next(store, INDEX_SUBJECT, list->string, slot), n++)
+        if (resource_overlaps(store_string(store, store_record(store, slot)->resource), terms->resource))
+            consider(apply, slot, shown, found);
+    if (found->approved_revision > found->stopped_revision)
+        found->stopped = 0;
+    return list->count;
+}
+
+/* --- REQUEST ------------------------------------------------------------------------------------------------------ */
+
+void presenters_hold(const struct apply *apply, struct grant *terms)
+{
+    if (apply->stopped_slot == 0 || !terms->automatic)
+        return;
+    terms->automatic = false;
+    terms->held = true;
+}
+
+static lapse_result request_as_presenter(struct apply *apply)
+{
+    struct holdings found;
+    if (find_holdings(apply, NULL, &found) > LIMIT_POLICY_LOOKS)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "the presenter has had more than %u grants in an hour; request one for a whole subtree",
+                          LIMIT_POLICY_LOOKS);
+    const uint32_t same = found.has != 0 ? found.has : found.waits;
+    apply->stopped_slot = found.stopped;
+    if (same == 0)
+        return apply_request(apply);
+    const struct record *record = store_record(apply->store, same);
+    apply->outcome->repeated = true;
+    apply->outcome->grant = record->id;
+    apply->outcome->revision = u48_get(record->revision);
+    return lapse_ok();
+}
+
+lapse_result presenters_request(struct apply *apply)
+{
+    const struct command *doors = apply->command;
+    if (doors->terms.through.len == 0)
+        return apply_request(apply);
+    struct command as = *doors;
+    lapse_result result = take_presenter(apply, &as);
+    apply->command = &as;
+    if (lapse_is_ok(result))
+        result = logins_permit(apply);
+    if (lapse_is_ok(result))
+        result = check_token(apply);
+    if (lapse_is_ok(result))
+        result = request_as_presenter(apply);
+    apply->command = doors; /* its key is remembered */
+    return result;
+}
+
+/* --- previews ----------------------------------------------------------------------------------------------------- */
+
+static void tell_steps(const struct grant *grant, struct prospect *prospect)
+{
+    prospect->n_steps = grant->n_steps;
+    memcpy(prospect->steps, grant->steps, grant->n_steps * sizeof grant->steps[0]);
+}
+
+static lapse_result preview_request(struct apply *apply, struct prospect *prospect)
+{
+    struct grant terms = apply->command->terms;
+    lapse_result result = check_token(apply);
+    if (lapse_is_ok(result))
+        result = resource_validate(terms.resource, true, apply_error(apply));
+    if (lapse_is_ok(result))
+        result = transitions_permit(apply->store, transitions_find(COMMAND_REQUEST, GRANT_NONE), apply->command, 0,
+                                    apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    result = request_check(apply, &terms, 0);
+    if (!lapse_is_ok(result)) {
+        if (terms.resource.data[terms.resource.len - 1] == '*' && policies_allow_part(apply, &apply->command->terms))
+            prospect->outlook = OUTLOOK_PARTLY;
+        return result;
+    }
+    const struct policy_rule *rule = apply->rule;
+    prospect->outlook = grant_approvals_needed(&terms) > 0 ? OUTLOOK_NEEDS_APPROVAL : OUTLOOK_AT_ONCE;
+    prospect->held = terms.held;
+    tell_steps(&terms, prospect);
+    if (rule == NULL)
+        return result;
+    prospect->max_uses = rule->max_uses;
+    prospect->max_duration_ms = rule->max_duration_ms;
+    prospect->needs_justification =
+        rule->justification.required || rule->justification.min_length > 0 || rule->justification.pattern.len > 0;
+    prospect->needs_ticket = rule->ticket.required;
+    prospect->binds_spiffe_id = rule->bind_spiffe_id;
+    prospect->binds_certificate = rule->bind_certificate;
+    prospect->binds_network = rule->bind_network;
+    return result;
+}
+
+static uint32_t preview(struct apply *apply, const struct grant_query *shown, struct prospect *prospect)
+{
+    const struct command *command = apply->command;
+    const struct slice resource = command->terms.resource;
+    struct holdings found;
+    struct grant grant;
+    const uint32_t looked = find_holdings(apply, shown, &found);
+    const uint32_t own = found.has != 0 ? found.has : found.waits;
+    /* A lock on a part of a subtree leaves the other parts. */
+    const struct grant_query whole = {.subject = command->principal, .resource = resource, .key = command->login};
+    const bool is_locked = locks_deny(apply->store, &whole, apply->now_ms);
+    *prospect = (struct prospect){.outlook = OUTLOOK_REFUSED};
+    if (own != 0 && !is_locked) {
+        slot_read(apply->store, own, &grant);
+        *prospect = (struct prospect){.outlook = own == found.has ? OUTLOOK_HAS : OUTLOOK_WAITS,
+                                      .grant_id = grant.id,
+                                      .resource = grant.resource,
+                                      .max_uses = grant.max_uses};
+        if (own != found.has)
+            tell_steps(&grant, prospect);
+        return looked;
+    }
+    if (found.stopped != 0)
+        prospect->grant_id = store_record(apply->store, found.stopped)->id;
+    apply->stopped_slot = command->terms.through.len > 0 ? found.stopped : 0;
+    if (lapse_is_ok(preview_request(apply, prospect)))
+        return looked;
+    if (is_locked || found.part != 0)
+        prospect->outlook = is_locked ? OUTLOOK_REFUSED : OUTLOOK_PARTLY;
+    return looked;
+}
+
+lapse_result store_preview(const struct store *store, const struct store_previewer *who, struct slice resource,
+                           struct slice action, int64_t now_ms, struct prospect *prospect, uint32_t *looked,
+                           struct lapse_error *error)
+{
+    const bool is_door = who->presenter.subject.len > 0;
+    struct command command = {.type = COMMAND_REQUEST,
+                              .principal = who->caller,
+                              .login = who->login,
+                              .shown_login = who->presenter.key,
+                              .shown_token = who->presenter.token_sha256,
+                              .terms = {.subject = is_door ? who->presenter.subject : who->caller,
+                                        .through = is_door ? who->caller : (struct slice){0},
+                                        .resource = resource,
+                                        .actions = {action},
+                                        .n_actions = 1,
+                                        .duration_ms = PREVIEW_MS}};
+    struct store_outcome outcome = {0};
+    /* With `asks` nothing is written but scratch memory. */
+    struct apply apply = {.store = (struct store *)(uintptr_t)store,
+                          .command = &command,
+                          .now_ms = max_i64(now_ms, store->time_ms),
+                          .outcome = &outcome,
+                          .asks = true,
+                          .previews = true};
+    lapse_result result = is_door ? take_presenter(&apply, &command) : lapse_ok();
+    if (lapse_is_ok(result))
+        *looked += preview(&apply, &who->presenter, prospect);
+    *error = outcome.error;
+    if (lapse_is_ok(result) && prospect->outlook <= OUTLOOK_PARTLY)
+        prospect->refusal = slice_str(error->message);
+    return result;
+}
