@@ -183,8 +183,8 @@ cli_dep = declare_dependency(link_with: cli_lib,
   dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
 lapse_exe = executable('lapse', 'cli/main.c', dependencies: cli_dep, install: true)
 
-install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5', '../docs/man/pam_lapse.8')
-install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
+install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5', '../docs/man/pam_lapse.8')
+install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-mcp@.service', '../dist/lapse-mcp-stdio@.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
 install_data('../dist/haproxy/lapse.lua', install_dir: get_option('datadir') / 'lapse/haproxy')
 install_data('../dist/nginx/lapse.conf', '../dist/nginx/console.conf', '../dist/haproxy/lapse.cfg', install_dir: get_option('datadir') / 'doc/lapse/examples',
   rename: ['nginx.conf', 'nginx-console.conf', 'haproxy.cfg'])

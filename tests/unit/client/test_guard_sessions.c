@@ -237,6 +237,68 @@ Test(guard_sessions, what_the_application_says_at_the_end_goes_into_the_record)
     end(&f);
 }
 
+static void begin_gateway(struct fixture *f)
+{
+    prepare(f);
+    f->options.ends = LAPSE_POINT_ENDS_ASKS;
+    f->options.calls = true;
+    f->options.lease_ms = 60000;
+    f->options.session_end_ms = 60000;
+    open_guard(f);
+    ready(f);
+}
+
+Test(guard_sessions, G5_a_call_that_was_only_asked_to_stop_is_named_also_for_the_grant_of_its_twin)
+{
+    struct fixture f;
+    begin_gateway(&f);
+    wait_revision(&f,
+                  fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"}));
+    struct lapse_guard_session *call = enter(&f), *twin = enter_for(&f, "write");
+    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_REVOKED});
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    lapse_guard_session_ended(call, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ASKED, .twin = twin});
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+    expect_eq(f.edge->messages.failure_revision, revision);
+    expect_lt(f.edge->messages.enforced_at_failure, revision);
+    expect_str_eq(f.edge->messages.failure, "asked to stop: sshd pts/3");
+    end(&f);
+}
+
+Test(guard_sessions, G5_a_call_that_its_agent_has_cancelled_is_named_until_its_grant_ends)
+{
+    struct fixture f;
+    begin_gateway(&f);
+    lapse_guard_session_ended(enter(&f), &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ASKED});
+    const struct {
+        const char *locked; /* NULL: the grant is revoked */
+        uint32_t n_failures;
+    } steps[] = {{"db/prod/other", 0}, {"db/prod/orders", 1}, {NULL, 2}, {"db/prod/*", 2}};
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+        uint64_t revision = steps[i].locked != NULL
+                                ? fake_edge_lock(f.edge, LOCK_RESOURCE, steps[i].locked)
+                                : fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+        WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+        expect_eq(f.edge->messages.n_failures, steps[i].n_failures, "step %zu", i);
+    }
+    expect_eq(f.seen.n_ends, 0);
+    end(&f);
+}
+
+Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole)
+{
+    struct fixture f;
+    begin_gateway(&f);
+    uint16_t port = fake_edge_port(f.node);
+    fake_edge_stop(f.node);
+    lapse_guard_session_ended(enter(&f), &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ANSWERED});
+    f.node = fake_edge_start(f.edge, port);
+    WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
+    expect_eq(f.edge->messages.n_began, 1);
+    expect(f.edge->messages.began_ms > 0 && f.edge->messages.began_ms <= f.edge->messages.ended_ms);
+    end(&f);
+}
+
 Test(guard_sessions, a_point_says_what_it_ends_and_how_long_that_takes)
 {
     struct fixture f;

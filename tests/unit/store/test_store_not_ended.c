@@ -11,6 +11,7 @@ static void register_point(struct store *store, const char *id, uint64_t instanc
 {
     struct command command = fixture_register(id, instance, SCOPE);
     command.ends = ends;
+    command.calls = ends == POINT_ENDS_ASKS;
     fixture_must(store, command, T0);
 }
 
@@ -58,7 +59,8 @@ Test(store_not_ended, only_a_point_that_always_ends_what_it_let_in_may_be_waited
         {POINT_ENDS_SESSIONS, POINT_END_LAPSED, true},  {POINT_ENDS_SESSIONS, POINT_END_FENCED, true},
         {POINT_ENDS_SESSIONS, POINT_END_LEFT, false},   {POINT_ENDS_SESSIONS, POINT_END_LEFT_OPEN, true},
         {POINT_ENDS_ALWAYS, POINT_END_LAPSED, false},   {POINT_ENDS_ALWAYS, POINT_END_LEFT, false},
-        {POINT_ENDS_ALWAYS, POINT_END_LEFT_OPEN, true},
+        {POINT_ENDS_ALWAYS, POINT_END_LEFT_OPEN, true}, {POINT_ENDS_ASKS, POINT_END_LAPSED, true},
+        {POINT_ENDS_ASKS, POINT_END_LEFT, false},       {POINT_ENDS_ASKS, POINT_END_LEFT_OPEN, true},
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct store *store = fixture_store(NULL);
@@ -161,5 +163,59 @@ Test(store_not_ended, the_sessions_of_one_that_has_gone_are_not_open_any_more)
     fixture_must(store, points_end(1, POINT_END_LAPSED), T0 + 5);
     for (uint64_t id = 1; id <= 100; id++)
         expect_not(store_session_get(store, fixture_random_id(id), &session));
+    points_finish(store);
+}
+
+Test(store_not_ended, a_point_that_only_asks_has_not_failed_when_a_call_goes_on)
+{
+    struct store *store = fixture_store(NULL);
+    uint32_t n = 0;
+    register_point(store, "mcp-1", 1, POINT_ENDS_ASKS);
+    register_point(store, "mcp-2", 2, POINT_ENDS_ASKS);
+    points_activate(store, 1);
+    uint64_t id = points_revoke(store, 1);
+    fixture_must(store, fixture_receipt(id, 1, RECEIPT_FAILED, T0 + 2), T0 + 2);
+    fixture_must(store, fixture_receipt(id, 2, RECEIPT_ENFORCED, T0 + 2), T0 + 2);
+    struct barrier barrier = points_barrier(store, id);
+    expect(barrier.done && barrier.failed == 0 && barrier.enforced == 1 && barrier.not_ended == 1);
+    expect(store_barrier_receipts(store, id, keep_first, &n));
+    expect(first_receipt.level == RECEIPT_RECEIVED && first_receipt.not_ended && first_receipt.reason.len > 0);
+    points_finish(store);
+}
+
+Test(store_not_ended, no_later_process_answers_for_the_calls_of_a_point_that_only_asks)
+{
+    struct store *store = fixture_store(NULL);
+    register_point(store, "mcp-1", 1, POINT_ENDS_ASKS);
+    points_activate(store, 1);
+    register_point(store, "mcp-1", 2, POINT_ENDS_ASKS);
+    fixture_must(store, points_end(1, POINT_END_FENCED), T0 + 5);
+    fixture_must(store, points_end(2, POINT_END_LEFT), T0 + 5);
+    register_point(store, "mcp-1", 3, POINT_ENDS_ASKS);
+    struct barrier barrier = revoke(store, 1, T0 + 6);
+    expect(barrier.points == 2 && barrier.not_ended == 1);
+    points_finish(store);
+}
+
+Test(store_not_ended, a_call_is_recorded_with_its_own_time_also_after_its_grant_has_ended)
+{
+    struct store *store = fixture_store(NULL);
+    struct command begin = points_session(COMMAND_SESSION_BEGIN, 5, 1, 1),
+                   end = points_session(COMMAND_SESSION_END, 5, 1, 0);
+    struct session seen;
+    register_point(store, "mcp-1", 1, POINT_ENDS_ASKS);
+    points_activate(store, 1);
+    fixture_must(store, fixture_request(2), T0);
+    (void)revoke(store, 1, T0 + 6);
+    expect_eq(fixture_apply(store, begin, T0 + 7).error.code, LAPSE_FAILED_PRECONDITION, "other sessions aren't");
+    begin.calls = end.calls = true;
+    begin.until_ms = T0 + 4;
+    fixture_must(store, begin, T0 + 7);
+    expect(store_session_get(store, fixture_random_id(5), &seen) && seen.began_ms == T0 + 4);
+    end.count = CALL_ASKED + 1;
+    expect_eq(fixture_apply(store, end, T0 + 8).error.code, LAPSE_INVALID_ARGUMENT);
+    begin.session = fixture_random_id(6);
+    begin.grant = fixture_id(2);
+    expect_eq(fixture_apply(store, begin, T0 + 8).error.code, LAPSE_FAILED_PRECONDITION, "it was never active");
     points_finish(store);
 }

@@ -381,6 +381,24 @@ Test(lease_races, of_a_bulk_revocation_and_a_revocation_within_it_the_later_end_
     world_free(world);
 }
 
+Test(lease_races, G5_a_failure_that_is_told_while_a_bulk_revocation_is_at_work_counts_for_it)
+{
+    struct world *world = world_new(3, LEASE_BROKEN_NOTHING);
+    struct world_point *point = world_point(world, 1);
+    struct barrier swept;
+    begin_bulk_revocation(world);
+    world_run(world, 5);
+    expect(store_barrier_next_open(world->nodes[0].store, 0, &swept) && swept.revision == 0);
+    lease_node_fail(world->nodes[1].node, point->stream, store_revision(world->nodes[1].store), slice_str("goes on"));
+    world_run(world, 5);
+    const struct command advance = fixture_advance(1000);
+    for (uint32_t i = 0; i < 8; i++)
+        world_commit(world, &advance);
+    expect_geq(world_wait(world, swept.id, 10000), 0);
+    expect_eq(world_barrier(world, swept.id).failed, 1);
+    world_free(world);
+}
+
 /* Past the store's limit nobody counts who has confirmed. That nobody is waited for doesn't mean that all have received. */
 Test(lease_races, of_a_bulk_revocation_that_can_t_be_followed_nobody_hears_that_all_have_received)
 {

@@ -196,6 +196,8 @@ static void about_point(struct random_commands *world, struct command *command)
         *command = fixture_register(points[id], ++world->n_instances, scopes[random_pick(world, ARRAY_LEN(scopes))]);
         command->address = slice_str(random_chance(world, 50) ? "postgresql://db-1:5432" : "");
         command->count = random_chance(world, 70) ? level_newest() : 0;
+        command->calls = world->n_instances % 4 == 0;
+        command->ends = command->calls ? POINT_ENDS_ASKS : command->ends;
     } else if (command->type == COMMAND_END_POINT) {
         command->principal = (struct slice){0};
         command->instance = fixture_random_id(instance);
@@ -205,6 +207,8 @@ static void about_point(struct random_commands *world, struct command *command)
         command->session = fixture_random_id(1 + random_pick(world, 6));
         command->grant = some_grant(world);
         command->text = slice_str("shell");
+        command->calls = instance % 4 == 0 && command->type != COMMAND_END_SESSION;
+        command->count = command->calls && command->type == COMMAND_SESSION_END ? CALL_ASKED : 0;
         if (command->type == COMMAND_END_SESSION)
             command->principal = slice_str("user:ops");
     }
