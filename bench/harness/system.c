@@ -41,6 +41,9 @@ lapse_result system_make_items(struct system *system, struct bench_loop *loop, u
     lapse_result result = writer_pool_open(system, loop, &pool, error);
     if (!lapse_is_ok(result))
         return result;
+    /* At nodes that we started each writer is another principal: its attempt could make the item a second time. */
+    if (system->nodes[0].pid != 0)
+        writer_pool_pin(pool);
     struct writer_pool_write *writes = mem_calloc(PIECE, sizeof *writes);
     for (uint32_t done = 0; done < n && lapse_is_ok(result); done += PIECE) {
         uint32_t piece = n - done < PIECE ? n - done : PIECE;

@@ -43,6 +43,7 @@ struct writer_pool {
     struct pacer *pacer;
     uv_timer_t tick;
     bool closing, stays; /* stays: `turn` is the place of the node where writes begin */
+    bool pinned;         /* a write is repeated at its first node only */
 
     struct writer_pool_write *writes;
     uint32_t n, next, turn;
@@ -76,14 +77,14 @@ static void ask(struct operation *operation, int64_t now_ns)
     struct writer_pool *pool = operation->pool;
     const struct system_kind *kind = pool->system->kind;
     struct writer_pool_write *write = operation->write;
-    for (uint32_t i = 0; i < pool->system->n_nodes; i++) {
+    for (uint32_t i = 0; i < (pool->pinned ? 1 : pool->system->n_nodes); i++) {
         uint32_t node = (operation->node + i) % pool->system->n_nodes;
         struct attempt *attempt = &operation->attempts[node];
         if (attempt->open)
             continue;
         attempt->open = true;
         operation->n_open++;
-        operation->node = node + 1;
+        operation->node = pool->pinned ? node : node + 1;
         operation->asked_ns = now_ns;
         if (write->verb == WRITER_POOL_MAKE)
             kind->item_make(pool->writers[node], write->item, write->ttl_ms, on_done, attempt);
@@ -270,6 +271,11 @@ void writer_pool_stay_at(struct writer_pool *pool, uint32_t node)
     CHECK(node >= 1 && node <= pool->system->n_nodes);
     pool->stays = true;
     pool->turn = node - 1;
+}
+
+void writer_pool_pin(struct writer_pool *pool)
+{
+    pool->pinned = true;
 }
 
 uint32_t writer_pool_stays_at(const struct writer_pool *pool)

@@ -38,6 +38,8 @@ void writer_pool_close(struct writer_pool *pool);
 /* From now on a write begins at `node`, and later at the node that acknowledged the last one, like a client that stays
  * with its node. Otherwise writes begin at each node in turn. Call it only between sets of writes. */
 void writer_pool_stay_at(struct writer_pool *pool, uint32_t node);
+/* From now on a write is repeated only at the node where it began. Call it only between sets of writes. */
+void writer_pool_pin(struct writer_pool *pool);
 /* The node where the next write begins. Call it after writer_pool_wait(). */
 uint32_t writer_pool_stays_at(const struct writer_pool *pool);
 

@@ -38,30 +38,6 @@ static void send_revoke(void *arg)
     ending->bench->system->kind->item_end(ending->writer, ending->item, on_answer, ending);
 }
 
-static void send_request(void *arg)
-{
-    struct ending *ending = arg;
-    ending->bench->system->kind->item_make(ending->writer, ending->item, 0, on_answer, ending);
-}
-
-/* Always by the same writer. Another one is another principal: its attempt could make a second grant, which would keep
- * the connections open. */
-static lapse_result give_access(struct ending *ending, struct lapse_error *error)
-{
-    const int64_t until_ns = bench_now_ns() + PATIENCE_MS * 1000000LL;
-    for (;;) {
-        bench_gate_expect(ending->answered, 1);
-        bench_loop_call(ending->bench->writers, send_request, ending);
-        if (!bench_gate_wait(ending->answered, PATIENCE_MS))
-            return lapse_fail(error, LAPSE_UNAVAILABLE, "Request was not answered within %u s", PATIENCE_MS / 1000);
-        if (ending->refusal.code == LAPSE_OK)
-            return lapse_ok();
-        if (ending->refusal.code != LAPSE_UNAVAILABLE || bench_now_ns() > until_ns)
-            return lapse_fail(error, ending->refusal.code, "%s", ending->refusal.message);
-        bench_pause_ms(20);
-    }
-}
-
 static void note_end(const struct ending *ending, uint32_t n, int64_t last_ns)
 {
     char name[32], what[64];
@@ -85,7 +61,7 @@ static lapse_result end_access(struct ending *ending, uint32_t n, struct lapse_e
     struct bench *bench = ending->bench;
     struct connections *connections = NULL;
     int64_t last_ns = 0;
-    lapse_result result = give_access(ending, error);
+    lapse_result result = system_make_items(bench->system, bench->writers, ending->item, 1, 0, error);
     if (lapse_is_ok(result))
         result = connections_open(ending->conninfo, n, PATIENCE_MS, &connections, error);
     if (!lapse_is_ok(result))
