@@ -70,6 +70,17 @@ def rounds(short, long):
     return long if IS_LONG else short
 
 
+def short_run_has(*names):
+    """For a class that repeats another one's cases in a second set-up: the other cases are left to the long run."""
+    def choose(cls):
+        assert all(hasattr(cls, name) for name in names)
+        for name in dir(cls):
+            if name.startswith("test_") and name not in names and not IS_LONG:
+                setattr(cls, name, None)
+        return cls
+    return choose
+
+
 def load_tests(loader, tests, pattern):
     """unittest asks a file that has this name what to run: with LAPSE_PART=2/3 every third case, from the second on. So meson runs the parts of a long
     file side by side, and each case in one of them."""
@@ -86,16 +97,17 @@ def is_sanitized():
 
 
 def eventually(what, attempt, pause_s=0.02):
-    """Calls `attempt` until it returns something true, and returns that. Half of the time at least is left to those that it waits for."""
-    until = time.monotonic() + PATIENCE_S
+    """Calls `attempt` until it returns something true, and returns that. Half of the time at least is left to those that it waits for, and
+    more the longer it takes."""
+    first = time.monotonic()
     while True:
         begun = time.monotonic()
         value = attempt()
         if value:
             return value
-        if time.monotonic() > until:
+        if time.monotonic() > first + PATIENCE_S:
             raise AssertionError(f"never happened: {what}")
-        time.sleep(max(pause_s, time.monotonic() - begun))
+        time.sleep(max(pause_s, time.monotonic() - begun, min((begun - first) / 10, 10 * pause_s)))
 
 
 def assert_conventional(test, page):
@@ -273,18 +285,20 @@ class Node:
 
 # Points whose lease a busy machine can't let run out before the test is done.
 LONG_LEASES = {"limits-lease-ms-max": 60000}
-# For calls that nobody repeats: a busy machine, or one that stands still for a moment, doesn't change the leader in the middle.
-CALM = {"raft-election-timeout-ms": 1000}
 
 
 _issued = {}
 
 
 class Cluster:
+    # A busy machine, or one that stands still for a moment, doesn't change the leader in the middle of a test, and an idle cluster needs half of the
+    # processor time. Where elections are the subject, a file says `Cluster.timing = {}`, and gets lapsed's own.
+    timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
+
     def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False):
         """`settings`: flags of lapsed; a function gets the node. `places`: (address, command) of each node. `recovery_key`: with pki/recovery.key a restore can be signed."""
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="lapse-e2e-"))
-        self.settings = settings or {}
+        self.settings = {**self.timing, **(settings or {})}
         self.name, self.with_roles = name, roles
         ports = free_ports(3 * nodes)
         places = places or [("127.0.0.1", ())] * nodes

@@ -21,7 +21,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "servers"))
 
 import documents  # noqa: E402
 import postgres  # noqa: E402
-from harness import BUILD, Cluster, LAPSE, ROOT, eventually, load_tests, messages, run  # noqa: E402, F401
+from harness import BUILD, Cluster, LAPSE, ROOT, eventually, load_tests, messages, rounds, run  # noqa: E402, F401
 
 BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
@@ -200,7 +200,7 @@ class BenchTest(unittest.TestCase):
     def test_a_running_cluster_is_measured_where_it_is_given_no_real_access_and_nothing_stays(self):
         with Cluster() as cluster:
             place = ["--endpoints", ",".join(node.endpoint for node in cluster.nodes), "--credentials", cluster.pki.dir]
-            for scenario in "revocation", "fanout", "expiry", "throughput", "agent", "points":
+            for scenario in ["revocation", "expiry", "agent", "fanout", "throughput", "points"][:rounds(3, 6)]:
                 with self.subTest(scenario):
                     self.measure(scenario, *place)
                     self.assertEqual(len(self.live(cluster)), 0)
@@ -281,7 +281,7 @@ class BenchTest(unittest.TestCase):
 
     def test_in_a_running_cluster_revocations_go_on_when_the_leader_dies(self):
         with Cluster() as cluster:
-            for flags in ["--rate", "50", "--writes", "300"], ["--writes", "700"]:
+            for flags in [["--rate", "50", "--writes", "300"], ["--writes", "700"]][:rounds(1, 2)]:
                 with self.subTest(flags):
                     report = self.while_the_leader_dies(cluster, "revocation", *flags, *self.metrics_of(cluster))
                     self.assertEqual(report["samples"]["ack"]["n"], int(flags[-1]))

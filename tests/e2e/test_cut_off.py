@@ -8,6 +8,8 @@ import unittest
 
 from harness import DOMAIN, Cluster, eventually, generated, grpc, message, messages, principal, refused
 
+Cluster.timing = {}  # elections are the subject
+
 # A call that hangs takes all of it; one that is refused at once, on a busy machine, far less than half.
 HANGS_S = 120
 

@@ -7,6 +7,8 @@ import unittest
 
 from harness import Cluster, eventually, generated
 
+Cluster.timing = {}  # elections are the subject
+
 # So long that an election by the timeout can't be taken for one by a hint, however busy the machine is.
 PATIENT = {"raft-election-timeout-ms": 5000, "raft-heartbeat-ms": 50}
 # For so long a new follower doesn't know which silence is usual, and waits for the whole timeout: LEARN_MS in raft/consensus/consensus_silence.c.

@@ -10,9 +10,10 @@ import time
 import unittest
 import uuid
 
-from harness import eventually, grpc, is_sanitized, load_tests, rounds  # noqa: F401
+from harness import Cluster, eventually, grpc, is_sanitized, load_tests, rounds  # noqa: F401
 from probe import SECOND, WithProbes, cli, figures, ms
 
+Cluster.timing = {}  # elections are the subject
 LAPSED = 3
 REVOCATIONS = rounds(60, 300)
 KILL_ROUNDS = rounds(12, 10 if is_sanitized() else 30)

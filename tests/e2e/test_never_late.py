@@ -6,6 +6,8 @@ import unittest
 
 from harness import Cluster, eventually, grpc, generated, messages, principal
 
+Cluster.timing = {}  # elections are the subject
+
 
 def wait_for_end(test, cluster, grant, node):
     """Watches from before: the one end of the grant, as events with (state, time, deadline)."""

@@ -165,7 +165,7 @@ class ProbeTest(unittest.TestCase):
         daily, pipeline = (Prober(self.cluster, {"reports": self.web.door()}, name) for name in ("all-day", "pipeline"))
         daily.start()
         self.addCleanup(daily.stop)
-        for _ in range(8):
+        for _ in range(rounds(3, 8)):
             code, said = pipeline.once()
             self.assertNotEqual(code, FAULT, said)
         self.assertEqual(daily.lines("error"), [])

@@ -8,6 +8,8 @@ import unittest
 from harness import Cluster, eventually, free_ports, generated, run
 from point import Point
 
+Cluster.timing = {}  # elections are the subject
+
 
 class Relay:
     """In front of a node's peer port: what passes, in either direction, takes its time, or waits while a region is cut off."""

@@ -18,9 +18,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
 from harness import Cluster, eventually, grpc, is_sanitized, messages, principal, run, services  # noqa: E402
 
-# A machine with more to do than it can may hold a leader up for some 100 ms. An attack that deposes it does so for longer.
-PATIENT = {"raft-election-timeout-ms": 1000}
-
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)
 END_STREAM, ACK, END_HEADERS = 1, 1, 4

@@ -3,7 +3,7 @@ fault_env = ['LAPSE_BUILD=' + meson.project_build_root()]
 
 # Their parts run side by side: see load_tests in tests/e2e/harness.py. Places, points and partition points run without sanitizers, which need minutes for
 # a thousand points. Partition points needs network namespaces: root, or unprivileged user namespaces; else it is skipped.
-foreach name, how : {'floods': ['fault', 3], 'nodes': ['fault', 2], 'partition_points': ['once', 3], 'places': ['once', 2], 'points': ['once', 4]}
+foreach name, how : {'floods': ['fault', 2], 'nodes': ['fault', 2], 'partition_points': ['once', 3], 'places': ['once', 2], 'points': ['once', 2]}
   foreach part : range(1, how[1] + 1)
     test('fault @0@ @1@'.format(name.replace('_', ' '), part), python, args: [files('test_@0@.py'.format(name))], suite: how[0], timeout: 1800, priority: 1,
       env: fault_env + ['LAPSE_PART=@0@/@1@'.format(part, how[1])], depends: [lapsed, lapse_exe, guard_probe])

@@ -11,7 +11,7 @@ import uuid
 
 import hostile as h
 from hostile import Cluster, Normal, Raw, eventually, frame, grpc, messages, principal
-from harness import generated, load_tests, rounds  # noqa: F401
+from harness import generated, load_tests, rounds, short_run_has  # noqa: F401
 
 FLOOD = 20000
 BATCH = 200
@@ -55,7 +55,7 @@ def floods():
 class Floods(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-ring-events": 2000, **h.PATIENT, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
+        cls.cluster = Cluster(settings={"limits-ring-events": 2000, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
         cls.cluster.__enter__()
         cls.node = cls.cluster.leader()
 
@@ -210,6 +210,7 @@ class Floods(unittest.TestCase):
         self.cluster.assert_one_history()
 
 
+@short_run_has("test_floods_end_their_connection_and_nobody_else_s")
 class FloodsOnTheCoresThread(Floods):
     """edge_threads 0: the attackers' frames and the cluster's heartbeats share a thread."""
     edges = "0"

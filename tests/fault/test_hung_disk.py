@@ -9,6 +9,7 @@ import unittest
 
 from hostile import Cluster, eventually
 
+Cluster.timing = {}  # elections are the subject
 HUNG_DISK = pathlib.Path(os.environ["LAPSE_BUILD"]) / "tests/fault/libhung-disk.so"
 
 

@@ -16,6 +16,7 @@ import uuid
 from hostile import Cluster, Raw, eventually, grpc, messages, principal, run
 from harness import LAPSED, generated, load_tests  # noqa: F401
 
+Cluster.timing = {}  # elections are the subject
 MIB = 1 << 20
 
 

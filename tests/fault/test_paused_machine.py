@@ -14,6 +14,7 @@ import network  # noqa: E402
 from harness import FAKETIME, Cluster, eventually  # noqa: E402
 from probe import WithProbes  # noqa: E402
 
+Cluster.timing = {}  # elections are the subject
 LEASE_MS = 2000
 
 

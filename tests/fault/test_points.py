@@ -13,7 +13,7 @@ import uuid
 
 import hostile as h
 from hostile import Cluster, Normal, Raw, eventually, frame, grpc, grpc_message, messages, principal
-from harness import LONG_LEASES, USERS, generated, load_tests, refused, rounds  # noqa: F401
+from harness import LONG_LEASES, USERS, generated, load_tests, refused, rounds, short_run_has  # noqa: F401
 from point import EVERY_LEVEL, Point
 
 USERS.update({"proxy2": "workload/proxy2", "webproxy": "workload/webproxy"})
@@ -87,7 +87,7 @@ class Mute(Point):
 class Points(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(settings={"limits-ring-events": 20000, **h.PATIENT, **LONG_LEASES, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
+        cls.cluster = Cluster(settings={"limits-ring-events": 20000, **LONG_LEASES, **({"limits-edge-threads": cls.edges} if cls.edges else {})})
         cls.cluster.__enter__()
         for user, scope in (("proxy2", []), ("webproxy", ["web/*"])):
             cls.set_roles(user, ["enforcer"], scope)
@@ -526,6 +526,7 @@ class Points(unittest.TestCase):
         self.node = type(self).node = self.cluster.leader()
 
 
+@short_run_has("test_floods_of_words_end_their_stream_or_are_slowed_down")
 class PointsOnTheCoresThread(Points):
     """edge_threads 0: the attackers' words and the cluster's heartbeats share a thread."""
     edges = "0"

@@ -125,7 +125,7 @@ class Strangers(unittest.TestCase):
             self.assert_as_before(cluster, grant)
 
     def test_what_a_stolen_member_says_wrong_costs_its_link_and_stops_nobody(self):
-        with Cluster(settings=h.PATIENT) as cluster:
+        with Cluster() as cluster:
             cluster.pki.issue(f"node{NEVER_ADDED}", f"lapse/node/{NEVER_ADDED}", ["127.0.0.1", "localhost"])
             grant = cluster.request_active(duration_ms=3_600_000).id
             stolen, leader = cluster.followers()[0], cluster.leader()

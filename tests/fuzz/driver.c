@@ -2,7 +2,9 @@
  * that CI covers the same ground each time. For a real hunt, link the target with -fsanitize=fuzzer instead
  * (docs/fuzzing.md).
  *
- *   fuzz-NAME CORPUS-DIRECTORY [MUTATIONS [SEED]] */
+ *   fuzz-NAME CORPUS-DIRECTORY [MUTATIONS [SEED]]
+ *
+ * With LAPSE_LONG in the environment (scripts/test --long) there are four times as many mutations. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -105,6 +107,8 @@ int main(int argc, char **argv)
 {
     CHECK(argc >= 2);
     uint64_t mutations = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000;
+    if (getenv("LAPSE_LONG") != NULL)
+        mutations *= 4;
     struct prng prng = {argc > 3 ? strtoull(argv[3], NULL, 10) : 1};
     struct buf input;
     load_all(argv[1]);

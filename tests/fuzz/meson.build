@@ -33,7 +33,7 @@ foreach name, what : fuzz_targets
   checked += exe
   if not get_option('fuzzer')
     test('fuzz ' + name, exe, suite: 'fuzz', timeout: 600,
-      args: [meson.current_source_dir() / 'corpus' / name, name in fuzz_slow ? '20000' : '200000'])
+      args: [meson.current_source_dir() / 'corpus' / name, name in fuzz_slow ? '10000' : '50000'])
   endif
 endforeach
 

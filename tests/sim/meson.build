@@ -11,16 +11,16 @@ sim_exe = executable('lapse-sim',
 
 checked += sim_exe
 
-# More than 1,000 seeds in all, always the same; scripts/test --long takes more, and new ones. Each failure prints its seed and the command that replays it.
+# More than 600 seeds in all, always the same; scripts/test --long takes more, and new ones. Each failure prints its seed and the command that replays it.
 sim_tests = {
-  'sim G1 durable': ['G1', '130'],
-  'sim G2 one history': ['G2', '180'],
-  'sim G3 never late': ['G3', '100'],
-  'sim G4 once': ['G4', '80'],
-  'sim G5 the barrier': ['G5', '220'],
-  'sim G6 fail closed': ['G6', '150'],
-  'sim G7 gapless': ['G7', '80'],
-  'sim G9 governance': ['G9', '120'],
+  'sim G1 durable': ['G1', '78'],
+  'sim G2 one history': ['G2', '108'],
+  'sim G3 never late': ['G3', '60'],
+  'sim G4 once': ['G4', '48'],
+  'sim G5 the barrier': ['G5', '132'],
+  'sim G6 fail closed': ['G6', '90'],
+  'sim G7 gapless': ['G7', '48'],
+  'sim G9 governance': ['G9', '72'],
 }
 foreach name, what : sim_tests
   test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: 0)

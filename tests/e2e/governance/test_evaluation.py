@@ -14,7 +14,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import harness
-from harness import CALM, LAPSE, LONG_LEASES, Cluster, eventually, free_ports, principal, spiffe_id
+from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, principal, spiffe_id
 from probe import cli
 from proxies import Process, fetch
 
@@ -45,7 +45,7 @@ level = debug
 
 class WithAgent(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(settings={"http-evaluation": "on", **CALM, **LONG_LEASES}, recovery_key=True).__enter__()
+        self.cluster = Cluster(settings={"http-evaluation": "on", **LONG_LEASES}, recovery_key=True).__enter__()
         self.addCleanup(self.close)
         self.port, self.metrics = free_ports(2)
         certificate, key, ca = self.cluster.pki.files("proxy1")

@@ -9,7 +9,7 @@ import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from harness import CALM, Cluster, messages, principal
+from harness import Cluster, messages, principal
 from point import Point
 
 DEV1, DEV2 = principal("dev1"), principal("dev2")
@@ -18,7 +18,7 @@ ERROR, DENIED, CONFLICT, USAGE = 1, 2, 5, 64
 
 class Offboard(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(settings=CALM)
+        self.cluster = Cluster()
         self.cluster.__enter__()
         self.addCleanup(self.cluster.__exit__, None, None, None)
 

@@ -18,7 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import documents
 from console import Console
-from harness import CALM, LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
+from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, grpc, messages, principal
 from point import Point
 from proxies import Application, Process, fetch, shipped, user, write_nginx
 
@@ -85,7 +85,7 @@ class Reporter(Point):
 class Use(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(settings={"http-evaluation": "on", **CALM, **LONG_LEASES}))
+        cls.cluster = cls.enterClassContext(Cluster(settings={"http-evaluation": "on", **LONG_LEASES}))
         cls.dir = cls.cluster.dir
         cls.dir.chmod(0o755)
         (cls.dir / "users").write_text("dev1:{PLAIN}pw\ndev2:{PLAIN}pw\n")

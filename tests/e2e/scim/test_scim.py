@@ -17,7 +17,7 @@ from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
 import documents  # noqa: E402
 import test_proxy  # noqa: E402
-from harness import CALM, LONG_LEASES, eventually, principal, rounds  # noqa: E402
+from harness import LONG_LEASES, eventually, principal, rounds  # noqa: E402
 from postgres import Postgres, Session, programs  # noqa: E402
 
 
@@ -27,7 +27,7 @@ class Scim(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.issuer = cls.enterClassContext(Issuer())
-        cls.cluster = cls.enterClassContext(ScimCluster(3, settings=CALM | LONG_LEASES))
+        cls.cluster = cls.enterClassContext(ScimCluster(3, settings=LONG_LEASES))
         cls.cluster.apply_issuer(cls.issuer)
         cls.cluster.said("operator", "cluster", "roles", "set", "group:dba", "requester")
         cls.server = None
