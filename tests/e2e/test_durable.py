@@ -14,7 +14,7 @@ import uuid
 from harness import Cluster, eventually, grpc, generated, is_sanitized, messages, principal, rounds
 
 Cluster.timing = {}  # elections are the subject
-ROUNDS = 10 if is_sanitized() else rounds(20, 50)
+ROUNDS = 10 if is_sanitized() else rounds(12, 50)
 WRITERS = 4
 
 

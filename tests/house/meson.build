@@ -12,5 +12,5 @@ test('each alert has its test', python, args: [files('../../scripts/check-monito
   env: ['LAPSE_BUILD=' + meson.project_build_root()])
 # scripts/site and scripts/package check the site, too. Its packages take longer to install than all other tests' together.
 if run_command('/usr/bin/python3', '-c', 'import furo, myst_parser, sphinx_copybutton', check: false).returncode() == 0
-  test('links of the site lead somewhere', files('../../docs/site/build'), args: [meson.current_build_dir() / 'site'], suite: 'once', timeout: 600)
+  test('links of the site lead somewhere', files('../../docs/site/build'), args: [meson.current_build_dir() / 'site'], suite: 'long', timeout: 600)
 endif

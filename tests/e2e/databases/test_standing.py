@@ -82,7 +82,8 @@ class WithAPoint(unittest.TestCase):
     def grant(self, has_role):
         grant = cluster.request_active(resource=self.resource, actions=["read"])
         eventually("dev1 has the role", has_role)
-        self.addCleanup(cluster.lapse, "operator", "revoke", grant.id, "--reason", "over", "--until", "committed", code=None)
+        # Before the point stops: or all later reports name it.
+        self.addCleanup(cluster.lapse, "operator", "revoke", grant.id, "--reason", "over", "--until", "enforced", code=None)
 
 
 PLANTED = """
