@@ -38,6 +38,7 @@ xxhash_dep = dependency('libxxhash')
 utf8proc_dep = dependency('libutf8proc')
 urcu_dep = dependency('liburcu-bp')
 mhd_dep = dependency('libmicrohttpd')
+http_parser_dep = cc.find_library('http_parser', has_headers: 'http_parser.h')
 gnutls_dep = dependency('gnutls') # libmicrohttpd's TLS
 sqlite_dep = dependency('sqlite3')
 jansson_dep = dependency('jansson')

@@ -105,9 +105,11 @@ proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 
 # The MCP gateway, a subcommand, too.
-mcp_deps = [agent_dep, client_dep, jansson_dep]
+mcp_deps = [agent_dep, client_dep, curl_dep, http_parser_dep, jansson_dep]
 mcp_lib = static_library('lapse-mcp',
   files('mcp/access.c', 'mcp/access_agents.c', 'mcp/access_cluster.c', 'mcp/access_list.c', 'mcp/mapping.c'),
+  files('mcp/call.c', 'mcp/config.c', 'mcp/core.c', 'mcp/from_server.c', 'mcp/gateway.c', 'mcp/message.c'),
+  files('mcp/http_connection.c', 'mcp/http_front.c', 'mcp/http_server.c', 'mcp/http_text.c'),
   implicit_include_directories: false, dependencies: mcp_deps)
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
 
@@ -157,7 +159,7 @@ cli_sources = [
   'cli/nobody.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
   'cli/profile.c', 'cli/run.c'),
   files(
-  'cli/commands/cmd_scim.c',
+  'cli/commands/cmd_mcp.c', 'cli/commands/cmd_scim.c',
   'cli/commands/cmd_account.c', 'cli/commands/cmd_archive.c', 'cli/commands/cmd_audit.c', 'cli/commands/cmd_backup.c', 'cli/commands/cmd_break_glass.c',
   'cli/commands/cmd_campaign_show.c', 'cli/commands/cmd_change.c', 'cli/commands/cmd_cluster.c', 'cli/commands/cmd_role_terms.c', 'cli/commands/cmd_connect.c', 'cli/commands/cmd_console.c', 'cli/commands/cmd_point.c',
   'cli/commands/cmd_eligibility.c',
@@ -178,9 +180,9 @@ cli_sources = [
   'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_take.c',
   'policy/yaml_tree.c')]
 cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories: false,
-  dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
+  dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
 cli_dep = declare_dependency(link_with: cli_lib,
-  dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
+  dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
 lapse_exe = executable('lapse', 'cli/main.c', dependencies: cli_dep, install: true)
 
 install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5', '../docs/man/pam_lapse.8')

@@ -9,7 +9,7 @@ libraft_version=0.22.1
 # All that is needed to build and to run; libraft-dev comes by itself, see install_libraft.
 packages=(
   meson ninja-build pkg-config gcc libc6-dev clang libclang-rt-dev git
-  libuv1-dev libssl-dev libnghttp2-dev nanopb libnanopb-dev libmicrohttpd-dev libgnutls28-dev libjansson-dev libyaml-dev libinih-dev libsystemd-dev libseccomp-dev
+  libuv1-dev libssl-dev libnghttp2-dev nanopb libnanopb-dev libmicrohttpd-dev libhttp-parser-dev libgnutls28-dev libjansson-dev libyaml-dev libinih-dev libsystemd-dev libseccomp-dev
   zlib1g-dev liburcu-dev libxxhash-dev libutf8proc-dev libsqlite3-dev libcurl4-openssl-dev libcjose-dev libjemalloc-dev protobuf-compiler
   check python3-grpcio python3-grpc-tools python3-protobuf curl iproute2 libpam0g-dev libpq-dev libmariadb-dev
 )

@@ -174,6 +174,7 @@ extern const struct cli_command command_agent;
 extern const struct cli_command command_probe;
 extern const struct cli_command command_provisioner;
 extern const struct cli_command command_proxy;
+extern const struct cli_command command_mcp;
 extern const struct cli_command command_pki_init;
 extern const struct cli_command command_pki_issue;
 extern const struct cli_command command_pki_login_authority;

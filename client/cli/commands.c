@@ -110,6 +110,7 @@ const struct cli_command *const cli_commands[] = {
     &command_agent,
     &command_provisioner,
     &command_proxy,
+    &command_mcp,
     &command_probe,
     &command_pki_init,
     &command_pki_issue,

@@ -7,8 +7,8 @@
  * more can be learnt about it. A call that reads or acts is a session of the guard, too. The server never sees an id that
  * an agent has chosen: the core numbers all requests itself.
  *
- * Everything runs on the point's loop. The core never calls a front back from within a call of that front, and the
- * server's side must not call the core from within one of its mcp_server_ops. */
+ * Everything runs on the point's loop. The core never calls a front back from within a call of that front, but for
+ * `dismiss`. Neither side may call the core from within one of its ops, unless that says so or the function only reads. */
 #ifndef LAPSE_CLIENT_MCP_CORE_H
 #define LAPSE_CLIENT_MCP_CORE_H
 
@@ -48,6 +48,8 @@ struct mcp_taken {
  * with this message, of the same agent; NULL: as when the session was opened. */
 struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_agent *agent,
                                   const struct mcp_message *message, void *route);
+/* For a front whose agent opens a stream for messages that belong to no call, and closes it. */
+void mcp_session_listen(struct mcp_session *session, bool listens);
 /* The way back is gone: cancels the call, and forgets its route. */
 void mcp_call_abandon(struct mcp_call *call);
 
@@ -62,7 +64,7 @@ struct mcp_server_ops {
     void (*send)(void *link, struct mcp_call *call, const json_t *message);
     /* Asks the server to stop a call, in the transport's way (see mcp_call_cancellation).
      * `enforce` false: the agent has cancelled it; a second stop with `enforce` may follow.
-     * `enforce` true: access has ended and a revocation waits. Unless its result arrives first, call mcp_server_stopped
+     * `enforce` true: access has ended, or the session is closed. Unless its result arrives first, call mcp_server_stopped
      * within LIMIT_MCP_STOP_MS. */
     void (*stop)(void *link, struct mcp_call *call, bool enforce);
     /* The core frees a call that was sent. Also from within mcp_server_message, _stopped and _gone. */
@@ -70,6 +72,8 @@ struct mcp_server_ops {
     /* The session is closed and all its calls are forgotten: end the link, and don't use the session any more. Always
      * from the loop, never from within an mcp_server_ function. */
     void (*close)(void *link);
+    /* Whether the agent listens for messages that belong to no call. NULL: they come anyway. */
+    void (*listen)(void *link, bool listens);
 };
 
 /* What the server's side knows of a call that it has stopped, or lost. */
@@ -92,6 +96,10 @@ void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char
 bool mcp_call_may_pass(const struct mcp_call *call);
 /* notifications/cancelled for this call. The caller frees it. */
 json_t *mcp_call_cancellation(const struct mcp_call *call);
+/* mcp_message.headers of its request; borrowed. May be NULL. */
+json_t *mcp_call_headers(const struct mcp_call *call);
+/* The old version that `initialize` has agreed on; static. NULL: none. */
+const char *mcp_session_version(const struct mcp_session *session);
 /* A place for the server's side; NULL at first. */
 void **mcp_call_data(struct mcp_call *call);
 
@@ -108,6 +116,8 @@ struct mcp_core *mcp_core_new(const struct mcp_core_options *options);
 /* On the guard's thread. */
 void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *session,
                              const struct lapse_guard_ending *ending);
+/* About once a second. */
+void mcp_core_tick(struct mcp_core *core);
 /* Ends all calls as if their access had ended, and takes no more. `done` comes from the loop when all sessions are closed
  * and freed; the fronts close theirs. */
 void mcp_core_stop(struct mcp_core *core, void (*done)(void *arg), void *arg);

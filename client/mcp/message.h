@@ -12,6 +12,7 @@
 
 /* The first version without `initialize` and sessions. Those before it are called old. */
 #define MCP_VERSION_NEW "2026-07-28"
+#define MCP_VERSION_OLD "2025-11-25" /* the last of them */
 
 enum mcp_error_code {
     MCP_PARSE_ERROR = -32700,
@@ -46,6 +47,9 @@ struct mcp_message {
     json_t *params;               /* an object, or NULL */
     const char *name;             /* MCP_GUARDED: of the tool or prompt, or the resource's URI */
     const char *version;          /* from params._meta; NULL: an old version */
+    size_t weight;                /* about how many bytes of memory it takes */
+    /* Set by a front that has headers, and owned by the message: those that go on to the server, by their names. */
+    json_t *headers;
 };
 
 /* Reads one message of an agent. Returns NULL, or the error to answer with, which the caller frees; `message` is
@@ -54,6 +58,15 @@ struct mcp_message {
 json_t *mcp_message_parse(struct slice text, struct mcp_message *message);
 /* Accepts a zeroed struct. */
 void mcp_message_free(struct mcp_message *message);
+
+/* Reads one message of a server, which is trusted more: of a key that stands twice the last counts, and half a surrogate
+ * pair becomes U+FFFD. NULL: it isn't a JSON object. The caller frees it. */
+json_t *mcp_message_read(struct slice text);
+
+/* The same text, but static, if the gateway knows this version; otherwise NULL. Accepts NULL. */
+const char *mcp_version_find(const char *version);
+/* Takes what the gateway refuses out of the capabilities of an agent or a server. Accepts NULL. */
+void mcp_capabilities_trim(json_t *capabilities);
 
 /* Appends the message as one line, without the newline. RESOURCE_EXHAUSTED: `out` is full, and has a part of it. */
 lapse_result mcp_message_write(const json_t *message, struct buf *out) LAPSE_MUST_USE;

@@ -146,6 +146,7 @@ int main(int argc, char **argv)
     seed_messages();
     seed_h2();
     seed_postgres();
+    seed_mcp();
     seed_agent();
     seed_scim();
     return 0;

@@ -1,0 +1,73 @@
+/* lapse mcp: an enforcement point between agents and a server of the Model Context Protocol. See client/mcp/gateway.h. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/cli/command.h"
+#include "client/mcp/gateway.h"
+
+static int cmd_mcp(struct cli *cli)
+{
+    struct mcp_flag flags[] = {{"to", "server", "url", NULL},
+                               {"name", "server", "name", NULL},
+                               {"secret-file", "server", "secret-file", NULL},
+                               {"listen", "agents", "listen", NULL},
+                               {"id", "point", "id", NULL},
+                               {"endpoints", "cluster", "endpoints", NULL},
+                               {"cert", "cluster", "certificate", NULL},
+                               {"key", "cluster", "key", NULL},
+                               {"ca", "cluster", "authorities", NULL}};
+    const struct mcp_source source = {
+        .file = cli->n_operands > 0 ? cli->operands[0] : NULL, .flags = flags, .n_flags = ARRAY_LEN(flags)};
+    struct lapse_error error;
+    struct buf secret = {0};
+    if (cli_given(cli, "example")) {
+        fputs(mcp_config_example, cli->out);
+        return CLI_OK;
+    }
+    /* A person's LAPSE_CERTIFICATE must not take the place of the file's. */
+    for (size_t i = 0; i < ARRAY_LEN(flags); i++)
+        if (source.file == NULL || strcmp(flags[i].section, "cluster") != 0)
+            flags[i].value = cli_text(cli, flags[i].name);
+    struct mcp_config *config = mem_calloc(1, sizeof *config);
+    lapse_result result = mcp_config_load(&source, config, &error);
+    bool misused = result.code == LAPSE_INVALID_ARGUMENT;
+    if (lapse_is_ok(result))
+        result = point_config_check(&config->point, &error);
+    if (lapse_is_ok(result))
+        result = mcp_config_read_secret(config, &secret, &error);
+    buf_wipe(&secret);
+    if (lapse_is_ok(result) && cli_given(cli, "check-config"))
+        fputs("the settings are right\n", cli->out);
+    else if (lapse_is_ok(result))
+        result = mcp_gateway_run(&source, config, cli_given(cli, "accept-new-history"), &error);
+    free(config);
+    return lapse_is_ok(result) ? CLI_OK : misused ? cli_usage_error(cli, "%s", error.message) : cli_fail(&error);
+}
+
+/* --- what the command takes, and what help says ------------------------------------------------------------------- */
+
+/* clang-format off */
+static const struct cli_flag mcp_flags[] = {
+    {.name = "to", .value = "URL", .kind = CLI_TEXT, .help = "where the server is, for example http://127.0.0.1:3001/mcp"},
+    {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the server's name: its tools are the resources mcp/NAME/TOOL"},
+    {.name = "secret-file", .value = "FILE", .kind = CLI_FILE, .help = "a file with the secret that the server wants; agents never see it"},
+    {.name = "listen", .value = "ADDRESS", .kind = CLI_TEXT, .help = "where agents connect: https://ADDRESS:PORT, http://127.0.0.1:PORT or unix:/PATH; with --to otherwise http://127.0.0.1:7490"},
+    {.name = "id", .value = "ID", .kind = CLI_TEXT, .help = "of this enforcement point, unique in the cluster; otherwise mcp-NAME-HOSTNAME"},
+    {.name = "endpoints", .value = "HOST:PORT,...", .kind = CLI_TEXT, .help = "without FILE: addresses of the cluster's nodes; otherwise LAPSE_ENDPOINTS"},
+    {.name = "cert", .value = "FILE", .kind = CLI_FILE, .help = "without FILE: the gateway's certificate, PEM, with the role enforcer; otherwise LAPSE_CERTIFICATE"},
+    {.name = "key", .value = "FILE", .kind = CLI_FILE, .help = "without FILE: its private key, PEM; otherwise LAPSE_KEY"},
+    {.name = "ca", .value = "FILE", .kind = CLI_FILE, .help = "without FILE: certificates of the authorities to trust, PEM; otherwise LAPSE_AUTHORITIES"},
+    {.name = "check-config", .kind = CLI_SWITCH, .help = "check the settings, then exit"},
+    {.name = "example", .kind = CLI_SWITCH, .help = "print example settings, then exit"},
+    {.name = "accept-new-history", .kind = CLI_SWITCH, .help = "accept that the cluster's history has changed, after somebody has checked why; sets the kept state aside"},
+    END};
+EXAMPLES(mcp_examples) = {
+    {"settings to begin with", "lapse mcp --example >mcp.conf", "", NULL, 0},
+    {"without a file; leave out --check-config to run it",
+     "lapse mcp --to http://127.0.0.1:3001/mcp --name tickets --check-config", PROXY, NULL, 0},
+    NO_EXAMPLES};
+const struct cli_command command_mcp = {
+    "mcp", "[FILE]", 0, 1, "run a gateway between agents and an MCP server that stops calls when access ends",
+    "An enforcement point for the Model Context Protocol. Agents connect to the path /mcp, and show a client certificate or a grant's token (Authorization: Bearer). Each call of a tool needs a grant on mcp/NAME/TOOL. When access ends, running calls are cancelled and their results are dropped.\n\nSettings come from FILE, see lapse-mcp(5), and from flags, which go first. Runs until SIGTERM (lets calls finish) or SIGINT (stops them); SIGHUP reads the settings, the secret and the certificates again. Logs to standard error.",
+    mcp_flags, mcp_examples, cmd_mcp, false};
+/* clang-format on */

@@ -1,0 +1,123 @@
+"""`lapse mcp` in front of a server over HTTP, and a client that sends what no official one would."""
+
+import http.client
+import itertools
+import json
+import re
+import signal
+import subprocess
+import sys
+import urllib.request
+
+import peers  # noqa: F401
+from harness import LAPSE, PATIENCE_S, eventually, free_ports
+
+NEW = "2026-07-28"
+META = {"io.modelcontextprotocol/protocolVersion": NEW, "io.modelcontextprotocol/clientCapabilities": {},
+        "io.modelcontextprotocol/clientInfo": {"name": "raw", "version": "1"}}
+INITIALIZE = {"protocolVersion": "2025-11-25", "capabilities": {"elicitation": {}}, "clientInfo": {"name": "raw", "version": "1"}}
+
+
+class Gateway:
+    """The server `name` at `to`. The cluster needs LONG_LEASES, unless `lease_ms` is short. `more`: lines of its file."""
+
+    def __init__(self, cluster, name, to, tls=False, more="", lease_ms=60000):
+        self.cluster, self.name = cluster, name
+        self.port, self.metrics_port = free_ports(2)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.port}/mcp"
+        self.file, self.log_path = cluster.dir / f"mcp-{name}.conf", cluster.dir / f"mcp-{name}.log"
+        if tls:
+            cluster.pki.issue(f"mcp-{name}", "workload/proxy1", ["127.0.0.1"])
+        certificate, key, ca = cluster.pki.files(f"mcp-{name}" if tls else "proxy1")
+        self.file.write_text(f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\ncertificate = {certificate}\nkey = {key}\n"
+                             f"authorities = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n"
+                             f"[server]\nname = {name}\nurl = {to}\n[agents]\nlisten = {self.url.removesuffix('/mcp')}\n{more}")
+
+    def __enter__(self):
+        with open(self.log_path, "a") as log:
+            self.process = subprocess.Popen([LAPSE, "mcp", self.file], stdin=subprocess.DEVNULL, stderr=log)
+        eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for agents" in self.log() and self.metric("lapse_agent_deciding")))
+        assert self.process.poll() is None, self.log()
+        return self
+
+    def __exit__(self, kind, *_):
+        self.process.send_signal(signal.SIGINT)
+        try:
+            code = self.process.wait(PATIENCE_S)
+        finally:
+            self.process.kill()
+        if kind is not None:
+            print(self.log()[-3000:], file=sys.stderr)
+        assert code == 0, f"the gateway exited {code}:\n{self.log()[-3000:]}"
+
+    def log(self):
+        return self.log_path.read_text()
+
+    def metrics(self):
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_port}/metrics", timeout=PATIENCE_S) as page:
+            return page.read().decode()
+
+    def metric(self, name):
+        return float(re.search(rf"^{re.escape(name)} (\S+)$", self.metrics(), re.M)[1])
+
+    def grant(self, below="*", **fields):
+        """A grant that the gateway knows of."""
+        grant = self.cluster.request_active(resource=f"mcp/{self.name}/{below}", actions=("call", "read", "get"), **fields)
+        self.catch_up(grant.id)
+        return grant.id
+
+    def token(self, below="*", user="dev1", **fields):
+        """A grant, and its token."""
+        grant = self.grant(below, **fields)
+        token = self.cluster.lapse(user, "token", grant).stdout.strip()
+        self.catch_up(grant)
+        return grant, token
+
+    def catch_up(self, grant):
+        revision = self.cluster.grants("dev1", "Get", grant_id=grant).grant.revision
+        eventually("the gateway has heard all", lambda: self.metric("lapse_agent_revision") >= revision)
+
+
+class Raw:
+    """Each request has a connection of its own. `begin` and `post` take a message as it is; `request` makes one of the old version, `new` of the new."""
+
+    def __init__(self, gateway, token):
+        self.port, self.headers, self.ids = gateway.port, {"Authorization": f"Bearer {token}"} if token else {}, itertools.count()
+
+    def begin(self, body=None, headers=None, method="POST", path="/mcp"):
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
+        headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"} | self.headers | (headers or {})
+        connection.request(method, path, json.dumps(body) if isinstance(body, (dict, list)) else body, {name: value for name, value in headers.items() if value is not None})
+        return connection
+
+    @staticmethod
+    def finish(connection):
+        """The response, with `text`, all its `messages`, and the last one's `result` and `error`."""
+        response = connection.getresponse()
+        response.text = response.read().decode()
+        connection.close()
+        lines = re.findall(r"^data: (.*)$", response.text, re.M) if response.getheader("Content-Type") == "text/event-stream" else [response.text]
+        response.messages = [json.loads(line) for line in lines if line]
+        response.result, response.error = ((response.messages or [{}])[-1].get(key) for key in ("result", "error"))
+        return response
+
+    def post(self, *args, **kwargs):
+        return self.finish(self.begin(*args, **kwargs))
+
+    def message(self, method, **params):
+        return {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params}
+
+    def request(self, method, headers=None, **params):
+        return self.post(self.message(method, **params), headers)
+
+    def new(self, method, headers=None, **params):
+        usual = {"MCP-Protocol-Version": NEW, "Mcp-Method": method, "Mcp-Name": params.get("name", params.get("uri"))}
+        return self.request(method, usual | (headers or {}), _meta=META, **params)
+
+    def initialize(self):
+        """Later requests are in this session."""
+        self.greeting = self.request("initialize", **INITIALIZE)
+        self.session = self.greeting.getheader("Mcp-Session-Id")
+        self.headers |= {"Mcp-Session-Id": self.session, "MCP-Protocol-Version": "2025-11-25"}
+        assert self.post({"jsonrpc": "2.0", "method": "notifications/initialized"}).status == 202
+        return self

@@ -1,0 +1,61 @@
+/* What agents and servers say to the MCP gateway. An agent's message is refused with an error; or what the gateway writes
+ * of it is one line that it would read as the same call. A stream has the same events, in whatever pieces it arrives. */
+#include "base/check.h"
+#include "base/limits.h"
+#include "client/mcp/http_text.h"
+#include "client/mcp/message.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void try_agent(struct slice text)
+{
+    struct mcp_message first = {0}, second = {0};
+    struct buf line;
+    json_t *refusal = mcp_message_parse(text, &first);
+    buf_init(&line, refusal != NULL ? LIMIT_MCP_HEAD_BYTES : first.weight);
+    CHECK(lapse_is_ok(mcp_message_write(refusal != NULL ? refusal : first.json, &line)));
+    CHECK(memchr(line.data, '\n', line.len) == NULL);
+    if (refusal == NULL) {
+        CHECK(mcp_message_parse(buf_slice(&line), &second) == NULL);
+        CHECK(json_equal(first.json, second.json) && first.form == second.form && first.treatment == second.treatment);
+        CHECK((first.name != NULL) == (first.treatment == MCP_GUARDED));
+        CHECK(first.name == NULL || (first.form == MCP_REQUEST && strcmp(first.name, second.name) == 0));
+    } else {
+        CHECK(json_is_string(json_object_get(json_object_get(refusal, "error"), "message")));
+    }
+    json_decref(refusal);
+    mcp_message_free(&first);
+    mcp_message_free(&second);
+    buf_free(&line);
+}
+
+static void read_events(struct slice stream, size_t piece, struct buf *all)
+{
+    struct event_reader reader;
+    struct slice data;
+    event_reader_init(&reader, stream.len + 1);
+    buf_init(all, 2 * stream.len + 1);
+    for (size_t at = 0; at < stream.len; at += piece) {
+        struct slice bytes = slice_of(stream.data + at, stream.len - at < piece ? stream.len - at : piece);
+        while (bytes.len > 0) {
+            CHECK(lapse_is_ok(event_reader_next(&reader, &bytes, &data)));
+            if (data.len > 0)
+                CHECK(lapse_is_ok(buf_append(all, data.data, data.len)) && lapse_is_ok(buf_append(all, "", 1)));
+        }
+    }
+    buf_free(&reader.data);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct buf whole, pieces;
+    const struct slice input = slice_of(data, size);
+    try_agent(input);
+    json_decref(mcp_message_read(input));
+    read_events(input, size + 1, &whole);
+    read_events(input, 1, &pieces);
+    CHECK(slice_equal(buf_slice(&whole), buf_slice(&pieces)));
+    buf_free(&whole);
+    buf_free(&pieces);
+    return 0;
+}
