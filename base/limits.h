@@ -413,6 +413,9 @@
 #define LIMIT_CLAIM 128
 #define LIMIT_CLAIM_TESTS 16u
 #define LIMIT_WORKLOAD_RULES 128u
+/* Claims that stay with a login and its grants, and the bytes of one as "NAME=VALUE": an image with its digest fits. */
+#define LIMIT_KEPT_CLAIMS 8
+#define LIMIT_KEPT_CLAIM 256
 /* One answer of a provider, headers included (a hundred keys have 50 KiB), and an identity token. */
 #define LIMIT_OIDC_ANSWER (256u * 1024)
 #define LIMIT_IDENTITY_TOKEN (48u * 1024)

@@ -13,7 +13,7 @@ store_lib = static_library('lapse-store',
     'governance/groups.c', 'governance/hooks.c', 'governance/issuers.c', 'governance/locks.c', 'governance/login_shares.c', 'governance/logins.c', 'governance/policies.c', 'governance/policy_usage.c',
     'governance/reviews.c', 'governance/role_grants.c', 'governance/role_terms.c', 'governance/rules.c', 'governance/standing.c', 'governance/tokens.c', 'governance/transition.c'),
   files(
-    'governance/basis.c', 'governance/holds.c', 'governance/lifecycle.c', 'governance/movers.c'),
+    'governance/basis.c', 'governance/holds.c', 'governance/lifecycle.c', 'governance/movers.c', 'governance/responsible.c'),
   files(
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/bulk_revocation_match.c',
     'enforcement/bulk_revocation_walk.c', 'enforcement/bulk_revocations.c', 'enforcement/point_owners.c',

@@ -62,7 +62,7 @@ bool audit_match(const struct lapse_audit_filter *filter, const json_t *event)
 
 bool audit_bulk_revocation_may_end(const json_t *sweep, const json_t *grant)
 {
-    static const char *const terms[] = {"subject", "requester", "ticket", "policy", "parent"};
+    static const char *const terms[] = {"subject", "requester", "ticket", "policy", "parent", "responsible"};
     const char *pattern = audit_text(sweep, "resource");
     if (strcmp(audit_text(sweep, "by"), audit_text(grant, "ended_by")) != 0 ||
         strcmp(audit_text(sweep, "reason"), audit_text(grant, "reason")) != 0)

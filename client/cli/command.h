@@ -33,7 +33,8 @@
     {.name = "policy-version", .value = "VERSION", .kind = CLI_NUMBER, .help = "only grants under this version of --policy"}, \
     {.name = "binding", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "only grants bound to this identity"}, \
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_TEXT, .help = "only grants with this label"}, \
-    {.name = "person", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants whose subject or requester is this person, under any of their names"}, \
+    {.name = "person", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants whose subject, requester or responsible person is this person, under any of their names"}, \
+    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants for which this person is responsible"}, \
     {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only children of this grant"}, \
     {.name = "state", .value = "STATE,...", .kind = CLI_CHOICES, .choices = STATES, .help = "only grants in one of these states"}
 #define REQUEST_ID_FLAG \

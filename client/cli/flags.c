@@ -21,6 +21,7 @@ void cli_filter_take(const struct cli *cli, struct cli_filter *out)
                                         .binding = cli_text(cli, "binding"),
                                         .label = cli_text(cli, "label"),
                                         .person = cli_text(cli, "person"),
+                                        .responsible = cli_text(cli, "responsible"),
                                         .states = out->states};
     for (size_t i = 0; i < n; i++)
         for (int state = LAPSE_STATE_PENDING; state <= LAPSE_STATE_LAPSED; state++)

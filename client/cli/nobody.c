@@ -99,8 +99,8 @@ void nobody_tell(struct cli *cli, enum lapse_lock_kind kind, const char *name)
 
 void nobody_tell_filter(struct cli *cli, const struct lapse_filter *filter)
 {
-    const char *const people[] = {filter->subject, filter->person, filter->requester, filter->approver,
-                                  filter->binding};
+    const char *const people[] = {filter->subject,  filter->person,  filter->requester,
+                                  filter->approver, filter->binding, filter->responsible};
     for (size_t i = 0; i < ARRAY_LEN(people); i++)
         if (people[i] != NULL)
             nobody_tell(cli, LAPSE_LOCK_SUBJECT, people[i]);

@@ -265,6 +265,9 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
 #undef LINE
     line(out, "requester", grant->requester);
     line(out, "through", grant->through);
+    line(out, "responsible", grant->responsible);
+    for (size_t i = 0; i < grant->n_claims; i++)
+        line(out, "login said", grant->claims[i]);
     lines_of_terms(out, grant);
     line_time(out, "requested", grant->requested_ms, now_ms);
     if (grant->state == LAPSE_STATE_PENDING)

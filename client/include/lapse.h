@@ -182,6 +182,9 @@ struct lapse_request_args {
     /* For an enforcement point, below "mcp/": it asks in this one's name, and leaves `subject` empty. If a door has
      * requested the same for them, and that is undecided or live, it is the result, with `repeated_call`. */
     struct lapse_presenter presenter;
+    /* The person who answers for a workload's grant, where neither its task nor the login names one. The rule must list
+     * them. */
+    const char *responsible;
 };
 
 struct lapse_decision_args {
@@ -283,7 +286,8 @@ struct lapse_filter {
     uint64_t policy_version; /* with `policy` */
     const char *binding;     /* the SPIFFE ID that it is bound to */
     const char *label;       /* "key=value" */
-    const char *person;      /* subject or requester */
+    const char *person;      /* subject, requester or responsible person */
+    const char *responsible;
 };
 
 struct lapse_revoke_matching_args {

@@ -70,6 +70,16 @@ struct lapse_basis {
     bool outlives;                     /* its rule says that no loss ends it */
 };
 
+/* How a grant came to its responsible person. */
+enum lapse_responsible_by {
+    LAPSE_RESPONSIBLE_BY_NOBODY = 0,
+    LAPSE_RESPONSIBLE_BY_INHERITANCE = 1, /* from its task, its parent, or the grant that it extends */
+    LAPSE_RESPONSIBLE_BY_LOGIN = 2,
+    LAPSE_RESPONSIBLE_BY_REQUEST = 3,   /* the requester has named them */
+    LAPSE_RESPONSIBLE_BY_REQUESTER = 4, /* they have requested it themselves */
+    LAPSE_RESPONSIBLE_BY_POLICY = 5
+};
+
 struct lapse_grant {
     const char *id; /* a ULID */
     enum lapse_grant_state state;
@@ -126,6 +136,10 @@ struct lapse_grant {
     uint32_t times_used;
     int64_t first_use_ms, last_use_ms;
     const char *through; /* the door that has requested it in its requester's name; "": none did */
+    const char *responsible; /* the person who answers for it; "": nobody */
+    enum lapse_responsible_by responsible_by;
+    const char *const *claims; /* what the requester's login said: "NAME=VALUE" */
+    size_t n_claims;
 };
 
 /* What an enforcement point ends of that which it had let in, when access ends. The cluster counts on it: a revocation
@@ -255,6 +269,7 @@ struct lapse_sweep {
     uint64_t policy_version;
     const char *binding, *label, *person;
     const char *hold; /* instead of a filter: the hold that an operator has confirmed */
+    const char *responsible;
 };
 
 struct lapse_role_binding {
@@ -321,7 +336,11 @@ struct lapse_policy_rule {
     int64_t login_within_ms; /* what requester and approvers have to show of their login */
     const char *const *login_by;
     size_t n_login_by;
-    bool outlives_basis; /* its grants go on when what let them through is lost */
+    bool outlives_basis;            /* its grants go on when what let them through is lost */
+    const char *const *responsible; /* who may answer for its grants of workloads; none: they need nobody */
+    size_t n_responsible;
+    const char *const *claims; /* what the requester's login must have said: "NAME=VALUE" */
+    size_t n_claims;
 };
 
 struct lapse_policy {
@@ -425,6 +444,9 @@ struct lapse_workload_rule {
     size_t n_when;
     const char *identity; /* "ci/{repository/}" */
     bool new_key, outlives_token;
+    const char *const *keep; /* the claims that stay with the login and its grants */
+    size_t n_keep;
+    const char *responsible; /* "user:dev1", "user:{actor}" */
 };
 
 /* An issuer of identities: an OpenID provider. */
@@ -456,6 +478,9 @@ struct lapse_login {
     struct lapse_bytes token;
     uint64_t revision;
     const char *sub;
+    const char *const *claims; /* of a workload: "NAME=VALUE" */
+    size_t n_claims;
+    const char *responsible; /* who answers for that workload; "": its login doesn't say */
 };
 
 /* How an account came to its person. */

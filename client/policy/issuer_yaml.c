@@ -11,7 +11,8 @@ struct tests {
 };
 
 struct workload_form {
-    struct slice name, identity;
+    struct slice name, identity, responsible;
+    struct policy_patterns keep;
     struct tests when;
     bool new_key, outlives_token;
 };
@@ -51,6 +52,8 @@ static const struct yaml_key workload_keys[] = {
     {"identity", NULL, YAML_TEXT, WORKLOAD(identity), .required = true},
     {"new_key", NULL, YAML_FLAG, WORKLOAD(new_key)},
     {"outlives_token", NULL, YAML_FLAG, WORKLOAD(outlives_token)},
+    {"keep", NULL, YAML_TEXTS, WORKLOAD(keep)},
+    {"responsible", NULL, YAML_TEXT, WORKLOAD(responsible)},
     END};
 static const struct yaml_key issuer_keys[] = {
     {"issuer", "name", YAML_TEXT, ISSUER(name), .required = true},
@@ -180,7 +183,9 @@ static struct issuer issuer_of(struct yaml_tree *tree, struct issuer_form *form)
                                                      .n_when = workload->when.n,
                                                      .identity = workload->identity,
                                                      .new_key = workload->new_key,
-                                                     .outlives_token = workload->outlives_token};
+                                                     .outlives_token = workload->outlives_token,
+                                                     .keep = workload->keep,
+                                                     .responsible = workload->responsible};
     }
     return issuer;
 }

@@ -133,6 +133,8 @@ static void grant_take(const struct lapse_grant *from, struct grant *grant)
     *grant = (struct grant){.state = (enum grant_state)from->state,
                             .subject = slice_str(from->subject),
                             .requester = slice_str(from->requester),
+                            .responsible = slice_str(from->responsible),
+                            .responsible_by = from->responsible_by,
                             .resource = slice_str(from->resource),
                             .justification = slice_str(from->justification),
                             .ticket = slice_str(from->ticket),
@@ -149,6 +151,8 @@ static void grant_take(const struct lapse_grant *from, struct grant *grant)
                             .access_began_ms = from->access_began_ms};
     for (size_t i = 0; i < from->n_actions && i < LIMIT_ACTIONS; i++)
         grant->actions[grant->n_actions++] = slice_str(from->actions[i]);
+    for (size_t i = 0; i < from->n_claims && i < LIMIT_KEPT_CLAIMS; i++)
+        grant->claims[grant->n_claims++] = slice_str(from->claims[i]);
     if (!lapse_is_ok(grant_id_parse(slice_str(from->parent), &grant->parent)))
         grant->parent = (struct grant_id){{0}};
     grant->binding.spiffe_id = slice_str(from->binding.spiffe_id);

@@ -31,6 +31,8 @@ static const struct yaml_key history_keys[] = {
 static const struct yaml_key login_keys[] = {
     {"age", NULL, YAML_DURATION, CASE(login_age_ms)},
     {"by", NULL, YAML_TEXT, CASE(login_by)},
+    {"claims", NULL, YAML_TEXTS, CASE(claims)},
+    {"responsible", NULL, YAML_TEXT, CASE(login_responsible)},
     END};
 const struct yaml_key policy_case_keys[] = {
     {"requester", NULL, YAML_TEXT, CASE(requester)},
@@ -38,6 +40,8 @@ const struct yaml_key policy_case_keys[] = {
     {"login", NULL, YAML_KEYS, .keys = login_keys},
     {"subject", NULL, YAML_TEXT, CASE(subject)},
     {"subject_groups", NULL, YAML_TEXTS, CASE(subject_groups)},
+    {"responsible", NULL, YAML_TEXT, CASE(responsible)},
+    {"responsible_groups", NULL, YAML_TEXTS, CASE(responsible_groups)},
     {"resource", NULL, YAML_TEXT, CASE(resource)},
     {"actions", NULL, YAML_TEXTS, CASE(actions)},
     {"duration", NULL, YAML_DURATION, CASE(duration_ms)},
@@ -83,6 +87,20 @@ static lapse_result person_check(struct slice name, const struct policy_patterns
     return principal_validate(name, field, error);
 }
 
+static lapse_result workload_check(const struct policy_case *asked, struct lapse_error *error)
+{
+    const struct slice responsible = asked->responsible.len > 0 ? asked->responsible : asked->login_responsible;
+    if (asked->responsible.len > 0 && asked->login_responsible.len > 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the login names who is responsible, so the request can't; leave one out");
+    if (asked->claims.n > LIMIT_KEPT_CLAIMS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d claims", LIMIT_KEPT_CLAIMS);
+    lapse_result result = kept_claims_validate(asked->claims.items, asked->claims.n, error);
+    if (lapse_is_ok(result) && responsible.len > 0)
+        result = person_validate(responsible, "responsible", error);
+    return result;
+}
+
 /* Checks the request as a cluster would before any policy. */
 static lapse_result case_check(const struct policy_case *asked, struct lapse_error *error)
 {
@@ -103,6 +121,8 @@ static lapse_result case_check(const struct policy_case *asked, struct lapse_err
     if (lapse_is_ok(result) && asked->certificate.len > 0 &&
         !value_parse_hex((const char *)asked->certificate.data, thumbprint, sizeof thumbprint))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 is 64 hex digits");
+    if (lapse_is_ok(result))
+        result = workload_check(asked, error);
     if (lapse_is_ok(result) && asked->duration_ms == 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the request needs a duration");
     return result;
@@ -195,6 +215,12 @@ lapse_result policy_case_name(struct policy_case *asked, struct slice own, struc
     lapse_result result = name_canonical(&asked->requester, "requester", own, arena, error);
     if (lapse_is_ok(result))
         result = name_canonical(&asked->subject, "subject", own, arena, error);
+    if (lapse_is_ok(result))
+        result = name_canonical(&asked->responsible, "responsible", own, arena, error);
+    if (lapse_is_ok(result))
+        result = name_canonical(&asked->login_responsible, "responsible", own, arena, error);
+    for (uint32_t i = 0; i < asked->responsible_groups.n && lapse_is_ok(result); i++)
+        result = name_canonical(&asked->responsible_groups.items[i], "responsible_groups", own, arena, error);
     for (uint32_t i = 0; i < asked->groups.n && lapse_is_ok(result); i++)
         result = name_canonical(&asked->groups.items[i], "groups", own, arena, error);
     for (uint32_t i = 0; i < asked->subject_groups.n && lapse_is_ok(result); i++)
@@ -220,6 +246,10 @@ static void terms_fill(const struct policy_case *asked, uint8_t thumbprint[32], 
                             .max_uses = asked->max_uses,
                             .break_glass = asked->break_glass,
                             .binding.spiffe_id = asked->spiffe_id};
+    for (; terms->n_claims < asked->claims.n; terms->n_claims++)
+        terms->claims[terms->n_claims] = asked->claims.items[terms->n_claims];
+    terms->responsible = asked->responsible;
+    policy_propose_responsible(terms, asked->requester, (struct slice){0}, asked->login_responsible);
     if (asked->extends_ms > 0) {
         terms->access_began_ms = NOW_MS;
         terms->deadline_ms = NOW_MS + asked->extends_ms + asked->duration_ms;
@@ -267,17 +297,21 @@ static lapse_result decide(struct policy_case *asked, const struct policy *const
     struct grant terms;
     terms_fill(asked, thumbprint, &terms);
     bool is_own = slice_equal(terms.subject, asked->requester);
-    bool logged_in = asked->groups.n > 0 || asked->login_by.len > 0 || asked->login_age_ms >= 0;
+    bool logged_in = asked->groups.n > 0 || asked->login_by.len > 0 || asked->login_age_ms >= 0 || asked->claims.n > 0;
     struct login requester = login_of(&asked->groups), subject = login_of(&asked->subject_groups);
     requester.authenticated_by = asked->login_by;
     requester.authenticated_ms -= asked->login_age_ms > 0 ? asked->login_age_ms : 0;
-    struct policy_request request = {.requester = asked->requester,
-                                     .terms = &terms,
-                                     .now_ms = NOW_MS,
-                                     .passes_on = asked->passes_on,
-                                     .login = logged_in ? &requester : NULL,
-                                     .groups = login_groups(&requester),
-                                     .subject_groups = login_groups(is_own ? &requester : &subject)};
+    struct policy_request request = {
+        .requester = asked->requester,
+        .terms = &terms,
+        .now_ms = NOW_MS,
+        .passes_on = asked->passes_on,
+        .login = logged_in ? &requester : NULL,
+        .groups = login_groups(&requester),
+        .subject_groups = login_groups(is_own ? &requester : &subject),
+        .responsible_groups = {.names = asked->responsible_groups.items, .n = asked->responsible_groups.n}};
+    if (terms.responsible_by == RESPONSIBLE_BY_REQUESTER)
+        request.responsible_groups = request.groups;
     struct policy_lookups lookups = {asked, eligible, usage};
     return policy_decide(policies, n, &request, &lookups, decision, error);
 }

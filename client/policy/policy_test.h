@@ -21,6 +21,9 @@ struct policy_case {
     struct policy_patterns groups,
         subject_groups; /* groups of the requester; groups of the subject, if it is another person */
     struct slice login_by;
+    struct policy_patterns claims;               /* of the requester's login */
+    struct slice responsible, login_responsible; /* as the request names them; as the login or the task does */
+    struct policy_patterns responsible_groups;
     int64_t login_age_ms; /* time since the requester's login; -1: not given */
     int64_t duration_ms;
     int64_t extends_ms; /* duration of the extended grant; 0: extends none */

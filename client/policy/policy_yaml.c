@@ -58,6 +58,7 @@ static const struct yaml_key review_keys[] = {
 static const struct yaml_key login_keys[] = {
     {"within", "login_within_ms", YAML_DURATION, RULE(login_within_ms)},
     {"by", "login_by", YAML_TEXTS, RULE(login_by)},
+    {"claims", NULL, YAML_TEXTS, RULE(claims)},
     END};
 
 const struct yaml_key policy_rule_keys[] = {
@@ -76,6 +77,7 @@ const struct yaml_key policy_rule_keys[] = {
     {"ticket", NULL, YAML_KEYS, .keys = ticket_keys},
     {"binding", "bind_spiffe_id", YAML_FLAGS, RULE(bind_spiffe_id), "spiffe_id certificate network"},
     {"login", NULL, YAML_KEYS, .keys = login_keys},
+    {"responsible", NULL, YAML_TEXTS, RULE(responsible)},
     {"approval", NULL, YAML_KEYS, .keys = approval_keys},
     {"decide_within", "decide_within_ms", YAML_DURATION, RULE(decide_within_ms)},
     {"limits", NULL, YAML_KEYS, .keys = limit_keys},

@@ -171,6 +171,7 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
         .binding = keep(call, filter.binding),
         .label = keep(call, filter.label),
         .person = keep(call, filter.person),
+        .responsible = keep(call, filter.responsible),
     };
     arena_free(&names);
     return lapse_ok();

@@ -32,7 +32,8 @@ static void on_judged(struct subscription *subscription)
 {
     const struct store_filter *filter = &subscription->asked->scan.filter;
     watch_of(subscription)->wants_all = filter->subject.len == 0 && filter->resource.len == 0 &&
-                                        filter->requester.len == 0 && filter->person.len == 0 && filter->states == 0 &&
+                                        filter->requester.len == 0 && filter->person.len == 0 &&
+                                        filter->responsible.len == 0 && filter->states == 0 &&
                                         grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->asked);
 }
 
@@ -51,7 +52,8 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
                                 .state = event->state,
                                 .subject = event->subject,
                                 .resource = event->resource,
-                                .requester = event->requester};
+                                .requester = event->requester,
+                                .responsible = event->responsible};
     return store_filter_matches(&subscription->asked->scan.filter, &grant) &&
            core_call_may_see(subscription->asked, &grant);
 }
@@ -104,8 +106,8 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
         scope->policy_version != 0 || scope->binding[0] != '\0' || scope->label[0] != '\0')
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
-            "scope: a watch can be limited by subject, resource, requester, person, parent and states, not "
-            "by approver, ticket, policy, binding or label");
+            "scope: a watch can be limited by subject, resource, requester, person, responsible, parent and states, "
+            "not by approver, ticket, policy, binding or label");
     if (progress < PROGRESS_MS_MIN || progress > PROGRESS_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u: from %d to %d", progress, PROGRESS_MS_MIN,
                           PROGRESS_MS_MAX);

@@ -213,7 +213,7 @@ struct core_call *core_call_new(enum core_op op, const char *principal, int64_t 
 void core_call_free(struct core_call *call);
 
 /* Who sees what, for answers, snapshots and events alike: operators, auditors, approvers and enforcers without a scope
- * everything, others what they are subject or requester of, and what overlaps their scope. By what an answer says about
+ * everything, others what they are subject, requester or responsible person of, and what overlaps their scope. By what an answer says about
  * its caller. */
 bool core_call_sees_all(const struct core_call *call);
 bool core_call_may_see(const struct core_call *call, const struct grant *grant);

@@ -77,5 +77,5 @@ bool core_call_may_see(const struct core_call *call, const struct grant *grant)
 {
     struct slice me = slice_str(call->principal);
     return core_call_sees_all(call) || slice_equal(me, grant->subject) || slice_equal(me, grant->requester) ||
-           scope_overlaps(buf_slice(&call->guards), grant->resource);
+           slice_equal(me, grant->responsible) || scope_overlaps(buf_slice(&call->guards), grant->resource);
 }

@@ -128,6 +128,9 @@ static void set_workload(const struct login_visit *visit, struct login *login)
     login->token_until_ms = -taken_ms;
     login->until_ms = ask->identity.outlives_token || login_ms < token_ms ? -login_ms : -token_ms;
     login->new_key = ask->identity.new_key;
+    login->responsible = slice_str(ask->identity.responsible);
+    for (; login->n_claims < ask->identity.n_claims; login->n_claims++)
+        login->claims[login->n_claims] = slice_str(ask->identity.claims[login->n_claims]);
 }
 
 static struct login login_of(struct login_visit *visit, struct slice subject)
@@ -174,6 +177,8 @@ static lapse_result commit_word(struct login_visit *visit, enum command_type typ
     struct buf value;
     core_own_domains(visit->port->core, own);
     lapse_result result = principal_make(visit->ask.identity.subject, own, "the issuer's name for you", &visit->error);
+    if (lapse_is_ok(result) && visit->ask.identity.responsible[0] != '\0')
+        result = principal_make(visit->ask.identity.responsible, own, "responsible", &visit->error);
     if (!lapse_is_ok(result))
         return result;
     const struct login login = login_of(visit, slice_str(visit->ask.identity.subject));

@@ -35,7 +35,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
 {
     static const struct grant no_grant;
     const struct grant *grant = event->grant != NULL ? event->grant : &no_grant;
-    size_t text = grant->subject.len + grant->resource.len + grant->requester.len;
+    size_t text = grant->subject.len + grant->resource.len + grant->requester.len + grant->responsible.len;
     struct ring_event *entry = mem_alloc(sizeof *entry + text);
     atomic_init(&entry->refs, 1);
     entry->revision = event->revision;
@@ -59,6 +59,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
     entry->subject = keep_text(&at, grant->subject);
     entry->resource = keep_text(&at, grant->resource);
     entry->requester = keep_text(&at, grant->requester);
+    entry->responsible = keep_text(&at, grant->responsible);
     return entry;
 }
 
@@ -72,7 +73,8 @@ void ring_event_unref(struct ring_event *event)
 
 static size_t event_bytes(const struct ring_event *event)
 {
-    return sizeof *event + event->subject.len + event->resource.len + event->requester.len + event->payload->len;
+    return sizeof *event + event->subject.len + event->resource.len + event->requester.len + event->responsible.len +
+           event->payload->len;
 }
 
 static struct ring_event **slot_of(struct ring *ring, uint64_t revision)

@@ -23,13 +23,13 @@ struct ring_event {
     enum store_event_type type;
     enum grant_state state; /* 0 for events about no grant */
     struct grant_id grant, parent;
-    struct random_id instance;                 /* of events about a point or a session; zero otherwise */
-    bool counts_uses;                          /* the grant has max_uses */
-    bool locks;                                /* about a lock on a subject or resource */
-    bool gives_role;                           /* the grant's resource is that of a role (proto/policy/power.h) */
-    struct chain_head head;                    /* of the audit chain after this event */
-    struct slice subject, resource, requester; /* lie in `text` */
-    struct blob *payload;                      /* an encoded lapse.v1.WatchResponse */
+    struct random_id instance; /* of events about a point or a session; zero otherwise */
+    bool counts_uses;          /* the grant has max_uses */
+    bool locks;                /* about a lock on a subject or resource */
+    bool gives_role;           /* the grant's resource is that of a role (proto/policy/power.h) */
+    struct chain_head head;    /* of the audit chain after this event */
+    struct slice subject, resource, requester, responsible; /* lie in `text` */
+    struct blob *payload;                                   /* an encoded lapse.v1.WatchResponse */
     uint8_t text[];
 };
 

@@ -49,6 +49,7 @@ lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_fi
         .binding = slice_str(message->binding),
         .label = slice_str(message->label),
         .person = slice_str(message->person),
+        .responsible = slice_str(message->responsible),
     };
     lapse_result result = borrow_id(message->parent, "parent", &found.parent, error);
     if (!lapse_is_ok(result))
@@ -112,6 +113,7 @@ lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct
     terms->pending_until_ms = message->pending_until_ms;
     terms->max_uses = message->max_uses;
     terms->policy = slice_str(message->policy);
+    terms->responsible = slice_str(message->responsible);
     terms->break_glass = message->break_glass;
     borrow_actions(message, terms);
     terms->n_labels = message->labels_count;

@@ -98,7 +98,8 @@ struct store_filter {
     uint64_t policy_version; /* with `policy`; 0: any */
     struct slice binding;    /* the SPIFFE ID that it is bound to */
     struct slice label;      /* "key=value" */
-    struct slice person;     /* its subject or requester */
+    struct slice person;     /* its subject, requester or responsible person */
+    struct slice responsible;
 };
 
 /* What a point reported about a barrier, or what the cluster concluded without its report. */

@@ -34,6 +34,8 @@ static lapse_result validate_provenance(const struct store_filter *filter, struc
         result = principal_validate(filter->binding, "binding", error);
     if (lapse_is_ok(result) && filter->person.len > 0)
         result = principal_validate(filter->person, "person", error);
+    if (lapse_is_ok(result) && filter->responsible.len > 0)
+        result = principal_validate(filter->responsible, "responsible", error);
     if (lapse_is_ok(result) && filter->label.len > 0 &&
         (filter->label.data[0] == '=' || memchr(filter->label.data, '=', filter->label.len) == NULL))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "label must be \"key=value\"");
@@ -46,11 +48,11 @@ lapse_result filter_validate(const struct store_filter *filter, struct lapse_err
 {
     size_t texts = filter->subject.len + filter->resource.len + filter->requester.len + filter->approver.len +
                    filter->ticket.len + filter->policy.len + filter->binding.len + filter->label.len +
-                   filter->person.len;
+                   filter->person.len + filter->responsible.len;
     if (texts == 0 && grant_id_is_zero(filter->parent))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the filter takes every grant; give subject, resource, requester, approver, ticket, policy, "
-                          "binding, label, person or parent (resource \"*\" if you mean all)");
+                          "binding, label, person, responsible or parent (resource \"*\" if you mean all)");
     if ((filter->states & ~STATES_LIVE) != 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "only PENDING, APPROVED and ACTIVE grants can be revoked");
     lapse_result result = validate_names(filter, error);
@@ -67,5 +69,6 @@ uint64_t filter_hash(uint64_t hash, const struct store_filter *filter)
     hash = hash_chain(hash, numbers, sizeof numbers);
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)
         hash = hash_chain_text(hash, texts[i]);
-    return hash;
+    /* Filters without it hash as they did before it existed. */
+    return filter->responsible.len == 0 ? hash : hash_chain_text(hash, filter->responsible);
 }

@@ -12,14 +12,14 @@
     /*  what                 in the schemas               1   2   3   4 */                                             \
     ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 59)                                                                      \
     ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 33)                                                           \
-    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 39)                                                   \
+    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 42)                                                   \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2, 2, 2, 2)                                                                     \
-    ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 12)                                                             \
+    ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 13)                                                             \
     ROW(LEVEL_RECEIPTS, DISK_RECEIPTS_HIGHEST, 1, 1, 1, 1)                                                             \
     ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 5, 5, 5, 5)                                                               \
     ROW(LEVEL_POLICY, FIELD_POLICY_HIGHEST, 11, 11, 11, 11)                                                            \
-    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 29)                                                  \
+    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 31)                                                  \
     ROW(LEVEL_APPROVAL_STEP, FIELD_APPROVAL_STEP_HIGHEST, 2, 2, 2, 2)                                                  \
     ROW(LEVEL_TEXT_RULE, FIELD_TEXT_RULE_HIGHEST, 3, 3, 3, 3)                                                          \
     ROW(LEVEL_POLICY_LIMITS, FIELD_POLICY_LIMITS_HIGHEST, 6, 6, 6, 6)                                                  \
@@ -29,8 +29,8 @@
     ROW(LEVEL_ISSUER, FIELD_ISSUER_HIGHEST, 0, 16, 16, 16)                                                             \
     ROW(LEVEL_PERSON_RULE, FIELD_PERSON_RULE_HIGHEST, 0, 4, 5, 5)                                                      \
     ROW(LEVEL_CLAIM_TEST, FIELD_CLAIM_TEST_HIGHEST, 0, 2, 2, 2)                                                        \
-    ROW(LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_HIGHEST, 0, 3, 5, 5)                                                  \
-    ROW(LEVEL_LOGIN, FIELD_LOGIN_HIGHEST, 0, 13, 16, 16)                                                               \
+    ROW(LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_HIGHEST, 0, 3, 5, 7)                                                  \
+    ROW(LEVEL_LOGIN, FIELD_LOGIN_HIGHEST, 0, 13, 16, 18)                                                               \
     ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 0, 0, 15, 16)                                                            \
     ROW(LEVEL_SCIM_SENDER, FIELD_SCIM_SENDER_HIGHEST, 0, 0, 0, 9)                                                      \
     ROW(LEVEL_SCIM_RESOURCE, FIELD_SCIM_RESOURCE_HIGHEST, 0, 0, 0, 11)                                                 \

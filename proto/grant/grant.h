@@ -95,6 +95,16 @@ struct grant_basis {
     bool outlives;
 };
 
+/* lapse.v1.ResponsibleBy, where the values are explained. */
+enum responsible_by {
+    RESPONSIBLE_BY_NOBODY = 0,
+    RESPONSIBLE_BY_INHERITANCE = 1,
+    RESPONSIBLE_BY_LOGIN = 2,
+    RESPONSIBLE_BY_REQUEST = 3,
+    RESPONSIBLE_BY_REQUESTER = 4,
+    RESPONSIBLE_BY_POLICY = 5
+};
+
 /* Times are cluster time in milliseconds since the Unix epoch; 0 means "none" or "not yet". */
 struct grant {
     struct grant_id id;
@@ -108,6 +118,10 @@ struct grant {
     struct slice task;
     struct slice requester;
     struct slice through; /* the door that has requested it in the requester's name; empty: none did */
+    struct slice responsible;               /* the person who answers for it; empty: nobody */
+    uint32_t responsible_by;                /* enum responsible_by */
+    struct slice claims[LIMIT_KEPT_CLAIMS]; /* of the requester's login: "NAME=VALUE" */
+    uint32_t n_claims;
     struct grant_approval approvals[LIMIT_APPROVALS];
     uint32_t n_approvals;
     struct grant_binding binding;
@@ -182,6 +196,8 @@ bool scope_next(struct slice *scope, struct slice *pattern);
 
 /* Validation of input: one function for each kind of identifier, used by every caller. */
 lapse_result principal_validate(struct slice principal, const char *field, struct lapse_error *error) LAPSE_MUST_USE;
+/* The same for a principal that must be a person. */
+lapse_result person_validate(struct slice name, const char *field, struct lapse_error *error) LAPSE_MUST_USE;
 /* Validates the resource of a grant, lock, ... (`pattern`: at most LIMIT_RESOURCE bytes, may be a subtree) or a path
  * that is asked about (LIMIT_PATH). Segments consist of A-Z a-z 0-9 . _ : @ + = ~ -; any other character is written as
  * the %XX of its bytes, in capitals, so that each name has one spelling. Segments never hold slashes, backslashes or

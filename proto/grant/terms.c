@@ -40,7 +40,17 @@ uint64_t terms_hash(uint64_t hash, const struct grant *terms)
     for (uint64_t i = 2; i < ARRAY_LEN(added); i++)
         if (added[i].len > 0)
             hash = hash_chain_text(hash_chain(hash, &i, sizeof i), added[i]);
+    if (terms->responsible.len > 0)
+        hash = hash_chain_text(hash_chain_text(hash, slice_str("responsible")), terms->responsible);
     return hash; /* the store adds the rule's part; no caller sends it */
+}
+
+lapse_result person_validate(struct slice name, const char *field, struct lapse_error *error)
+{
+    lapse_result result = principal_validate(name, field, error);
+    if (lapse_is_ok(result) && !slice_starts_with(name, slice_str("user:")))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: it takes a person, \"user:NAME\"", field);
+    return result;
 }
 
 static lapse_result validate_actions(const struct grant *terms, struct lapse_error *error)
@@ -108,6 +118,8 @@ static lapse_result validate_texts(const struct grant *terms, struct lapse_error
 #undef VALIDATE
     if (lapse_is_ok(result))
         result = printable_validate(terms->policy, LIMIT_POLICY, "policy", error);
+    if (lapse_is_ok(result) && terms->responsible.len > 0)
+        result = person_validate(terms->responsible, "responsible", error);
     return result;
 }
 

@@ -21,17 +21,9 @@ struct slice account_expected_name(struct slice key, char name[ACCOUNT_NAME_SIZE
     return slice_of(name, 2 * LOGIN_KEY_BYTES);
 }
 
-static lapse_result validate_person(struct slice person, const char *field, struct lapse_error *error)
-{
-    lapse_result result = principal_validate(person, field, error);
-    if (lapse_is_ok(result) && !principal_is_person(person))
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s: it takes a person, \"user:NAME\"", field);
-    return result;
-}
-
 static lapse_result validate_certificate(const struct account *account, struct lapse_error *error)
 {
-    lapse_result result = validate_person(account->id, "id", error);
+    lapse_result result = person_validate(account->id, "id", error);
     if (lapse_is_ok(result) && slice_equal(account->id, account->person))
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id: that is the person's own name; give the other one");
     return result;
@@ -39,7 +31,7 @@ static lapse_result validate_certificate(const struct account *account, struct l
 
 static lapse_result validate(const struct account *account, struct lapse_error *error)
 {
-    lapse_result result = validate_person(account->person, "person", error);
+    lapse_result result = person_validate(account->person, "person", error);
     if (lapse_is_ok(result) && account->key.len > 0)
         return account->key.len == LOGIN_KEY_BYTES && account->until_ms != 0 && account->issuer.len == 0 &&
                        account->id.len == 0

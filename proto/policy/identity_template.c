@@ -1,5 +1,6 @@
 #include "proto/policy/identity_template.h"
 
+#include <stdio.h>
 #include <strings.h>
 
 #include "base/check.h"
@@ -202,4 +203,52 @@ lapse_result identity_template_fill(struct slice template, const struct claims *
                           LIMIT_PRINCIPAL);
     /* A claim "." beside text can make "..". */
     return lapse_is_ok(result) ? check_path(slice_of(out->data + start, out->len - start), error) : result;
+}
+
+/* ---- People */
+
+/* Puts `value` in the place of the template's claim, if it has one. */
+static lapse_result make_person(struct slice template, struct slice value, char name[LIMIT_PRINCIPAL + 1],
+                                struct lapse_error *error)
+{
+    struct piece piece;
+    (void)next_piece(&template, &piece);
+    int len = snprintf(name, LIMIT_PRINCIPAL + 1, "%.*s%.*s%.*s", (int)piece.text.len, (const char *)piece.text.data,
+                       (int)value.len, (const char *)value.data, (int)template.len, (const char *)template.data);
+    if (len > LIMIT_PRINCIPAL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "responsible is too long; a name has %d bytes at most",
+                          LIMIT_PRINCIPAL);
+    if (strpbrk(name, "{}") != NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "responsible takes one claim at most; write user:{CLAIM}");
+    return person_validate(slice_str(name), "responsible", error);
+}
+
+lapse_result person_template_validate(struct slice template, struct lapse_error *error)
+{
+    char name[LIMIT_PRINCIPAL + 1];
+    struct slice rest = template;
+    struct piece piece;
+    (void)next_piece(&rest, &piece);
+    lapse_result result = printable_validate(template, LIMIT_REASON, "responsible", error);
+    bool has_claim = piece.text.len < template.len;
+    if (lapse_is_ok(result) && has_claim)
+        result = claim_name_validate(piece.claim, "responsible's claim", error);
+    return lapse_is_ok(result) ? make_person(template, slice_str(has_claim ? "x" : ""), name, error) : result;
+}
+
+lapse_result person_template_fill(struct slice template, const struct claims *claims, char name[LIMIT_PRINCIPAL + 1],
+                                  struct lapse_error *error)
+{
+    struct claim claim = {.text = slice_str("")};
+    struct slice rest = template;
+    struct piece piece;
+    (void)next_piece(&rest, &piece);
+    if (piece.claim.len > 0 &&
+        (!claims->value(claims->source, piece.claim, 0, &claim) || claim.type == CLAIM_NESTED || claim.listed ||
+         claim.text.len == 0 || !lapse_is_ok(printable_validate(claim.text, LIMIT_PRINCIPAL, "claim", NULL)) ||
+         find(claim.text, ':') < claim.text.len || find(claim.text, '/') < claim.text.len))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the token's claim %.*s says who is responsible, and is missing or not a person's name",
+                          (int)piece.claim.len, (const char *)piece.claim.data);
+    return make_person(template, claim.text, name, error);
 }

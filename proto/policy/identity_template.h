@@ -14,6 +14,10 @@ lapse_result identity_template_validate(struct slice template, struct lapse_erro
  * path. */
 lapse_result identity_template_fill(struct slice template, const struct claims *claims, struct buf *out,
                                     struct lapse_error *error) LAPSE_MUST_USE;
+/* The same for the name of a workload's responsible person: "user:dev1", "user:{actor}@corp.example". */
+lapse_result person_template_validate(struct slice template, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result person_template_fill(struct slice template, const struct claims *claims, char name[LIMIT_PRINCIPAL + 1],
+                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* Whether a rule may use this name of a claim. */
 lapse_result claim_name_validate(struct slice name, const char *field, struct lapse_error *error) LAPSE_MUST_USE;
 

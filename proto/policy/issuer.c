@@ -118,6 +118,14 @@ static lapse_result check_workload(const struct issuer *issuer, uint32_t at, str
         result = REFUSE(error, "when is missing; say by which claim its tokens are known: others get them, too");
     if (lapse_is_ok(result))
         result = check_tests(rule->when, rule->n_when, error);
+    if (lapse_is_ok(result) && rule->keep.n > LIMIT_KEPT_CLAIMS)
+        result = REFUSE(error, "keep: %u claims; the limit is %d", rule->keep.n, LIMIT_KEPT_CLAIMS);
+    for (uint32_t i = 0; i < rule->keep.n && lapse_is_ok(result); i++)
+        result = memchr(rule->keep.items[i].data, '=', rule->keep.items[i].len) != NULL
+                     ? REFUSE(error, "keep: a claim has \"=\" in it; write its bare name")
+                     : claim_name_validate(rule->keep.items[i], "keep: a claim", error);
+    if (lapse_is_ok(result) && rule->responsible.len > 0)
+        result = person_template_validate(rule->responsible, error);
     return lapse_is_ok(result) ? identity_template_validate(rule->identity, error) : result;
 }
 

@@ -29,6 +29,8 @@ struct workload_rule {
     uint32_t n_when;
     struct slice identity;
     bool new_key, outlives_token;
+    struct policy_patterns keep;
+    struct slice responsible;
 };
 
 struct issuer {
@@ -113,6 +115,10 @@ struct issuer_identity {
     uint32_t n_groups;
     uint32_t groups_left_out; /* groups that have no valid name here, or exceed LIMIT_LOGIN_GROUPS */
     char groups[LIMIT_LOGIN_GROUPS][LIMIT_GROUP + 1]; /* "group:NAME", sorted, each once */
+    /* A workload's, as its rule says. */
+    uint32_t n_claims;
+    char claims[LIMIT_KEPT_CLAIMS][LIMIT_KEPT_CLAIM + 1]; /* "NAME=VALUE" */
+    char responsible[LIMIT_PRINCIPAL + 1];                /* "user:NAME", not yet canonical; empty: nobody */
 };
 
 /* Maps a verified token to its owner by the issuer's rules. PERMISSION_DENIED: no rule admits it; INVALID_ARGUMENT: its

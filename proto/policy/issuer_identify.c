@@ -221,6 +221,16 @@ static uint32_t len_before_claims(struct slice template)
     return (uint32_t)(claim == NULL ? template.len : (size_t)(claim - template.data));
 }
 
+/* A claim that is missing, or is not one line that fits, is left out and never cut: rules that ask for it then refuse. */
+static void keep_claim(struct slice name, const struct claims *claims, struct issuer_identity *identity)
+{
+    struct claim claim;
+    if (claims->value(claims->source, name, 0, &claim) && claim.type != CLAIM_NESTED && !claim.listed &&
+        lapse_is_ok(printable_validate(claim.text, LIMIT_KEPT_CLAIM - name.len - 1, "claim", NULL)))
+        (void)snprintf(identity->claims[identity->n_claims++], sizeof identity->claims[0], "%.*s=%.*s", TEXT(name),
+                       TEXT(claim.text));
+}
+
 static lapse_result identify_workload(const struct issuer *issuer, struct slice trust_domain,
                                       const struct claims *claims, struct issuer_identity *identity,
                                       struct lapse_error *error)
@@ -243,6 +253,10 @@ static lapse_result identify_workload(const struct issuer *issuer, struct slice 
     if (lapse_is_ok(result))
         (void)slice_to_cstr(buf_slice(&id), identity->subject, sizeof identity->subject);
     buf_free(&id);
+    for (uint32_t i = 0; i < rule->keep.n; i++)
+        keep_claim(rule->keep.items[i], claims, identity);
+    if (lapse_is_ok(result) && rule->responsible.len > 0)
+        result = person_template_fill(rule->responsible, claims, identity->responsible, error);
     return result;
 }
 

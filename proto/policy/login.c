@@ -31,6 +31,17 @@ static lapse_result validate_groups(const struct login *login, struct lapse_erro
     return lapse_ok();
 }
 
+lapse_result kept_claims_validate(const struct slice *claims, uint32_t n, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
+        if (claims[i].len == 0 || claims[i].data[0] == '=' || memchr(claims[i].data, '=', claims[i].len) == NULL)
+            result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "write a claim as NAME=VALUE");
+        else
+            result = printable_validate(claims[i], LIMIT_KEPT_CLAIM, "a claim", error);
+    return result;
+}
+
 static lapse_result validate(const struct login *login, struct lapse_error *error)
 {
     lapse_result result = principal_validate(login->subject, "subject", error);
@@ -47,6 +58,10 @@ static lapse_result validate(const struct login *login, struct lapse_error *erro
         result = text_validate(login->authenticated_by, LIMIT_AUTHENTICATED_BY, "authenticated_by", error);
     if (lapse_is_ok(result))
         result = text_validate(login->sub, LIMIT_PRINCIPAL, "sub", error);
+    if (lapse_is_ok(result))
+        result = kept_claims_validate(login->claims, login->n_claims, error);
+    if (lapse_is_ok(result) && login->responsible.len > 0)
+        result = person_validate(login->responsible, "responsible", error);
     return lapse_is_ok(result) ? validate_groups(login, error) : result;
 }
 

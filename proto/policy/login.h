@@ -18,6 +18,9 @@ struct login {
     struct slice sub;
     int64_t token_until_ms;
     bool new_key;
+    struct slice claims[LIMIT_KEPT_CLAIMS]; /* "NAME=VALUE" */
+    uint32_t n_claims;
+    struct slice responsible;
 };
 
 /* A login's name is "SUBJECT KEY", with the key in hexadecimal, so that a person's logins are neighbours. */
@@ -33,6 +36,9 @@ lapse_result login_decode(struct slice bytes, bool stored, struct login *login,
                           struct lapse_error *error) LAPSE_MUST_USE;
 /* RESOURCE_EXHAUSTED at the buffer's bound. */
 lapse_result login_encode(const struct login *login, struct buf *out) LAPSE_MUST_USE;
+
+/* Checks claims that a login or a grant keeps: each is one line, "NAME=VALUE". */
+lapse_result kept_claims_validate(const struct slice *claims, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Until when a login is remembered. It must outlast the tokens made under it, so that their owner and a lock of the key
  * are known; a workload's token may last longer than its login. */

@@ -47,6 +47,7 @@ static void tell_policy(struct names *names, struct policy *policy)
         tell_all(names, rule->subjects.items, rule->subjects.n, "subjects");
         tell_all(names, rule->delegates.items, rule->delegates.n, "delegation.to");
         tell_all(names, rule->reviewers.items, rule->reviewers.n, "reviewers");
+        tell_all(names, rule->responsible.items, rule->responsible.n, "responsible");
         for (uint32_t s = 0; s < rule->n_steps; s++)
             tell_all(names, rule->steps[s].approvers.items, rule->steps[s].approvers.n, "approvers");
     }
@@ -123,9 +124,11 @@ static lapse_result login_names(struct names *names, struct slice value)
 {
     struct login login;
     lapse_result result = login_decode(value, true, &login, names->error);
-    if (lapse_is_ok(result))
-        tell(names, &login.subject, "subject");
-    return lapse_is_ok(result) ? names->result : result;
+    if (!lapse_is_ok(result))
+        return result;
+    tell(names, &login.subject, "subject");
+    tell(names, &login.responsible, "responsible");
+    return names->result;
 }
 
 static lapse_result account_names(struct names *names, struct slice value, bool stored, struct buf *changed)
@@ -213,6 +216,7 @@ lapse_result filter_canonical(struct store_filter *filter, struct slice own, str
     tell(&names, &filter->requester, "requester");
     tell(&names, &filter->approver, "approver");
     tell(&names, &filter->person, "person");
+    tell(&names, &filter->responsible, "responsible");
     tell(&names, &filter->binding, "binding");
     return names.result;
 }
@@ -283,6 +287,7 @@ lapse_result command_canonical(struct command *command, struct slice own, struct
     if (command->type == COMMAND_REQUEST) {
         tell(&names, &command->terms.subject, "subject");
         tell(&names, &command->terms.binding.spiffe_id, "binding.spiffe_id");
+        tell(&names, &command->terms.responsible, "responsible");
     }
     tell(&names, &command->member, command->type == COMMAND_OFFBOARD ? "subject" : "member");
     if (command->type == COMMAND_SET_ROLE_TERM)

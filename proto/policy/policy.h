@@ -48,6 +48,7 @@ struct policy_rule {
     int64_t login_within_ms;
     struct policy_patterns login_by;
     bool outlives_basis;
+    struct policy_patterns responsible, claims;
     enum token_rule token;
     struct slice description;
 };
@@ -102,7 +103,8 @@ bool text_matches(struct slice pattern, struct slice text);
 lapse_result text_pattern_validate(struct slice pattern, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* The request. `terms` has subject, resource, actions, justification, ticket, duration (or deadline), binding,
- * max_uses, break_glass, parent and policy; for an extension also when the access began, and its deadline. */
+ * max_uses, break_glass, parent, policy, claims, and who is responsible unless the rule says otherwise; for an extension
+ * also when the access began, and its deadline. */
 struct policy_request {
     struct slice requester;
     const struct grant *terms;
@@ -110,6 +112,7 @@ struct policy_request {
     bool passes_on;                       /* the parent is the requester's own grant */
     const struct login *login;            /* the requester's login; NULL: none */
     struct groups groups, subject_groups; /* of the requester; of the subject */
+    struct groups responsible_groups;     /* of terms->responsible */
     bool
         waits; /* the subject's groups are not known yet, so they deny nothing; the question is asked again once they are */
     bool long_ago;    /* the groups of that time are forgotten, so they neither deny anything nor are missed */
@@ -120,6 +123,14 @@ struct policy_request {
 
 /* A SPIFFE ID that only the grant's subject has; empty when the request doesn't contain one. */
 struct slice policy_own_spiffe_id(const struct policy_request *request);
+
+/* Sets who is responsible before any rule is asked. The first that is there counts: `inherited`, `by_login`, the one that
+ * `terms` name, and the requester, if that is a person who asks for a workload. */
+void policy_propose_responsible(struct grant *terms, struct slice requester, struct slice inherited,
+                                struct slice by_login);
+/* Makes the rule's own person responsible for a workload's grant if nobody is, or only its requester whom the rule doesn't
+ * list. `rule` is the one that has allowed `request`, whose terms these are. The name is borrowed from the rule. */
+void policy_fill_responsible(const struct policy_rule *rule, const struct policy_request *request, struct grant *terms);
 
 /* What the subject has had under one policy, without the grant that the request extends. */
 struct policy_usage {

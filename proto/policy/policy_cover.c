@@ -67,7 +67,11 @@ static int64_t longest_ms(const struct policy_rule *rule)
 /* Whether every request that meets the requirements of `inner` meets those of `outer`. */
 static bool no_stricter(const struct policy_rule *outer, const struct policy_rule *inner)
 {
-    return longest_ms(outer) >= longest_ms(inner) && outer->eligibility <= inner->eligibility &&
+    /* A rule that lists responsible people takes requests that name one, which a rule without any doesn't. */
+    return outer->responsible.n + inner->responsible.n == 0 &&
+           (outer->claims.n == 0 || (covers_all(&outer->claims, &inner->claims, slice_equal) &&
+                                     covers_all(&inner->claims, &outer->claims, slice_equal))) &&
+           longest_ms(outer) >= longest_ms(inner) && outer->eligibility <= inner->eligibility &&
            text_no_stricter(&outer->justification, &inner->justification) &&
            text_no_stricter(&outer->ticket, &inner->ticket) && outer->bind_spiffe_id <= inner->bind_spiffe_id &&
            outer->bind_certificate <= inner->bind_certificate && outer->bind_network <= inner->bind_network &&

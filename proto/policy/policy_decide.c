@@ -14,6 +14,7 @@
 
 #include <stdio.h>
 
+#include "base/check.h"
 #include "base/minmax.h"
 #include "base/text.h"
 #include "proto/command/levels.h"
@@ -239,6 +240,90 @@ static lapse_result require_login(const struct requirement *at, const struct pol
     return UNMET(at, "%s", error.message);
 }
 
+/* Whether the login has said one of the things that the rule accepts for the claim `name`, which ends in "=". */
+static bool has_claim(const struct policy_patterns *accepted, struct slice name, const struct grant *terms)
+{
+    for (uint32_t a = 0; a < accepted->n; a++)
+        for (uint32_t i = 0; i < terms->n_claims && slice_starts_with(accepted->items[a], name); i++)
+            if (principal_matches(accepted->items[a], terms->claims[i]))
+                return true;
+    return false;
+}
+
+static lapse_result require_claims(const struct requirement *at, const struct grant *terms)
+{
+    const struct policy_patterns *accepted = &at->rule->claims;
+    for (uint32_t i = 0; i < accepted->n; i++) {
+        const struct slice claim = accepted->items[i];
+        const uint8_t *value = (const uint8_t *)memchr(claim.data, '=', claim.len) + 1;
+        if (!has_claim(accepted, slice_of(claim.data, (size_t)(value - claim.data)), terms))
+            return UNMET(at,
+                         "only for a login that says %.*s; log in with such a token, by an issuer that keeps the claim",
+                         (int)claim.len, (const char *)claim.data);
+    }
+    return lapse_ok();
+}
+
+void policy_propose_responsible(struct grant *terms, struct slice requester, struct slice inherited,
+                                struct slice by_login)
+{
+    const struct slice none = {0};
+    const struct slice candidates[] = {
+        [RESPONSIBLE_BY_INHERITANCE] = inherited,
+        [RESPONSIBLE_BY_LOGIN] = by_login,
+        [RESPONSIBLE_BY_REQUEST] = slice_equal(terms->responsible, requester) ? none : terms->responsible,
+        [RESPONSIBLE_BY_REQUESTER] =
+            principal_is_person(requester) && !principal_is_person(terms->subject) ? requester : none};
+    for (uint32_t by = 1; by < ARRAY_LEN(candidates); by++)
+        if (candidates[by].len > 0) {
+            terms->responsible = candidates[by];
+            terms->responsible_by = by;
+            return;
+        }
+}
+
+/* Whether the rule lists people, and the request is of a workload and has none of them. Groups count when it is made:
+ * an existing grant isn't judged by them again. */
+static bool lacks_responsible(const struct policy_rule *rule, const struct policy_request *request)
+{
+    const struct grant *terms = request->terms;
+    if (rule->responsible.n == 0 || (principal_is_person(terms->subject) && principal_is_person(request->requester)))
+        return false;
+    const bool exists = request->granted || request->long_ago;
+    const struct principal person = {terms->responsible,
+                                     exists ? (struct groups){.unknown = true} : request->responsible_groups};
+    return person.name.len == 0 || !policy_principal_in(&rule->responsible, &person, exists);
+}
+
+static lapse_result require_responsible(const struct requirement *at, const struct policy_request *request)
+{
+    const struct grant *terms = request->terms;
+    if (at->rule->responsible.n == 0 && terms->responsible_by == RESPONSIBLE_BY_REQUEST && !request->granted &&
+        !request->long_ago)
+        return UNMET(at, "%s", "lets no request name a responsible person; leave responsible out");
+    if (!lacks_responsible(at->rule, request))
+        return lapse_ok();
+    const struct slice first = at->rule->responsible.items[0];
+    const bool is_open = terms->responsible.len == 0 || terms->responsible_by == RESPONSIBLE_BY_REQUESTER;
+    if (is_open && !request->granted && !request->long_ago && principal_is_person(first) &&
+        first.data[first.len - 1] != '*')
+        return lapse_ok();
+    if (terms->responsible.len == 0)
+        return UNMET(at, "needs a responsible person, such as one of %.*s; name one", (int)first.len,
+                     (const char *)first.data);
+    return UNMET(at, "%.*s is not among those who may be responsible for this, such as %.*s",
+                 (int)terms->responsible.len, (const char *)terms->responsible.data, (int)first.len,
+                 (const char *)first.data);
+}
+
+void policy_fill_responsible(const struct policy_rule *rule, const struct policy_request *request, struct grant *terms)
+{
+    if (!lacks_responsible(rule, request))
+        return;
+    terms->responsible = rule->responsible.items[0];
+    terms->responsible_by = RESPONSIBLE_BY_POLICY;
+}
+
 static lapse_result require_terms(const struct requirement *at, const struct policy_request *request)
 {
     const struct grant *terms = request->terms;
@@ -247,6 +332,10 @@ static lapse_result require_terms(const struct requirement *at, const struct pol
         result = require_login(at, request);
     if (request->previews)
         return result;
+    if (lapse_is_ok(result))
+        result = require_claims(at, terms);
+    if (lapse_is_ok(result))
+        result = require_responsible(at, request);
     if (lapse_is_ok(result))
         result = require_binding(at, request);
     if (lapse_is_ok(result))

@@ -65,6 +65,24 @@ static lapse_result principal_pattern(struct slice pattern, struct lapse_error *
     return principal_validate(pattern, "pattern", error);
 }
 
+static lapse_result people_pattern(struct slice pattern, struct lapse_error *error)
+{
+    lapse_result result = principal_pattern(pattern, error);
+    if (lapse_is_ok(result) && !principal_is_person(pattern) && !principal_is_group(pattern))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "only people are responsible; write user:NAME, user:* or group:NAME");
+    return result;
+}
+
+static lapse_result claim_pattern(struct slice pattern, struct lapse_error *error)
+{
+    lapse_result result = kept_claims_validate(&pattern, 1, error);
+    if (lapse_is_ok(result) && memchr(pattern.data, '*', pattern.len - 1) != NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "a claim has one asterisk at most, at its end: it stands for whatever follows");
+    return result;
+}
+
 static lapse_result resource_pattern(struct slice pattern, struct lapse_error *error)
 {
     return resource_validate(pattern, true, error);
@@ -297,6 +315,8 @@ static const char *beyond_deny(const struct policy_rule *rule)
         {rule->login_within_ms != 0, "login_within_ms"},
         {rule->login_by.n > 0, "login_by"},
         {rule->outlives_basis, "outlives_basis"},
+        {rule->responsible.n > 0, "responsible"},
+        {rule->claims.n > 0, "claims"},
         {rule->token != TOKEN_RULE_ALLOWED, "token"},
     };
     for (size_t i = 0; i < ARRAY_LEN(members); i++)
@@ -345,6 +365,10 @@ static lapse_result check_demands(struct site *site, const struct policy_rule *r
         result = check_count(site, "delegation_depth", rule->delegation_depth, LIMIT_GRANT_DEPTH - 1);
     if (lapse_is_ok(result))
         result = check_patterns(site, "delegates", &rule->delegates, principal_pattern);
+    if (lapse_is_ok(result))
+        result = check_patterns(site, "responsible", &rule->responsible, people_pattern);
+    if (lapse_is_ok(result))
+        result = check_patterns(site, "claims", &rule->claims, claim_pattern);
     if (lapse_is_ok(result) && rule->token > TOKEN_RULE_BOUND)
         result = REFUSE(site, "token", -1, "must be allowed, forbidden or bound");
     return result;

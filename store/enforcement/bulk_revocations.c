@@ -41,7 +41,8 @@ void bulk_revocation_show(const struct store *store, const struct bulk_revocatio
                    .policy_version = entry->policy_version,
                    .binding = store_string(store, entry->binding),
                    .label = store_string(store, entry->label),
-                   .person = store_string(store, entry->person)},
+                   .person = store_string(store, entry->person),
+                   .responsible = store_string(store, entry->responsible)},
         .by = store_string(store, entry->by),
         .reason = store_string(store, entry->reason),
         .grants = entry->grants,
@@ -67,6 +68,7 @@ static struct bulk_revocation_entry *add_entry(struct store *store, const struct
         .binding = strings_intern(strings, filter->binding),
         .label = strings_intern(strings, filter->label),
         .person = strings_intern(strings, filter->person),
+        .responsible = strings_intern(strings, filter->responsible),
         .by = strings_intern(strings, bulk_revocation->by),
         .reason = strings_intern(strings, bulk_revocation->reason),
         .parent = filter->parent,
@@ -82,7 +84,7 @@ static void remove_entry(struct store *store, struct bulk_revocation_entry *entr
     struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
     const string_id ids[] = {entry->subject, entry->resource, entry->requester, entry->approver,
                              entry->ticket,  entry->policy,   entry->binding,   entry->label,
-                             entry->person,  entry->by,       entry->reason};
+                             entry->person,  entry->by,       entry->reason,    entry->responsible};
     for (size_t i = 0; i < ARRAY_LEN(ids); i++)
         strings_unref(&store->strings, ids[i]);
     digest_sub(&store->sum, entry->sum);
@@ -162,8 +164,9 @@ static void work(struct apply *apply, uint32_t count)
 lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter, bool disallowed)
 {
     bool offboards = apply->command->type == COMMAND_OFFBOARD;
+    bool shuts_out = offboards || apply->command->type == COMMAND_LOCK;
     /* One place is for a restore. */
-    uint32_t most = offboards ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
+    uint32_t most = shuts_out ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
     if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter, disallowed))
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_RESOURCE_EXHAUSTED,

@@ -357,8 +357,9 @@ static void end_grants(struct apply *apply, struct leaver *leaver)
     for (uint32_t i = 0; i < n && !leaver->ending; i++) {
         const struct requester *requester = requesters_find(store, names[i]);
         struct bulk_revocation revocation = {.by = slice_str(SCIM_PRINCIPAL), .reason = reason_of(leaver, reason)};
-        /* A subject's grants are found by an index, a requester's are not. */
-        bool by_index = store->bulk_revocations.n == 0 && (requester == NULL || requester->for_others == 0);
+        /* A subject's grants are found by an index, those of a requester or a responsible person are not. */
+        bool by_index = store->bulk_revocations.n == 0 &&
+                        (requester == NULL || requester->for_others + requester->answers_for == 0);
         *(by_index ? &revocation.filter.subject : &revocation.filter.person) = names[i];
         leaver->barrier = store->revision + 1;
         bulk_revocations_begin_as_lock(apply, &revocation);

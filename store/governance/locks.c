@@ -3,7 +3,7 @@
  *   LOCK ----> LOCKED, its barrier ----> UNLOCK, or until_ms ----> UNLOCKED
  *              (a point: fenced)
  *
- * A lock changes no grant: it is asked. Locks are found in the table of objects by their names, which begin with the
+ * A lock changes no grant, but for those that the locked person is responsible for: it is asked. Locks are found in the table of objects by their names, which begin with the
  * kind.
  *
  *   query "db/prod/orders":  resource:db/prod/orders, resource:db/prod/..., resource:db/..., resource:*
@@ -22,6 +22,7 @@
 #include "store/governance/leavers.h"
 #include "store/governance/login_shares.h"
 #include "store/governance/power.h"
+#include "store/governance/responsible.h"
 
 /* Who is said to have ended a login when its issuer no longer knows the person; the reason names the issuer. */
 #define ISSUER_PRINCIPAL "lapse:issuer"
@@ -310,8 +311,19 @@ static lapse_result apply_lock(struct apply *apply)
     result = check_target(apply, &lock);
     if (lapse_is_ok(result))
         result = check_until(apply, &lock);
+    /* No agent works on while nobody answers for it. */
+    const struct bulk_revocation agents = {
+        .filter = {.responsible = lock.target}, .by = apply->command->principal, .reason = lock.reason};
+    bool ends_agents = lock.kind == LOCK_SUBJECT && responsible_for_any(apply->store, lock.target);
+    if (lapse_is_ok(result) && ends_agents)
+        result = bulk_revocations_have_room(apply, &agents.filter, false);
     if (!apply_acts(apply, result))
         return result;
+    if (ends_agents) {
+        put_lock(apply, &lock);
+        bulk_revocations_begin_as_lock(apply, &agents); /* its barrier waits for the lock, too */
+        return lapse_ok();
+    }
     struct slice scope = lock.kind == LOCK_RESOURCE ? lock.target : slice_str("*");
     if (lock.kind != LOCK_POINT)
         barrier_announce(apply, apply->store->revision + 1, scope, 0);

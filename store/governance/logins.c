@@ -129,7 +129,7 @@ bool logins_by(const struct store *store, struct slice issuer)
 }
 
 /* The principals that the command is about, where only a person or a workload makes sense: patterns may name groups. */
-static uint32_t persons_of(const struct command *command, struct slice names[4])
+static uint32_t persons_of(const struct command *command, struct slice names[5])
 {
     const struct store_filter *filter = &command->filter;
     struct lock lock;
@@ -150,8 +150,8 @@ static uint32_t persons_of(const struct command *command, struct slice names[4])
         return lock.kind == LOCK_SUBJECT;
     case COMMAND_REVOKE_MATCHING:
         names[0] = filter->subject, names[1] = filter->requester, names[2] = filter->approver;
-        names[3] = filter->person;
-        return 4;
+        names[3] = filter->person, names[4] = filter->responsible;
+        return 5;
     default:
         return 0;
     }
@@ -160,7 +160,7 @@ static uint32_t persons_of(const struct command *command, struct slice names[4])
 /* A command about a group would reach nobody, and look like success. */
 static lapse_result permit_persons(struct apply *apply)
 {
-    struct slice names[4];
+    struct slice names[5];
     uint32_t n = persons_of(apply->command, names);
     for (uint32_t i = 0; i < n; i++)
         if (logins_group(apply->store, names[i]))

@@ -126,7 +126,7 @@ void policies_each_person(const struct store *store, store_name_cb visit, void *
         for (uint32_t r = 0; r < index->policies[p]->n_rules; r++) {
             const struct policy_rule *rule = &index->policies[p]->rules[r];
             const struct policy_patterns *lists[] = {&rule->requesters, &rule->subjects, &rule->delegates,
-                                                     &rule->reviewers};
+                                                     &rule->reviewers, &rule->responsible};
             for (size_t i = 0; i < ARRAY_LEN(lists); i++)
                 visit_all(lists[i], visit, arg);
             for (uint32_t s = 0; s < rule->n_steps; s++)
@@ -488,6 +488,7 @@ static void fill(struct apply *apply, const struct policy_decision *decision, co
     terms->policy = decision->policy->name;
     terms->policy_version = decision->policy->version;
     terms->rule = rule->name;
+    policy_fill_responsible(rule, request, terms);
     terms->held = decision->held;
     terms->automatic = rule->automatic && !decision->held;
     terms->self_approval = rule->self_approval;
@@ -550,28 +551,34 @@ bool policies_allow_part(const struct apply *apply, const struct grant *terms)
     return index != NULL && policy_allows_part((const struct policy *const *)index->policies, index->n, &request);
 }
 
+static struct groups groups_of_responsible(const struct store *store, const struct grant *terms, struct login *room)
+{
+    return terms->responsible.len == 0 ? (struct groups){0} : groups_of(store, terms->responsible, room);
+}
+
 lapse_result policies_decide(struct apply *apply, struct grant *terms)
 {
     struct policy_index *index = apply->store->policies;
     struct lookup_context context = {.apply = apply};
     const struct policy_lookups asked = {&context, eligible, usage};
-    struct login requester, subject;
+    struct login requester, subject, responsible;
     struct policy_decision decision;
     if (index == NULL || index->n == 0)
         return decide_without(apply, terms);
     const struct principal caller = requester_of(apply, &requester, &subject);
     bool own = slice_equal(terms->subject, caller.name);
-    const struct policy_request request = {.requester = caller.name,
-                                           .terms = terms,
-                                           .now_ms = apply->now_ms,
-                                           .passes_on = passes_on(apply, terms),
-                                           .login = requester.key.len > 0 ? &requester : NULL,
-                                           .groups = caller.groups,
-                                           .subject_groups =
-                                               own ? caller.groups : groups_of(apply->store, terms->subject, &subject),
-                                           .waits = apply->waits,
-                                           .previews = apply->previews,
-                                           .plain_roles = apply->store->level < LEVEL_POWER};
+    const struct policy_request request = {
+        .requester = caller.name,
+        .terms = terms,
+        .now_ms = apply->now_ms,
+        .passes_on = passes_on(apply, terms),
+        .login = requester.key.len > 0 ? &requester : NULL,
+        .groups = caller.groups,
+        .subject_groups = own ? caller.groups : groups_of(apply->store, terms->subject, &subject),
+        .responsible_groups = groups_of_responsible(apply->store, terms, &responsible),
+        .waits = apply->waits,
+        .previews = apply->previews,
+        .plain_roles = apply->store->level < LEVEL_POWER};
     lapse_result result = policy_decide((const struct policy *const *)index->policies, index->n, &request, &asked,
                                         &decision, apply_error(apply));
     if (!lapse_is_ok(result))
@@ -579,6 +586,8 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
     apply->eligibility = decision.rule->eligibility ? context.eligibility : (struct slice){0};
     apply->rule = decision.rule;
     fill(apply, &decision, &request, terms);
+    if (terms->responsible_by == RESPONSIBLE_BY_POLICY)
+        terms->responsible = accounts_person(apply->store, terms->responsible);
     return basis_fill(apply, decision.rule, &request, terms);
 }
 
@@ -587,7 +596,7 @@ lapse_result policies_confirm(struct apply *apply, const struct grant *grant)
 {
     const struct policy_index *index = apply->store->policies;
     struct grant terms = *grant;
-    struct login login, requester, subject;
+    struct login login, requester, subject, responsible;
     terms.policy = (struct slice){0};
     const struct policy_request request = {
         .requester = grant->requester,
@@ -597,6 +606,7 @@ lapse_result policies_confirm(struct apply *apply, const struct grant *grant)
         .login = store_login(apply->store, grant->requester, (struct slice){0}, &login) ? &login : NULL,
         .groups = groups_of(apply->store, grant->requester, &requester),
         .subject_groups = groups_of(apply->store, grant->subject, &subject),
+        .responsible_groups = groups_of_responsible(apply->store, grant, &responsible),
         .plain_roles = apply->store->level < LEVEL_POWER};
     return index == NULL
                ? lapse_ok()

@@ -6,11 +6,12 @@
 #include "store/governance/power.h"
 
 #define ASK_REQUESTER "ask an operator for the role requester"
-#define OTHER_APPROVER "it takes the role approver, and nobody decides on a grant for themselves; ask another approver"
-#define REQUESTER_OR_OPERATOR "only its requester or an operator may; ask one of them"
+#define OTHER_APPROVER                                                                                                 \
+    "it takes the role approver, and nobody decides on a grant for themselves or their agents; ask another approver"
+#define REQUESTER_OR_OPERATOR "only its requester, its responsible person or an operator may; ask one of them"
 #define REQUESTER_OR_SUBJECT "only its requester or subject may say that the task is done"
 #define ENFORCERS "only enforcement points that guard its resource report uses; ask an operator for the role enforcer"
-#define REVOKERS "only an operator, one who approved it or its requester may; ask one of them"
+#define REVOKERS "only an operator, one who approved it, its requester or its responsible person may; ask one of them"
 #define OPERATORS "only an operator may; ask one"
 #define POINTS "only enforcement points register and report sessions; ask an operator for the role enforcer"
 #define REVIEWERS "only an approver may, and never on their own; ask another approver"
@@ -20,7 +21,8 @@
 #define SCANNERS "only enforcement points report standing access; ask an operator for the role enforcer"
 #define CLUSTER "only the cluster itself may"
 
-#define MAY_REVOKE (BY_OPERATOR | BY_ITS_APPROVER | BY_THE_REQUESTER)
+#define MAY_REVOKE (BY_OPERATOR | BY_ITS_APPROVER | BY_THE_REQUESTER | BY_THE_RESPONSIBLE)
+#define MAY_CANCEL (BY_OPERATOR | BY_THE_REQUESTER | BY_THE_RESPONSIBLE)
 
 /* The same callers may give a command in every state of a grant: permission is checked before the state is told. */
 static const struct transition transitions[] = {
@@ -28,10 +30,8 @@ static const struct transition transitions[] = {
     {COMMAND_REQUEST, GRANT_NONE, BY_ROLE_REQUESTER, GRANT_PENDING, STORE_EVENT_REQUESTED, ASK_REQUESTER},
     {COMMAND_APPROVE, GRANT_PENDING, BY_OTHER_APPROVER, GRANT_APPROVED, STORE_EVENT_APPROVED, OTHER_APPROVER},
     {COMMAND_DENY, GRANT_PENDING, BY_OTHER_APPROVER, GRANT_DENIED, STORE_EVENT_DENIED, OTHER_APPROVER},
-    {COMMAND_CANCEL, GRANT_PENDING, BY_THE_REQUESTER | BY_OPERATOR, GRANT_CANCELLED, STORE_EVENT_CANCELLED,
-     REQUESTER_OR_OPERATOR},
-    {COMMAND_CANCEL, GRANT_APPROVED, BY_THE_REQUESTER | BY_OPERATOR, GRANT_CANCELLED, STORE_EVENT_CANCELLED,
-     REQUESTER_OR_OPERATOR},
+    {COMMAND_CANCEL, GRANT_PENDING, MAY_CANCEL, GRANT_CANCELLED, STORE_EVENT_CANCELLED, REQUESTER_OR_OPERATOR},
+    {COMMAND_CANCEL, GRANT_APPROVED, MAY_CANCEL, GRANT_CANCELLED, STORE_EVENT_CANCELLED, REQUESTER_OR_OPERATOR},
     {COMMAND_USE, GRANT_ACTIVE, BY_ENFORCER, GRANT_ACTIVE, STORE_EVENT_USED, ENFORCERS},
     {COMMAND_COMPLETE, GRANT_ACTIVE, BY_THE_REQUESTER | BY_THE_SUBJECT, GRANT_COMPLETED, STORE_EVENT_COMPLETED,
      REQUESTER_OR_SUBJECT},
@@ -206,17 +206,20 @@ static uint32_t relation(const struct store *store, uint32_t slot, struct slice 
         held |= BY_THE_SUBJECT;
     if (approved_by(store, slot, principal))
         held |= BY_ITS_APPROVER;
+    if (links_at(store, slot)->has_responsible && accounts_same(store, slot_responsible(store, slot), principal))
+        held |= BY_THE_RESPONSIBLE;
     return held;
 }
 
-/* Whether somebody with this relation to the grant would decide for themselves, although its rule doesn't let them. */
+/* Whether somebody with this relation to the grant would decide for themselves, although its rule doesn't let them.
+ * What an agent asks for, its responsible person asks for. */
 static bool is_for_themselves(const struct store *store, uint32_t slot, uint32_t held)
 {
     struct grant terms;
-    if ((held & (BY_THE_REQUESTER | BY_THE_SUBJECT)) == 0)
+    if ((held & (BY_THE_REQUESTER | BY_THE_SUBJECT | BY_THE_RESPONSIBLE)) == 0)
         return false;
     slot_read_shared(store, slot, &terms);
-    return !terms.self_approval || (held & BY_THE_REQUESTER) == 0;
+    return !terms.self_approval || (held & (BY_THE_REQUESTER | BY_THE_SUBJECT)) == BY_THE_SUBJECT;
 }
 
 /* Whether an enforcer guards the grant's resource. Without a grant there is nothing to guard. */
@@ -231,7 +234,8 @@ static uint32_t authority_of(const struct store *store, uint32_t asked, const st
                              uint32_t temporary)
 {
     struct slice principal = command->principal;
-    static const uint32_t by_relation = BY_OTHER_APPROVER | BY_THE_REQUESTER | BY_THE_SUBJECT | BY_ITS_APPROVER;
+    static const uint32_t by_relation =
+        BY_OTHER_APPROVER | BY_THE_REQUESTER | BY_THE_SUBJECT | BY_ITS_APPROVER | BY_THE_RESPONSIBLE;
     static const uint32_t by_role =
         BY_OTHER_APPROVER | BY_ROLE_APPROVER | BY_ROLE_REQUESTER | BY_ENFORCER | BY_OPERATOR | BY_PROBER;
     if (principal.len == 0)

@@ -7,18 +7,19 @@
 
 /* Who may give a command. Bits: one that applies is enough. */
 enum authority {
-    BY_CLUSTER = 1 << 0,        /* no principal: the leader itself */
-    BY_ROLE_REQUESTER = 1 << 1, /* has the role */
-    BY_OTHER_APPROVER = 1 << 2, /* has the role and is neither requester nor subject, unless the grant's rule lets its
+    BY_CLUSTER = 1 << 0,         /* no principal: the leader itself */
+    BY_ROLE_REQUESTER = 1 << 1,  /* has the role */
+    BY_OTHER_APPROVER = 1 << 2,  /* has the role and is neither requester nor subject, unless the grant's rule lets its
                                    requester be one. That an approval counts once, and whose turn it is:
                                    apply_approve.c */
-    BY_ENFORCER = 1 << 3,       /* has the role */
-    BY_OPERATOR = 1 << 4,       /* has the role */
-    BY_THE_REQUESTER = 1 << 5,  /* of this grant */
-    BY_THE_SUBJECT = 1 << 6,    /* of this grant */
-    BY_ITS_APPROVER = 1 << 7,   /* who approved this grant */
-    BY_ROLE_APPROVER = 1 << 8,  /* has the role: enough to be told that the state is a wrong one, never to decide */
-    BY_PROBER = 1 << 9          /* has the role */
+    BY_ENFORCER = 1 << 3,        /* has the role */
+    BY_OPERATOR = 1 << 4,        /* has the role */
+    BY_THE_REQUESTER = 1 << 5,   /* of this grant */
+    BY_THE_SUBJECT = 1 << 6,     /* of this grant */
+    BY_ITS_APPROVER = 1 << 7,    /* who approved this grant */
+    BY_ROLE_APPROVER = 1 << 8,   /* has the role: enough to be told that the state is a wrong one, never to decide */
+    BY_PROBER = 1 << 9,          /* has the role */
+    BY_THE_RESPONSIBLE = 1 << 10 /* the person who answers for this grant */
 };
 
 /* Not commands, but consequences of others. */

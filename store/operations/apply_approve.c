@@ -95,7 +95,8 @@ static bool has_approvers(const struct apply *apply, const struct grant *terms, 
         if (member.data[member.len - 1] == '*' || logins_group(apply->store, member) ||
             has_group(apply->store, step->approvers))
             return true;
-        bool own = slice_equal(member, apply->command->principal), subject = slice_equal(member, terms->subject);
+        bool own = slice_equal(member, apply->command->principal) || slice_equal(member, terms->responsible);
+        bool subject = slice_equal(member, terms->subject);
         found += (terms->self_approval ? own || !subject : !own && !subject) &&
                  principal_matches_any(step->approvers, member);
     }

@@ -12,6 +12,7 @@
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
+#include "store/governance/responsible.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/binding.h"
 #include "store/operations/presenters.h"
@@ -240,9 +241,13 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
         result = narrow(apply, terms, parent);
     apply->waits = lapse_is_ok(result) && waiting_is_for(apply->store, apply->command->principal, terms);
     if (lapse_is_ok(result))
+        result = responsible_propose(apply, terms, parent);
+    if (lapse_is_ok(result))
         result = policies_decide(apply, terms);
     if (lapse_is_ok(result))
         presenters_hold(apply, terms);
+    if (lapse_is_ok(result))
+        result = responsible_check(apply, terms);
     if (lapse_is_ok(result))
         result = decision_check_approvers(apply, terms);
     if (lapse_is_ok(result))

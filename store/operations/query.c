@@ -32,12 +32,13 @@ static bool provenance_matches(const struct store_filter *filter, const struct g
     if (filter->policy_version != 0 && filter->policy_version != grant->policy_version)
         return false;
     if (filter->person.len > 0 && !slice_equal(filter->person, grant->subject) &&
-        !slice_equal(filter->person, grant->requester))
+        !slice_equal(filter->person, grant->requester) && !slice_equal(filter->person, grant->responsible))
         return false;
     bool labelled = filter->label.len == 0;
     for (uint32_t i = 0; i < grant->n_labels && !labelled; i++)
         labelled = label_is(&grant->labels[i], filter->label);
-    return labelled && member_matches(filter->binding, grant->binding.spiffe_id);
+    return labelled && member_matches(filter->responsible, grant->responsible) &&
+           member_matches(filter->binding, grant->binding.spiffe_id);
 }
 
 bool store_filter_matches(const struct store_filter *filter, const struct grant *grant)

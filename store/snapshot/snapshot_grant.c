@@ -7,6 +7,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/grant/terms.h"
 #include "proto/model.h"
+#include "proto/policy/login.h"
 #include "store/governance/extensions.h"
 
 static const char *check_texts(const struct grant *grant)
@@ -33,6 +34,8 @@ static const char *check_rule(const struct grant *grant)
     for (uint32_t i = 0; i < grant->n_steps; i++)
         good = good && grant->steps[i].count > 0 && grant->steps[i].count <= LIMIT_APPROVALS &&
                grant->steps[i].approvers.len <= LIMIT_STEP_PATTERNS;
+    good = good && (grant->responsible.len == 0) == (grant->responsible_by == RESPONSIBLE_BY_NOBODY) &&
+           lapse_is_ok(kept_claims_validate(grant->claims, grant->n_claims, NULL));
     good = good && (grant->token_sha256.len == 0 || grant->activated_revision > 0);
     /* Break-glass doesn't wait: its review opens in the command that decides. */
     good = good && !(grant->break_glass && grant->state == GRANT_APPROVED);

@@ -17,7 +17,7 @@ enum bulk_revocation_way {
 
 struct bulk_revocation_entry {
     uint64_t id; /* revision */
-    string_id subject, resource, requester, approver, ticket, policy, binding, label, person, by, reason;
+    string_id subject, resource, requester, approver, ticket, policy, binding, label, person, responsible, by, reason;
     struct grant_id parent;
     uint32_t states;
     uint64_t policy_version;

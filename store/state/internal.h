@@ -43,7 +43,8 @@ enum index_kind {
 /* Everything about a slot that isn't state: no view reads it, so it is never copied. */
 struct links {
     uint32_t next_id;                 /* hash chain of ids; the free list when the slot is free */
-    uint32_t timer : 30;              /* place in a heap, see timers.c */
+    uint32_t timer : 28;              /* place in a heap, see timers.c */
+    uint32_t has_responsible : 1;     /* its shared terms name a responsible person */
     uint32_t has_relatives : 1;       /* it has a struct parent_entry */
     uint32_t has_extra_approvals : 1; /* see extra_approvals.h */
     struct list_place index[INDEX_KINDS];
@@ -201,6 +202,8 @@ void slot_read(const struct store *store, uint32_t slot, struct grant *grant);
 /* Only the terms that grants share: limits, actions, parent, what the policy's rule says. Slices are valid until the
  * next apply. */
 void slot_read_shared(const struct store *store, uint32_t slot, struct grant *terms);
+/* The person who answers for the grant; empty: nobody. Valid until the next apply. */
+struct slice slot_responsible(const struct store *store, uint32_t slot);
 uint32_t store_live(const struct store *store);
 uint32_t store_ended(const struct store *store);
 struct store_digest store_digest_of(const struct store_digest *sum, uint64_t revision, uint64_t epoch, int64_t time_ms,

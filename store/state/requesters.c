@@ -66,21 +66,39 @@ static uint64_t weight(const struct store *store, uint32_t slot)
     return bytes;
 }
 
+static uint32_t find_or_add(struct store *store, string_id name)
+{
+    uint32_t item = find(store, name);
+    if (item == 0) {
+        item = item_pool_take(&store->requesters.pool);
+        at(store, item)->name = name;
+        table_insert(&store->requesters.table, item, hash_name(store, name));
+    }
+    return item;
+}
+
+static void remove_if_idle(struct store *store, uint32_t item)
+{
+    const struct requester *requester = at(store, item);
+    if (requester->live_bytes + requester->ended_bytes > 0 || requester->answers_for > 0)
+        return;
+    table_remove(&store->requesters.table, item, hash_name(store, requester->name));
+    item_pool_give(&store->requesters.pool, item);
+}
+
 void requesters_add(struct store *store, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
     bool ended = grant_state_is_ended((enum grant_state)record->state);
     uint64_t bytes = weight(store, slot);
-    uint32_t item = find(store, record->requester);
-    if (item == 0) {
-        item = item_pool_take(&store->requesters.pool);
-        at(store, item)->name = record->requester;
-        table_insert(&store->requesters.table, item, hash_name(store, record->requester));
-    }
+    uint32_t item = find_or_add(store, record->requester);
     *(ended ? &at(store, item)->ended_bytes : &at(store, item)->live_bytes) += bytes;
     *(ended ? &store->requesters.ended_bytes : &store->requesters.live_bytes) += bytes;
     at(store, item)->pending += record->state == GRANT_PENDING;
     at(store, item)->for_others += !ended && record->subject != record->requester;
+    /* No record holds this name, so each live grant has a reference to it. */
+    if (!ended && links_at(store, slot)->has_responsible)
+        at(store, find_or_add(store, strings_intern(&store->strings, slot_responsible(store, slot))))->answers_for++;
 }
 
 void requesters_decide(struct store *store, uint32_t slot)
@@ -100,6 +118,13 @@ void requesters_end(struct store *store, uint32_t slot)
     requester->ended_bytes += bytes;
     store->requesters.live_bytes -= bytes;
     store->requesters.ended_bytes += bytes;
+    if (links_at(store, slot)->has_responsible) {
+        string_id person = strings_find(&store->strings, slot_responsible(store, slot));
+        uint32_t item = find(store, person);
+        at(store, item)->answers_for--;
+        remove_if_idle(store, item);
+        strings_unref(&store->strings, person);
+    }
 }
 
 void requesters_drop(struct store *store, uint32_t slot)
@@ -110,10 +135,7 @@ void requesters_drop(struct store *store, uint32_t slot)
     CHECK(at(store, item)->ended_bytes >= bytes && store->requesters.ended_bytes >= bytes);
     at(store, item)->ended_bytes -= bytes;
     store->requesters.ended_bytes -= bytes;
-    if (at(store, item)->live_bytes + at(store, item)->ended_bytes > 0)
-        return;
-    table_remove(&store->requesters.table, item, hash_name(store, name));
-    item_pool_give(&store->requesters.pool, item);
+    remove_if_idle(store, item);
 }
 
 const struct requester *requesters_find(const struct store *store, struct slice name)

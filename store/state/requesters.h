@@ -17,8 +17,9 @@ struct requester {
     uint32_t next; /* in the hash chain */
     string_id name;
     uint64_t live_bytes, ended_bytes;
-    uint32_t pending;    /* requests that nobody has decided */
-    uint32_t for_others; /* live grants with another subject */
+    uint32_t pending;     /* requests that nobody has decided */
+    uint32_t for_others;  /* live grants with another subject */
+    uint32_t answers_for; /* live grants for which this person is responsible */
 };
 
 struct requesters {
@@ -37,7 +38,7 @@ void requesters_end(struct store *store, uint32_t slot);
 void requesters_drop(struct store *store, uint32_t slot);
 /* The grant isn't PENDING any more, whether it is live or not. */
 void requesters_decide(struct store *store, uint32_t slot);
-/* NULL when no grant here was requested by that name. */
+/* NULL when no grant here was requested by that name, and it is responsible for no live one. */
 const struct requester *requesters_find(const struct store *store, struct slice name);
 
 #endif

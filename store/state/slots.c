@@ -143,6 +143,7 @@ void slot_set_terms(struct store *store, uint32_t slot, const struct grant *term
     CHECK(!writer.failed);
     record->shared = strings_intern(&store->strings, buf_slice(&store->scratch));
     record->story = intern_pair(store, terms->justification, terms->task);
+    links_at(store, slot)->has_responsible = terms->responsible.len > 0;
     record->deadline_ms = u48_of((uint64_t)terms->deadline_ms);
 }
 
@@ -162,6 +163,15 @@ void slot_read_shared(const struct store *store, uint32_t slot, struct grant *te
     bool read = terms_read(store_string(store, store_record(store, slot)->shared), terms);
     CHECK(read);
     terms->deadline_ms = (int64_t)u48_get(store_record(store, slot)->deadline_ms);
+}
+
+struct slice slot_responsible(const struct store *store, uint32_t slot)
+{
+    struct grant terms;
+    if (!links_at(store, slot)->has_responsible)
+        return (struct slice){0};
+    slot_read_shared(store, slot, &terms);
+    return terms.responsible;
 }
 
 uint32_t store_live(const struct store *store)

@@ -70,6 +70,7 @@ static void request_fill(struct cli *cli, const struct request_lists *lists, str
                                         .n_labels = lists->n_label_texts,
                                         .parent = cli_text(cli, "parent"),
                                         .policy = cli_text(cli, "policy"),
+                                        .responsible = cli_text(cli, "responsible"),
                                         .break_glass = cli_given(cli, "break-glass")};
     texts_fill(cli, args);
     args->binding.spiffe_id = cli_text(cli, "bind-spiffe-id");
@@ -220,6 +221,7 @@ static const struct cli_flag request_flags[] = {
     {.name = "decide-by", .value = "TIME", .kind = CLI_TIME, .help = "when the undecided request expires; otherwise after 24 hours"},
     {.name = "max-uses", .value = "N", .kind = CLI_NUMBER, .help = "how many times it can be used; otherwise without limit"},
     TEXT_FLAGS,
+    {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the person who answers for a workload's grant, where the policy lets you name one"},
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_LIST, .help = "a label; may be repeated"},
     {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "the grant that this one is derived from"},
     {.name = "bind-spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "only for a presenter with this SPIFFE ID; filled in where a policy requires the subject's own"},

@@ -167,16 +167,23 @@ static int cmd_issuer_list(struct cli *cli)
 static int tell_identity(struct cli *cli, const struct issuer_identity *identity)
 {
     if (cli_output(cli) == CLI_JSON) {
-        json_t *groups = json_array();
+        json_t *groups = json_array(), *claims = json_array();
+        for (uint32_t i = 0; i < identity->n_claims; i++)
+            CHECK(json_array_append_new(claims, json_string(identity->claims[i])) == 0);
         for (uint32_t i = 0; i < identity->n_groups; i++)
             CHECK(json_array_append_new(groups, json_string(identity->groups[i])) == 0);
-        output_json_line(cli->out, json_pack("{s:s, s:o, s:i}", "subject", identity->subject, "groups", groups,
-                                             "groups_left_out", (int)identity->groups_left_out));
+        output_json_line(cli->out, json_pack("{s:s, s:o, s:i, s:o, s:s}", "subject", identity->subject, "groups",
+                                             groups, "groups_left_out", (int)identity->groups_left_out, "claims",
+                                             claims, "responsible", identity->responsible));
         return CLI_OK;
     }
     fprintf(cli->out, "%s\n", identity->subject);
     for (uint32_t i = 0; i < identity->n_groups && cli_output(cli) == CLI_TABLE; i++)
         fprintf(cli->out, "  %s\n", identity->groups[i]);
+    for (uint32_t i = 0; i < identity->n_claims && cli_output(cli) == CLI_TABLE; i++)
+        fprintf(cli->out, "  keeps %s\n", identity->claims[i]);
+    if (identity->responsible[0] != '\0' && cli_output(cli) == CLI_TABLE)
+        fprintf(cli->out, "  responsible: %s\n", identity->responsible);
     if (identity->groups_left_out > 0)
         fprintf(stderr,
                 "lapse: %" PRIu32 " groups are left out: their names are not valid here, or there are too many\n",

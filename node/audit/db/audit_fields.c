@@ -226,7 +226,8 @@ static bool is_grant_of(struct slice grant, struct slice viewer)
     struct wire_reader wire = wire_reader(grant);
     struct wire_field field;
     while (wire_next(&wire, &field))
-        if ((field.number == FIELD_GRANT_SUBJECT || field.number == FIELD_GRANT_REQUESTER) &&
+        if ((field.number == FIELD_GRANT_SUBJECT || field.number == FIELD_GRANT_REQUESTER ||
+             field.number == FIELD_GRANT_RESPONSIBLE) &&
             slice_equal(field.bytes, viewer))
             return true;
     return false;
@@ -240,7 +241,7 @@ static bool names_others(struct slice sweep, struct slice viewer)
     while (wire_next(&wire, &field)) {
         bool is_name = field.number == FIELD_SWEEP_SUBJECT || field.number == FIELD_SWEEP_REQUESTER ||
                        field.number == FIELD_SWEEP_APPROVER || field.number == FIELD_SWEEP_PERSON ||
-                       field.number == FIELD_SWEEP_BINDING;
+                       field.number == FIELD_SWEEP_BINDING || field.number == FIELD_SWEEP_RESPONSIBLE;
         if (is_name && !slice_equal(field.bytes, viewer))
             return true;
     }

@@ -1,0 +1,111 @@
+/* The first of these that names somebody decides who is responsible:
+ *
+ *   its task, its parent, the grant that it extends     the cluster's own record
+ *   the requester's login                               an operator's document, and the issuer's token
+ *   the request                                         the requester's choice, so the rule must list them
+ *   the requester, if that is a person
+ *   the rule                                            policy_fill_responsible()
+ *
+ * So a workload can't get rid of the person who answers for it by naming another. */
+#include "store/governance/responsible.h"
+
+#include "proto/command/levels.h"
+#include "proto/policy/policy.h"
+#include "store/governance/leavers.h"
+
+/* Who answers for what comes from the grant in `slot`. A person answers for what a workload makes of their own grant. */
+static struct slice passed_on(const struct store *store, uint32_t slot, const struct grant *terms)
+{
+    if (slot == 0)
+        return (struct slice){0};
+    const struct slice subject = store_string(store, store_record(store, slot)->subject);
+    const struct slice responsible = slot_responsible(store, slot);
+    return responsible.len == 0 && principal_is_person(subject) && !principal_is_person(terms->subject) ? subject
+                                                                                                        : responsible;
+}
+
+static struct slice inherited(const struct apply *apply, const struct grant *terms, uint32_t parent)
+{
+    const struct store *store = apply->store;
+    struct slice person = passed_on(store, parent, terms);
+    if (person.len == 0 && !grant_id_is_zero(terms->extends))
+        person = passed_on(store, slot_find(store, terms->extends), terms);
+    return person;
+}
+
+static lapse_result check_present(struct apply *apply, struct slice person)
+{
+    if (locks_of_principal(apply->store, person, apply->now_ms) == NULL)
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "%.*s is responsible for this, and is locked or has left; ask an operator", SHOWN(person));
+}
+
+lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint32_t parent)
+{
+    const struct store *store = apply->store;
+    const struct slice requester = apply->command->principal, asked = terms->responsible;
+    struct slice by_login = {0};
+    struct login login;
+    if (store->level < LEVEL_RESPONSIBLE)
+        return lapse_ok();
+    if (!principal_is_person(requester) && store_login_of_caller(store, requester, apply->command->login, &login)) {
+        memcpy(terms->claims, login.claims, sizeof terms->claims);
+        terms->n_claims = login.n_claims;
+        by_login = login.responsible;
+    }
+
+    policy_propose_responsible(terms, requester, inherited(apply, terms, parent), by_login);
+    if (terms->responsible.len > 0)
+        terms->responsible = accounts_person(store, terms->responsible);
+
+    if (asked.len > 0 && principal_is_person(requester) && principal_is_person(terms->subject))
+        return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
+                          "only a workload's grant has a responsible person; leave responsible out");
+    if (asked.len > 0 && !accounts_same(store, asked, terms->responsible))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "%.*s is responsible for this, and a request can't name somebody else; leave responsible out",
+                          SHOWN(terms->responsible));
+    /* The login's person counts also where another one is inherited. */
+    return check_present(apply, by_login);
+}
+
+/* Whether this is somebody's name, who could look at the grant and end it. A prefix with a role takes in made-up
+ * names, too. */
+static bool can_answer(const struct store *store, struct slice person)
+{
+    struct account account;
+    struct login room;
+    if (roles_bound(&store->roles, person) != 0)
+        return true;
+    if (!store_account_of(store, person, &account))
+        return false;
+    const struct groups groups = groups_not_left(store, person, &room);
+    uint32_t roles = store_roles_bound(store, person);
+    for (uint32_t i = 0; i < groups.n && roles == 0; i++)
+        roles = store_roles_bound(store, groups.names[i]);
+    return roles != 0;
+}
+
+lapse_result responsible_check(struct apply *apply, const struct grant *terms)
+{
+    if (terms->responsible.len == 0)
+        return lapse_ok();
+    if (terms->responsible_by == RESPONSIBLE_BY_REQUEST && terms->rule.len == 0)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "only a policy's rule lets a request name a responsible person; leave responsible out");
+    bool named = terms->responsible_by == RESPONSIBLE_BY_LOGIN || terms->responsible_by == RESPONSIBLE_BY_REQUEST;
+    lapse_result result = check_present(apply, terms->responsible);
+    if (lapse_is_ok(result) && named && !can_answer(apply->store, terms->responsible))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "%.*s would be responsible for this, but is not known here or has no role; have them log in, "
+                          "or ask an operator for a role for them",
+                          SHOWN(terms->responsible));
+    return result;
+}
+
+bool responsible_for_any(const struct store *store, struct slice person)
+{
+    const struct requester *entry = requesters_find(store, person);
+    return entry != NULL && entry->answers_for > 0;
+}
