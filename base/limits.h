@@ -684,6 +684,28 @@
 #define LIMIT_MCP_IDLE_MS 75000u
 #define LIMIT_MCP_SESSION_IDLE_MS (60u * 60 * 1000)
 
+/* Tasks (0067) that are kept, and their agents and helpers. Past half of the tasks, only a requester who has few begins
+ * another one, so that nobody takes the room of all others. */
+#define LIMIT_TASKS 32768u
+#define LIMIT_TASK_MEMBERS 131072u
+#define LIMIT_TASKS_FEW 8u
+/* The tasks that one name carries: each request of theirs looks at all of them. */
+#define LIMIT_TASKS_CARRIED 256u
+#define LIMIT_TASK_HELPERS 256u
+/* Live grants and open requests of one task: one command ends them all. */
+#define LIMIT_TASK_GRANTS LIMIT_BULK_REVOCATION_AT_ONCE
+/* The refusals that a task keeps; past that it holds every request. And those that it writes into the log. */
+#define LIMIT_TASK_REFUSALS 8u
+#define LIMIT_TASK_REFUSALS_RECORDED 100u
+#define LIMIT_TASK_TEXT 256
+#define LIMIT_TASK_HELD_REASON 320
+#define LIMIT_TASK_PAUSE_MS_DEFAULT (3600 * 1000LL)
+#define LIMIT_TASK_PAUSE_MS_MAX (24 * 3600 * 1000LL)
+/* An ended task can be looked at for so long, or for its pause. */
+#define LIMIT_TASK_KEPT_MS (3600 * 1000LL)
+/* The purposes that one resource may have; with more it may serve any. */
+#define LIMIT_PURPOSES 8u
+
 /* lapse probe: doors, each with a thread; further ways of each that must never open; headers of a request. */
 #define LIMIT_PROBE_DOORS 64u
 #define LIMIT_PROBE_WAYS 8u

@@ -5,7 +5,7 @@ store_lib = static_library('lapse-store',
   files(
     'state/barriers.c', 'state/digest.c', 'state/extra_approvals.c', 'state/index.c', 'state/keys.c',
     'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c', 'state/requesters.c', 'state/roles.c',
-    'state/sessions.c', 'state/slots.c', 'state/timers.c'),
+    'state/sessions.c', 'state/slots.c', 'state/task_grants.c', 'state/timers.c'),
   files(
     'governance/accounts.c', 'governance/accounts_index.c', 'governance/campaigns.c', 'governance/certificates.c', 'governance/cluster.c', 'governance/cluster_time.c', 'governance/domains.c', 'governance/doors.c', 'governance/eligibility.c', 'governance/eligibility_index.c', 'governance/epochs.c', 'governance/extensions.c', 'governance/feature_level.c', 'governance/governance.c',
     'governance/leavers.c', 'governance/scim_resources.c', 'governance/scim_senders.c'),
@@ -14,6 +14,8 @@ store_lib = static_library('lapse-store',
     'governance/reviews.c', 'governance/role_grants.c', 'governance/role_terms.c', 'governance/rules.c', 'governance/standing.c', 'governance/tokens.c', 'governance/transition.c'),
   files(
     'governance/basis.c', 'governance/holds.c', 'governance/lifecycle.c', 'governance/movers.c', 'governance/responsible.c'),
+  files(
+    'governance/task_requests.c', 'governance/tasks.c'),
   files(
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/bulk_revocation_match.c',
     'enforcement/bulk_revocation_walk.c', 'enforcement/bulk_revocations.c', 'enforcement/point_owners.c',

@@ -87,7 +87,10 @@ enum store_event_type {
     STORE_EVENT_NOT_DISABLED = 62,
     STORE_EVENT_ENABLED = 63,
     STORE_EVENT_RETIRED = 64,
-    STORE_EVENT_LAST = STORE_EVENT_RETIRED
+    STORE_EVENT_TASK_BEGAN = 65,
+    STORE_EVENT_TASK_REFUSED = 66,
+    STORE_EVENT_TASK_ENDED = 67,
+    STORE_EVENT_LAST = STORE_EVENT_TASK_ENDED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -119,7 +122,8 @@ struct store_event {
     const struct chain_head *head; /* of the audit chain right after it */
 };
 
-/* A command's outcome, for its caller. A refused command has a code, a message and no events. A repeated request_key
+/* A command's outcome, for its caller. A refused command has a code, a message and no events, but for a
+ * request whose task records the refusal. A repeated request_key
  * gets the first outcome (code, grant, revision) again, `repeated` set, and no events; the same key with different
  * content is refused with ALREADY_EXISTS. Only what took effect is remembered: a refused command may be sent again and
  * then succeed. */
@@ -228,6 +232,8 @@ uint32_t store_object_from(const struct store *store, enum object_kind kind, str
 const char *store_leaver_state(const struct store *store, struct slice principal, int64_t now_ms);
 /* How many have a name that begins with `start`, which ends with a blank. */
 uint32_t store_objects_count(const struct store *store, enum object_kind kind, struct slice start);
+/* Whether a principal is the agent, a helper, the requester or the responsible person of a task (an OBJECT_TASK). */
+bool store_task_concerns(const struct store *store, const struct object *task, struct slice principal);
 /* Whether a lock denies the query. */
 bool store_locked(const struct store *store, const struct grant_query *query, int64_t now_ms);
 

@@ -185,6 +185,9 @@ struct lapse_request_args {
     /* The person who answers for a workload's grant, where neither its task nor the login names one. The rule must list
      * them. */
     const char *responsible;
+    /* In this task, of which the caller is the agent, a helper or the requester. NULL: in the task of `parent`, else in
+     * the caller's oldest one, if there is one. */
+    const char *task_id;
 };
 
 struct lapse_decision_args {
@@ -288,6 +291,7 @@ struct lapse_filter {
     const char *label;       /* "key=value" */
     const char *person;      /* subject, requester or responsible person */
     const char *responsible;
+    const char *task_id;
 };
 
 struct lapse_revoke_matching_args {

@@ -435,6 +435,25 @@ lapse_result lapse_list_holds_async(struct lapse_client *client, const struct la
                                     uint32_t timeout_ms, lapse_list_holds_cb callback, void *arg,
                                     struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
 
+struct lapse_task_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_task *tasks;
+    size_t n_tasks;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_task_list_free(struct lapse_task_list *result);
+typedef void (*lapse_list_tasks_cb)(void *arg, const struct lapse_task_list *result, const struct lapse_error *error);
+/* The oldest first; with an id as the prefix: that one. Operators, auditors and approvers see all, everybody else their
+ * own. lapse_revoke() and lapse_complete() with a task's id end the task. */
+lapse_result lapse_list_tasks(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                              uint32_t timeout_ms, struct lapse_task_list *result,
+                              struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_tasks_async(struct lapse_client *client, const struct lapse_list_objects_args *args,
+                                    uint32_t timeout_ms, lapse_list_tasks_cb callback, void *arg,
+                                    struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
 struct lapse_held_person_list {
     uint64_t epoch;
     uint64_t revision;

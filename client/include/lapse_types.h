@@ -135,11 +135,14 @@ struct lapse_grant {
      * The count stops at UINT32_MAX. */
     uint32_t times_used;
     int64_t first_use_ms, last_use_ms;
-    const char *through; /* the door that has requested it in its requester's name; "": none did */
+    const char *through;     /* the door that has requested it in its requester's name; "": none did */
     const char *responsible; /* the person who answers for it; "": nobody */
     enum lapse_responsible_by responsible_by;
     const char *const *claims; /* what the requester's login said: "NAME=VALUE" */
     size_t n_claims;
+    const char *task_id;     /* the task that the cluster has put it in; "": none */
+    bool task_root;          /* who revokes or completes it ends that task */
+    const char *held_reason; /* why its task holds it for an approver */
 };
 
 /* What an enforcement point ends of that which it had let in, when access ends. The cluster counts on it: a revocation
@@ -270,6 +273,7 @@ struct lapse_sweep {
     const char *binding, *label, *person;
     const char *hold; /* instead of a filter: the hold that an operator has confirmed */
     const char *responsible;
+    const char *task_id;
 };
 
 struct lapse_role_binding {
@@ -301,6 +305,13 @@ struct lapse_policy_limits {
     uint32_t concurrent, requests, resources;
     int64_t window_ms, cool_down_ms;
     bool hold;
+};
+
+/* What all grants of a task may have together. */
+struct lapse_task_budget {
+    int64_t time_ms; /* 0: there is no budget */
+    uint32_t uses, helpers, requests;
+    int64_t pause_ms;
 };
 
 enum lapse_token_rule { LAPSE_TOKEN_ALLOWED = 0, LAPSE_TOKEN_FORBIDDEN = 1, LAPSE_TOKEN_BOUND = 2 };
@@ -341,6 +352,9 @@ struct lapse_policy_rule {
     size_t n_responsible;
     const char *const *claims; /* what the requester's login must have said: "NAME=VALUE" */
     size_t n_claims;
+    struct lapse_task_budget budget; /* a request outside any task begins one with this */
+    bool in_task;                    /* only for requests within a task */
+    const char *purpose;
 };
 
 struct lapse_policy {
@@ -356,6 +370,39 @@ struct lapse_policy {
     int64_t applied_ms;
     uint64_t revision;
     const char *removed; /* why; in the event of its removal only */
+};
+
+enum lapse_task_state {
+    LAPSE_TASK_ACTIVE = 1,
+    LAPSE_TASK_EXPIRED = 2,
+    LAPSE_TASK_REVOKED = 3,
+    LAPSE_TASK_COMPLETED = 4
+};
+
+struct lapse_task_refusal {
+    const char *subject, *resource;
+    const char *by; /* who denied or revoked it; "": a policy or a lock refused it */
+    const char *reason;
+    int64_t time_ms;
+    const char *grant_id;
+};
+
+/* Grants that have one budget and end together. */
+struct lapse_task {
+    const char *id; /* that of its first grant */
+    enum lapse_task_state state;
+    const char *agent, *requester, *responsible, *description, *policy, *rule;
+    struct lapse_task_budget budget;
+    uint32_t uses, helpers, requests; /* what is spent */
+    int64_t began_ms, started_ms, deadline_ms;
+    const char *scope;                         /* covers the resources of all its grants */
+    const char *held_reason;                   /* why all its requests are held; "": they aren't */
+    const struct lapse_task_refusal *refusals; /* the last ones, the newest last */
+    size_t n_refusals;
+    uint32_t refused;
+    int64_t ended_ms;
+    const char *ended_by, *reason;
+    uint64_t barrier_id; /* of the revocation that ended its grants; 0: there was none */
 };
 
 enum lapse_lock_kind { LAPSE_LOCK_SUBJECT = 1, LAPSE_LOCK_RESOURCE = 2, LAPSE_LOCK_POINT = 3, LAPSE_LOCK_LOGIN = 4 };
@@ -742,7 +789,10 @@ enum lapse_event_type {
     LAPSE_EVENT_DISABLED = 61,
     LAPSE_EVENT_NOT_DISABLED = 62,
     LAPSE_EVENT_ENABLED = 63,
-    LAPSE_EVENT_RETIRED = 64
+    LAPSE_EVENT_RETIRED = 64,
+    LAPSE_EVENT_TASK_BEGAN = 65,
+    LAPSE_EVENT_TASK_REFUSED = 66, /* the last one of the task's refusals */
+    LAPSE_EVENT_TASK_ENDED = 67
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -789,6 +839,7 @@ struct lapse_event {
     struct lapse_scim_sender scim_sender;
     struct lapse_scim_resource scim_resource;
     struct lapse_leaver leaver;
+    struct lapse_task task;
 };
 
 #ifdef __cplusplus

@@ -46,6 +46,13 @@ static const struct yaml_key limit_keys[] = {
     {"cool_down", "cool_down_ms", YAML_DURATION, RULE(limits.cool_down_ms)},
     {"excess", "hold", YAML_CHOICE_FLAG, RULE(limits.hold), "refuse hold"},
     END};
+static const struct yaml_key budget_keys[] = {
+    {"time", "budget_time", YAML_DURATION, RULE(budget.time_ms)},
+    {"uses", "budget_uses", YAML_NUMBER, RULE(budget.uses)},
+    {"helpers", "budget_helpers", YAML_NUMBER, RULE(budget.helpers)},
+    {"requests", "budget_requests", YAML_NUMBER, RULE(budget.requests)},
+    {"pause", "budget_pause", YAML_DURATION, RULE(budget.pause_ms)},
+    END};
 static const struct yaml_key delegation_keys[] = {
     {"depth", "delegation_depth", YAML_NUMBER, RULE(delegation_depth)},
     {"to", "delegates", YAML_TEXTS, RULE(delegates)},
@@ -85,6 +92,9 @@ const struct yaml_key policy_rule_keys[] = {
     {"review", NULL, YAML_KEYS, .keys = review_keys},
     {"token", NULL, YAML_CHOICE, RULE(token), "allowed forbidden bound"},
     {"outlives_basis", NULL, YAML_FLAG, RULE(outlives_basis)},
+    {"budget", NULL, YAML_KEYS, .keys = budget_keys},
+    {"in_task", NULL, YAML_FLAG, RULE(in_task)},
+    {"purpose", NULL, YAML_TEXT, RULE(purpose)},
     END};
 
 const struct yaml_key policy_keys[] = {

@@ -375,6 +375,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Lifecycle/ListHeld", CORE_OBJECTS, prepare_list, .list = OBJECT_HELD),
     UNARY_METHOD("/lapse.v1.Lifecycle/Confirm", CORE_CHANGE, prepare_confirm_hold),
     UNARY_METHOD("/lapse.v1.Lifecycle/Dismiss", CORE_CHANGE, prepare_remove, .command = COMMAND_DISMISS_HOLD),
+    UNARY_METHOD("/lapse.v1.Tasks/List", CORE_OBJECTS, prepare_list, .list = OBJECT_TASK),
     UNARY_METHOD("/lapse.v1.Logins/List", CORE_OBJECTS, prepare_list, .list = OBJECT_LOGIN),
     UNARY_METHOD("/lapse.v1.Logins/LogOut", CORE_CHANGE, prepare_log_out),
     UNARY_METHOD("/lapse.v1.Logins/PutIssuer", CORE_CHANGE, prepare_put_issuer),

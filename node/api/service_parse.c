@@ -166,6 +166,7 @@ lapse_result parse_filter(struct core_call *call, const lapse_v1_Filter *message
         .ticket = keep(call, filter.ticket),
         .policy = keep(call, filter.policy),
         .parent = filter.parent,
+        .task_id = filter.task_id,
         .states = filter.states,
         .policy_version = filter.policy_version,
         .binding = keep(call, filter.binding),

@@ -103,11 +103,11 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
     const lapse_v1_Filter *scope = &message->scope;
     uint32_t progress = message->progress_ms == 0 ? PROGRESS_MS_DEFAULT : message->progress_ms;
     if (scope->approver[0] != '\0' || scope->ticket[0] != '\0' || scope->policy[0] != '\0' ||
-        scope->policy_version != 0 || scope->binding[0] != '\0' || scope->label[0] != '\0')
+        scope->policy_version != 0 || scope->binding[0] != '\0' || scope->label[0] != '\0' || scope->task_id[0] != '\0')
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "scope: a watch can be limited by subject, resource, requester, person, responsible, parent and states, "
-            "not by approver, ticket, policy, binding or label");
+            "not by approver, ticket, policy, binding, label or task");
     if (progress < PROGRESS_MS_MIN || progress > PROGRESS_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u: from %d to %d", progress, PROGRESS_MS_MIN,
                           PROGRESS_MS_MAX);

@@ -12,7 +12,7 @@
 /* Returns the roles that may see all objects of a kind. */
 static uint32_t readers_of(enum object_kind kind)
 {
-    bool for_approvers = kind == OBJECT_POLICY || kind == OBJECT_REVIEW;
+    bool for_approvers = kind == OBJECT_POLICY || kind == OBJECT_REVIEW || kind == OBJECT_TASK;
     return ROLE_OPERATOR | ROLE_AUDITOR | (for_approvers ? (uint32_t)ROLE_APPROVER : 0);
 }
 
@@ -67,6 +67,9 @@ static lapse_result add_object(struct core_call *call, const struct object *obje
     struct login login;
     if (call->scan.kind == OBJECT_POLICY && !sees_all(call))
         return add_own_rules(call, object->value);
+    if (call->scan.kind == OBJECT_TASK && !sees_all(call) &&
+        !store_task_concerns(core_call_store(call), object, slice_str(call->principal)))
+        return lapse_ok();
     if (call->scan.kind == OBJECT_LOGIN) {
         CHECK(lapse_is_ok(login_decode(object->value, true, &login, NULL)));
         if (!store_login_lives(core_call_store(call), login.subject, login.key))
@@ -123,7 +126,7 @@ void core_objects_list(struct core_call *call)
 {
     struct position position = core_call_position(call);
     struct slice last = {0};
-    if (!sees_all(call) && call->scan.kind != OBJECT_POLICY && !list_own(call)) {
+    if (!sees_all(call) && call->scan.kind != OBJECT_POLICY && call->scan.kind != OBJECT_TASK && !list_own(call)) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list these: ask for the role");
         return;
     }

@@ -52,6 +52,8 @@ lapse_result proto_filter_borrow(const lapse_v1_Filter *message, struct store_fi
         .responsible = slice_str(message->responsible),
     };
     lapse_result result = borrow_id(message->parent, "parent", &found.parent, error);
+    if (lapse_is_ok(result))
+        result = borrow_id(message->task_id, "task_id", &found.task_id, error);
     if (!lapse_is_ok(result))
         return result;
     for (pb_size_t i = 0; i < message->states_count; i++) {
@@ -90,10 +92,12 @@ static void borrow_actions(const lapse_v1_RequestRequest *message, struct grant 
 lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct command *command,
                                   struct lapse_error *error)
 {
-    struct grant_id parent, extends;
+    struct grant_id parent, extends, task_id;
     lapse_result result = borrow_id(message->parent, "parent", &parent, error);
     if (lapse_is_ok(result))
         result = borrow_id(message->extends, "extends", &extends, error);
+    if (lapse_is_ok(result))
+        result = borrow_id(message->task_id, "task_id", &task_id, error);
     if (!lapse_is_ok(result))
         return result;
     memset(command, 0, sizeof *command);
@@ -101,6 +105,7 @@ lapse_result proto_request_borrow(const lapse_v1_RequestRequest *message, struct
     struct grant *terms = &command->terms;
     terms->parent = parent;
     terms->extends = extends;
+    terms->task_id = task_id;
     terms->subject = slice_str(message->subject);
     terms->resource = slice_str(message->resource);
     terms->justification = slice_str(message->justification);

@@ -94,6 +94,7 @@ struct request_key {
 struct store_filter {
     struct slice subject, resource /* covered by or equal */, requester, approver, ticket, policy;
     struct grant_id parent;
+    struct grant_id task_id;
     uint32_t states;         /* bit set of 1 << grant_state; 0: all */
     uint64_t policy_version; /* with `policy`; 0: any */
     struct slice binding;    /* the SPIFFE ID that it is bound to */

@@ -104,6 +104,12 @@ void event_write_role_term(struct wire_writer *out, uint32_t number, const struc
         wire_put_bytes(out, number, event->object->value);
 }
 
+void event_write_task(struct wire_writer *out, uint32_t number, const struct event_message *event)
+{
+    if (event->object != NULL && event->object->kind == OBJECT_TASK)
+        wire_put_bytes(out, number, event->object->value);
+}
+
 void event_write_receipts(struct wire_writer *out, uint32_t number, const struct event_message *event)
 {
     (void)number;

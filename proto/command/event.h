@@ -56,6 +56,7 @@ void event_write_cluster_time(struct wire_writer *out, uint32_t number, const st
 void event_write_lifecycle(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_later_object(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_role_term(struct wire_writer *out, uint32_t number, const struct event_message *event);
+void event_write_task(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_receipts(struct wire_writer *out, uint32_t number, const struct event_message *event);
 
 #endif

@@ -49,7 +49,7 @@ lapse_result filter_validate(const struct store_filter *filter, struct lapse_err
     size_t texts = filter->subject.len + filter->resource.len + filter->requester.len + filter->approver.len +
                    filter->ticket.len + filter->policy.len + filter->binding.len + filter->label.len +
                    filter->person.len + filter->responsible.len;
-    if (texts == 0 && grant_id_is_zero(filter->parent))
+    if (texts == 0 && grant_id_is_zero(filter->parent) && grant_id_is_zero(filter->task_id))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the filter takes every grant; give subject, resource, requester, approver, ticket, policy, "
                           "binding, label, person, responsible or parent (resource \"*\" if you mean all)");
@@ -69,6 +69,8 @@ uint64_t filter_hash(uint64_t hash, const struct store_filter *filter)
     hash = hash_chain(hash, numbers, sizeof numbers);
     for (size_t i = 0; i < ARRAY_LEN(texts); i++)
         hash = hash_chain_text(hash, texts[i]);
+    if (!grant_id_is_zero(filter->task_id))
+        hash = hash_chain(hash, filter->task_id.bytes, sizeof filter->task_id.bytes);
     /* Filters without it hash as they did before it existed. */
     return filter->responsible.len == 0 ? hash : hash_chain_text(hash, filter->responsible);
 }

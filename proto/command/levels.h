@@ -39,6 +39,8 @@
 #define LEVEL_POWER 4u
 /* Calls to servers, and their verdicts (0065). */
 #define LEVEL_CALLS 4u
+/* Tasks and their budgets (0067). */
+#define LEVEL_TASKS 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"
@@ -58,6 +60,7 @@ enum level_part {
     LEVEL_APPROVAL_STEP,
     LEVEL_TEXT_RULE,
     LEVEL_POLICY_LIMITS,
+    LEVEL_TASK_BUDGET,
     LEVEL_LOCK,
     LEVEL_ELIGIBILITY,
     LEVEL_CAMPAIGN,

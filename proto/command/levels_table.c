@@ -12,17 +12,18 @@
     /*  what                 in the schemas               1   2   3   4 */                                             \
     ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 59)                                                                      \
     ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 33)                                                           \
-    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 42)                                                   \
+    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 45)                                                   \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2, 2, 2, 2)                                                                     \
-    ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 13)                                                             \
+    ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 14)                                                             \
     ROW(LEVEL_RECEIPTS, DISK_RECEIPTS_HIGHEST, 1, 1, 1, 1)                                                             \
     ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 5, 5, 5, 5)                                                               \
     ROW(LEVEL_POLICY, FIELD_POLICY_HIGHEST, 11, 11, 11, 11)                                                            \
-    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 31)                                                  \
+    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 34)                                                  \
     ROW(LEVEL_APPROVAL_STEP, FIELD_APPROVAL_STEP_HIGHEST, 2, 2, 2, 2)                                                  \
     ROW(LEVEL_TEXT_RULE, FIELD_TEXT_RULE_HIGHEST, 3, 3, 3, 3)                                                          \
     ROW(LEVEL_POLICY_LIMITS, FIELD_POLICY_LIMITS_HIGHEST, 6, 6, 6, 6)                                                  \
+    ROW(LEVEL_TASK_BUDGET, FIELD_TASK_BUDGET_HIGHEST, 0, 0, 0, 5)                                                      \
     ROW(LEVEL_LOCK, FIELD_LOCK_HIGHEST, 10, 11, 11, 11)                                                                \
     ROW(LEVEL_ELIGIBILITY, FIELD_ELIGIBILITY_HIGHEST, 14, 14, 14, 14)                                                  \
     ROW(LEVEL_CAMPAIGN, FIELD_CAMPAIGN_HIGHEST, 10, 10, 10, 10)                                                        \

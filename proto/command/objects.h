@@ -36,6 +36,9 @@ enum object_kind {
     OBJECT_SCIM_MEMBER = 22, /* only a name, as the next: proto/policy/scim.h */
     OBJECT_SCIM_KEY = 23,
     OBJECT_LEAVER = 24,
+    OBJECT_TASK = 25,
+    OBJECT_TASK_MEMBER = 26,  /* only a name, "TASK PRINCIPAL": the agent or a helper */
+    OBJECT_TASK_CARRIED = 27, /* the same as "PRINCIPAL TASK"; and " REQUESTER TASK" */
     OBJECT_KINDS
 };
 

@@ -117,9 +117,9 @@ struct grant {
     struct slice ticket;
     struct slice task;
     struct slice requester;
-    struct slice through; /* the door that has requested it in the requester's name; empty: none did */
-    struct slice responsible;               /* the person who answers for it; empty: nobody */
-    uint32_t responsible_by;                /* enum responsible_by */
+    struct slice through;     /* the door that has requested it in the requester's name; empty: none did */
+    struct slice responsible; /* the person who answers for it; empty: nobody */
+    uint32_t responsible_by;  /* enum responsible_by */
     struct slice claims[LIMIT_KEPT_CLAIMS]; /* of the requester's login: "NAME=VALUE" */
     uint32_t n_claims;
     struct grant_approval approvals[LIMIT_APPROVALS];
@@ -143,6 +143,9 @@ struct grant {
     int64_t login_within_ms;   /* the greatest age of an approver's login; 0: any */
     struct slice login_by;     /* the accepted ways to log in, one space between each; empty: any */
     struct grant_basis basis;
+    struct grant_id task_id;  /* zero: none. The cluster decides it, unlike the text `task` (0067) */
+    bool task_root;           /* it began that task, or extends the grant that did */
+    struct slice held_reason; /* why its task holds it */
     /* The grant that this one extends (zero: none), and when the first grant of that series began. */
     struct grant_id extends;
     int64_t access_began_ms;

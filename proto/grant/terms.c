@@ -36,6 +36,8 @@ uint64_t terms_hash(uint64_t hash, const struct grant *terms)
     /* Terms that extend nothing hash as they did before extensions existed. */
     if (!grant_id_is_zero(terms->extends))
         hash = hash_chain(hash, terms->extends.bytes, sizeof terms->extends.bytes);
+    if (!grant_id_is_zero(terms->task_id))
+        hash = hash_chain(hash_chain_text(hash, slice_str("task")), terms->task_id.bytes, sizeof terms->task_id.bytes);
     /* Texts that were added after ticket and task don't change the hash when they are missing. */
     for (uint64_t i = 2; i < ARRAY_LEN(added); i++)
         if (added[i].len > 0)

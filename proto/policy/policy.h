@@ -4,6 +4,7 @@
 #define LAPSE_PROTO_POLICY_POLICY_H
 
 #include "proto/policy/login.h"
+#include "proto/policy/task.h"
 
 /* Members as in lapse.v1.PolicyRule, TextRule and PolicyLimits, where they are explained. Lists are arrays. */
 struct policy_patterns {
@@ -48,6 +49,9 @@ struct policy_rule {
     int64_t login_within_ms;
     struct policy_patterns login_by;
     bool outlives_basis;
+    struct task_budget budget;
+    bool in_task;
+    struct slice purpose;
     struct policy_patterns responsible, claims;
     enum token_rule token;
     struct slice description;
@@ -186,6 +190,10 @@ lapse_result policy_confirm(const struct policy *const *policies, uint32_t n, co
  * `approvals`, a rule other than the grant's own counts only if it asks for no other approvals than the grant's did. */
 bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                   const struct policy_lookups *lookups, bool approvals);
+
+/* Whether the rules say that two resources (paths or subtrees) serve different purposes: a rule with a purpose covers
+ * each, and no purpose has rules that overlap both. False where they say nothing. */
+bool policy_purposes_differ(const struct policy *const *policies, uint32_t n, struct slice a, struct slice b);
 
 /* Whether this policy would still allow an existing grant: who, what, its total duration, and the required texts and
  * bindings, but not limits and eligibility. For end_disallowed and `lapse policy diff`. `level`: the feature level;

@@ -273,6 +273,28 @@ static lapse_result check_limits(struct site *site, const struct policy_limits *
     return result;
 }
 
+static bool has_budget(const struct policy_rule *rule)
+{
+    const struct task_budget *budget = &rule->budget;
+    return budget->time_ms != 0 || budget->uses > 0 || budget->helpers > 0 || budget->requests > 0 ||
+           budget->pause_ms != 0;
+}
+
+static lapse_result check_budget(struct site *site, const struct policy_rule *rule)
+{
+    if (has_budget(rule) && rule->budget.time_ms == 0)
+        return REFUSE(site, "budget", -1, "each task has an end; set time");
+    if (has_budget(rule) && rule->in_task)
+        return REFUSE(site, "in_task", -1, "contradicts budget, by which a request begins a task; leave one out");
+    lapse_result result = check_ms(site, "budget_time", rule->budget.time_ms, LIMIT_DURATION_MS_MAX);
+    if (lapse_is_ok(result))
+        result = check_count(site, "budget_uses", rule->budget.uses, LIMIT_USES_MAX);
+    if (lapse_is_ok(result))
+        result = check_count(site, "budget_helpers", rule->budget.helpers, LIMIT_TASK_HELPERS);
+    return lapse_is_ok(result) ? check_ms(site, "budget_pause", rule->budget.pause_ms, LIMIT_TASK_PAUSE_MS_MAX)
+                               : result;
+}
+
 static lapse_result check_break_glass(struct site *site, const struct policy_rule *rule)
 {
     if (!rule->break_glass && rule->review_within_ms != 0)
@@ -315,6 +337,8 @@ static const char *beyond_deny(const struct policy_rule *rule)
         {rule->login_within_ms != 0, "login_within_ms"},
         {rule->login_by.n > 0, "login_by"},
         {rule->outlives_basis, "outlives_basis"},
+        {has_budget(rule), "budget"},
+        {rule->in_task, "in_task"},
         {rule->responsible.n > 0, "responsible"},
         {rule->claims.n > 0, "claims"},
         {rule->token != TOKEN_RULE_ALLOWED, "token"},
@@ -386,6 +410,10 @@ static lapse_result check_rule(struct site *site, const struct policy_rule *rule
         result = check_approval(site, rule);
     if (lapse_is_ok(result))
         result = check_break_glass(site, rule);
+    if (lapse_is_ok(result))
+        result = check_budget(site, rule);
+    if (lapse_is_ok(result) && rule->purpose.len > 0)
+        result = explain(site, object_name_validate(rule->purpose, "purpose", error_at(site, "purpose", -1)));
     return result;
 }
 

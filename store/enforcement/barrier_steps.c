@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/governance/tasks.h"
 #include "store/governance/transition.h"
 
 static struct store_digest digest_of_barrier(const struct store *store, uint32_t item)
@@ -503,6 +504,9 @@ static bool is_at_or_below(const struct store *store, uint32_t slot, struct gran
  * with it. */
 bool store_barrier_of(const struct store *store, struct grant_id grant, struct barrier *barrier)
 {
+    struct task task;
+    if (tasks_find(store, grant, &task) && task.barrier_id != 0)
+        return store_barrier_get(store, task.barrier_id, barrier);
     uint32_t slot = slot_find(store, grant);
     if (slot == 0 || !grant_state_is_ended((enum grant_state)store_record(store, slot)->state))
         return false;

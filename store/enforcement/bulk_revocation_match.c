@@ -31,6 +31,13 @@ static bool is_child_of(const struct store *store, uint32_t slot, struct grant_i
     return above != 0 && grant_id_compare(store_record(store, above)->id, parent) == 0;
 }
 
+static bool is_of_task(const struct store *store, uint32_t slot, struct grant_id task)
+{
+    struct grant terms;
+    slot_read_shared(store, slot, &terms);
+    return grant_id_compare(terms.task_id, task) == 0;
+}
+
 static bool covers(const struct store *store, string_id pattern, string_id resource)
 {
     return pattern == 0 || pattern == resource ||
@@ -100,6 +107,8 @@ bool bulk_revocation_takes(const struct store *store, const struct bulk_revocati
         !is_responsible(store, bulk_revocation->responsible, slot))
         return false;
     if (!grant_id_is_zero(bulk_revocation->parent) && !is_child_of(store, slot, bulk_revocation->parent))
+        return false;
+    if (!grant_id_is_zero(bulk_revocation->task_id) && !is_of_task(store, slot, bulk_revocation->task_id))
         return false;
     return terms_match(store, bulk_revocation, slot) &&
            (!bulk_revocation->disallowed || policies_disallow(store, slot));

@@ -79,6 +79,8 @@ static bool has_few_children(const struct store *store, struct grant_id parent)
 bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter, bool disallowed)
 {
     uint32_t way, count, most = disallowed ? LIMIT_BULK_REVOCATION_JUDGED : LIMIT_BULK_REVOCATION_AT_ONCE;
+    if (!grant_id_is_zero(filter->task_id))
+        return true;
     if (!grant_id_is_zero(filter->parent))
         return has_few_children(store, filter->parent);
     return shortest_list(store, filter, &way, &count) && count <= most;
@@ -199,6 +201,17 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
     return is_past_end(store, entry, walk->next);
 }
 
+/* A task has so few live grants that one slice takes all. */
+static void slice_task(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
+{
+    uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(apply->store, entry->task_id, slots);
+    apply->barrier.id = entry->id;
+    for (uint32_t i = 0; i < n; i++)
+        if (is_due(apply->store, entry, slots[i], apply->now_ms))
+            end_one(apply, entry, slots[i], budget);
+    apply->barrier.id = 0;
+}
+
 /* Collecting */
 
 static int compare_matches(const void *a, const void *b)
@@ -269,6 +282,10 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
 {
     struct budget budget = {.grants = count, .below = count};
     bool done = false;
+    if (!grant_id_is_zero(entry->task_id)) {
+        slice_task(apply, entry, &budget);
+        return true;
+    }
     CHECK(entry->way != BULK_REVOCATION_WAITS);
     if (entry->way == BULK_REVOCATION_COLLECTS) {
         /* The number of slices was fixed at the beginning: the last one takes the grants that have come since, too. */

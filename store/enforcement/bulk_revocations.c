@@ -37,6 +37,7 @@ void bulk_revocation_show(const struct store *store, const struct bulk_revocatio
                    .ticket = store_string(store, entry->ticket),
                    .policy = store_string(store, entry->policy),
                    .parent = entry->parent,
+                   .task_id = entry->task_id,
                    .states = entry->states,
                    .policy_version = entry->policy_version,
                    .binding = store_string(store, entry->binding),
@@ -72,6 +73,7 @@ static struct bulk_revocation_entry *add_entry(struct store *store, const struct
         .by = strings_intern(strings, bulk_revocation->by),
         .reason = strings_intern(strings, bulk_revocation->reason),
         .parent = filter->parent,
+        .task_id = filter->task_id,
         .states = filter->states,
         .policy_version = filter->policy_version,
         .grants = bulk_revocation->grants,
@@ -211,6 +213,11 @@ void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revoc
     begin(apply, asked, false, 1);
 }
 
+void bulk_revocations_begin_since(struct apply *apply, const struct bulk_revocation *asked, int64_t since_ms)
+{
+    begin(apply, asked, false, (uint64_t)since_ms);
+}
+
 lapse_result bulk_revocations_apply(struct apply *apply)
 {
     const struct command *command = apply->command;
@@ -302,6 +309,7 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
         !lapse_is_ok(filter_validate(&bulk_revocation.filter, NULL)) ||
         !lapse_is_ok(principal_validate(bulk_revocation.by, "by", NULL)) ||
         !lapse_is_ok(text_validate(bulk_revocation.reason, LIMIT_REASON, "reason", NULL)) ||
+        !grant_id_is_zero(bulk_revocation.filter.task_id) || /* that is done in one command */
         (bulk_revocation.disallowed && bulk_revocation.filter.policy.len == 0))
         return "bad sweep";
     if (bulk_revocations->n == LIMIT_BULK_REVOCATIONS)

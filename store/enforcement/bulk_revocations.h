@@ -37,6 +37,8 @@ lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_
 void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *bulk_revocation, bool disallowed);
 /* Likewise, but its barrier names each point that has gone with open sessions, as a lock's does, whatever it revokes. */
 void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *bulk_revocation);
+/* Likewise, for each point that has gone since then; 0: since the grants that it revokes began. */
+void bulk_revocations_begin_since(struct apply *apply, const struct bulk_revocation *bulk_revocation, int64_t since_ms);
 /* Whether one with BULK_REVOCATION_DISALLOWED is at work for that policy. */
 bool bulk_revocations_disallow(const struct store *store, struct slice policy);
 /* One slice of the bulk revocation at work, of about `count` grants. */

@@ -16,6 +16,7 @@
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
+#include "store/governance/tasks.h"
 
 static const struct object *object_of(const struct store *store)
 {
@@ -136,6 +137,7 @@ static lapse_result begin(struct apply *apply)
         const struct bulk_revocation all = {
             .filter = {.resource = slice_str("*")}, .by = slice_str(RESTORE_PRINCIPAL), .reason = apply->command->text};
         bulk_revocations_begin(apply, &all, false);
+        tasks_stop_all(apply, all.by, all.reason);
     }
     return lapse_ok();
 }

@@ -1,8 +1,10 @@
 #include "store/governance/governance.h"
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "store/governance/leavers.h"
 #include "store/governance/power.h"
+#include "store/governance/tasks.h"
 
 static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_POLICY] = &policy_module,
@@ -29,6 +31,9 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_STANDING_SCAN] = &standing_scan_module,
     [OBJECT_STANDING_FINDING] = &standing_finding_module,
     [OBJECT_ROLE_TERM] = &role_term_module,
+    [OBJECT_TASK] = &task_module,
+    [OBJECT_TASK_MEMBER] = &task_member_module,
+    [OBJECT_TASK_CARRIED] = &task_member_module,
 };
 
 /* Which module checks a command's form, and which carries it out. The caller's permission is checked here,
@@ -152,7 +157,11 @@ uint32_t governance_advance(struct apply *apply, uint32_t count)
     const struct object *object;
     for (; count > 0 && (object = object_next_due(objects)) != NULL && object->due_ms <= apply->now_ms; count--) {
         CHECK(modules[object->kind]->due != NULL);
+        const bool is_task = object->kind == OBJECT_TASK;
+        const uint32_t before = apply->outcome->n_events;
         modules[object->kind]->due(apply, object);
+        if (is_task) /* its end takes its grants along */
+            count -= (uint32_t)min_i64(count - 1, apply->outcome->n_events - before);
     }
     return count;
 }

@@ -24,6 +24,7 @@
  *   movers.c        ends the grants that have lost their basis
  *   standing.c      what people have at databases without Lapse
  *   role_grants.c, role_terms.c   power over Lapse itself, for hours or with a term: see power.h
+ *   tasks.c, task_requests.c      grants that have one budget and end together: see tasks.h
  *   certificates.c  when the certificates end that operators keep offline
  *   feature_level.c what the log may hold: a number in the store
  *
@@ -88,6 +89,8 @@ lapse_result policies_confirm(struct apply *apply, const struct grant *grant) LA
 bool policies_disallow(const struct store *store, uint32_t slot);
 /* Whether a rule lets somebody request this role (one of POWER_ROLES). */
 bool policies_offer_role(const struct store *store, uint32_t role);
+/* policy_purposes_differ() over all policies. */
+bool policies_purposes_differ(const struct store *store, struct slice a, struct slice b);
 /* The resources that rules name. */
 void policies_each_resource(const struct store *store, store_name_cb visit, void *arg);
 /* The patterns of people and workloads that rules name. */

@@ -113,6 +113,12 @@ bool policies_offer_role(const struct store *store, uint32_t role)
     return false;
 }
 
+bool policies_purposes_differ(const struct store *store, struct slice a, struct slice b)
+{
+    const struct policy_index *index = store->policies;
+    return index != NULL && policy_purposes_differ((const struct policy *const *)index->policies, index->n, a, b);
+}
+
 static void visit_all(const struct policy_patterns *patterns, store_name_cb visit, void *arg)
 {
     for (uint32_t i = 0; i < patterns->n; i++)
@@ -583,6 +589,7 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
                                         &decision, apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
+    apply->rule = decision.rule;
     apply->eligibility = decision.rule->eligibility ? context.eligibility : (struct slice){0};
     apply->rule = decision.rule;
     fill(apply, &decision, &request, terms);

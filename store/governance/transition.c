@@ -5,6 +5,7 @@
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
+#include "store/governance/tasks.h"
 #include "store/memory/pair.h"
 
 static const char parent_ended[] = "parent ended";
@@ -204,6 +205,7 @@ void transition_end(struct apply *apply, uint32_t slot, const struct transition 
     digest_add(&store->sum, digest_grant_ending(store_record(store, slot), store->strings.chunks));
     parent_index_child_ended(store, slot);
     transition_move(apply, slot, transition);
+    tasks_grant_ended(apply, slot);
     if (transition->next != GRANT_EXPIRED && transition->next != GRANT_LAPSED)
         movers_ended(apply, slot);
     /* An ended parent may have waited for this child. */

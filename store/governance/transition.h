@@ -25,6 +25,7 @@ struct apply {
     uint32_t stopped_slot;          /* the one for the same that somebody else has denied or revoked */
     bool previews;                  /* what a rule wants of time, uses, binding and texts counts as given */
     const struct policy_rule *rule; /* that has allowed it; NULL: the built-in one. policies_decide() */
+    bool records_refusal;           /* REQUEST: it is refused, and its task records that */
     /* While the command ends access that enforcement points must confirm: its events name the barrier and, once it is
      * known, how many points that waits for. id 0: it doesn't end any. */
     struct {

@@ -6,7 +6,7 @@
  * own.
  *
  * Only what took effect is remembered under its request key. A refused command changed nothing: it may succeed when it
- * is sent again and the reason for the refusal is gone.
+ * is sent again and the reason for the refusal is gone. Only a task records what is refused in it (tasks.h).
  *
  * store_would_change() goes the same way, and stops where checking ends and acting begins (apply_acts). */
 #include <string.h>
@@ -21,6 +21,7 @@
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
+#include "store/governance/tasks.h"
 #include "store/governance/transition.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/command_validate.h"
@@ -100,9 +101,13 @@ static lapse_result apply_end(struct apply *apply)
 {
     uint32_t slot;
     const struct transition *transition = NULL;
+    struct task task;
+    if (tasks_named(apply, &task))
+        return tasks_apply_end(apply, &task);
     lapse_result result = apply_find(apply, &slot, &transition);
     if (!apply_acts(apply, result))
         return result;
+    tasks_note_denial(apply, slot);
     int64_t since_ms = began_ms(apply->store, slot);
     if (apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE)
         since_ms = end_extensions(apply, slot);
@@ -128,6 +133,8 @@ static lapse_result apply_use(struct apply *apply)
     if (count == 0 && (max == 0 || uses < max))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "the grant is not used up; count 0 only ends one that is");
+    if (count > 0)
+        result = tasks_spend(apply, &terms, count);
     if (!apply_acts(apply, result))
         return result;
     if (count > 0) {
@@ -452,7 +459,7 @@ bool store_would_change(struct store *store, const struct command *command, int6
         .store = store, .command = command, .now_ms = tick(store, time_ms), .outcome = outcome, .asks = true};
     lapse_result result = decide(&apply);
     store->time_ms = was_ms;
-    return lapse_is_ok(result) && !outcome->repeated;
+    return (lapse_is_ok(result) && !outcome->repeated) || apply.records_refusal;
 }
 
 void store_apply(struct store *store, const struct command *command, int64_t time_ms, store_event_cb on_event,

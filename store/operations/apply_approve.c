@@ -14,6 +14,7 @@
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
 #include "proto/command/levels.h"
+#include "store/governance/tasks.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/waiting.h"
 
@@ -129,11 +130,12 @@ lapse_result decision_make(struct apply *apply, const struct grant *terms, uint3
                               ? terms->deadline_ms
                               : cluster_time_after(apply->store, start_ms, terms->duration_ms);
     *decision = (struct decision){start_ms, deadline_ms};
-    if (parent == 0)
-        return lapse_ok();
+    lapse_result result = tasks_cut_deadline(apply, terms, start_ms, &decision->deadline_ms);
+    if (!lapse_is_ok(result) || parent == 0)
+        return result;
     const struct record *record = store_record(store, parent);
     int64_t parent_deadline_ms = (int64_t)u48_get(record->deadline_ms);
-    if (deadline_ms > parent_deadline_ms)
+    if (decision->deadline_ms > parent_deadline_ms)
         decision->deadline_ms = parent_deadline_ms;
     if (decision->deadline_ms <= start_ms)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
@@ -150,6 +152,7 @@ void decision_carry_out(struct apply *apply, uint32_t slot, const struct decisio
 {
     const struct transition *approved = transitions_find(COMMAND_APPROVE, GRANT_PENDING);
     record_edit(&apply->store->records, slot)->deadline_ms = u48_of((uint64_t)decision->deadline_ms);
+    tasks_start(apply, slot);
     if (decision->start_ms > apply->now_ms) {
         transition_move(apply, slot, approved);
         return;
@@ -241,6 +244,8 @@ lapse_result apply_approve(struct apply *apply)
         result = basis_permit(apply, &grant);
     if (lapse_is_ok(result))
         result = check_turn(apply, &grant);
+    if (lapse_is_ok(result))
+        result = tasks_permit_approval(apply, &grant);
     if (lapse_is_ok(result))
         result = check_login(apply, &grant);
     if (lapse_is_ok(result))

@@ -2,12 +2,14 @@
 #ifndef LAPSE_STORE_OPERATIONS_APPLY_GRANTS_H
 #define LAPSE_STORE_OPERATIONS_APPLY_GRANTS_H
 
-#include "store/governance/transition.h"
+#include "store/governance/tasks.h"
 
 lapse_result apply_request(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_approve(struct apply *apply) LAPSE_MUST_USE;
-/* All that is checked of a request but the role. Completes `terms` with what it becomes. `parent`: a slot; 0: none. */
-lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent) LAPSE_MUST_USE;
+/* All that is checked of a request but the role. Completes `terms` with what it becomes, and fills `task`,
+ * from which they then borrow. `parent`: a slot; 0: none. */
+lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent,
+                           struct task_request *task) LAPSE_MUST_USE;
 
 /* The grant that the command names, and the rule that lets this caller change it. NOT_FOUND, PERMISSION_DENIED, or
  * FAILED_PRECONDITION for its state. */

@@ -1,10 +1,10 @@
 /* REQUEST: everything that is checked before a grant is made.
  *
- *   role --> extends another: its terms --> locked? --> barred? --> times --> parent: narrowed --> policy's rule
- *     --> approvers? --> depth --> room
+ *   role --> extends another: its terms --> its task --> locked? --> barred? --> times --> parent: narrowed
+ *     --> policy's rule --> the task's budget --> approvers? --> depth --> room
  *     --> PENDING; when no approval is needed: APPROVED, and ACTIVE when its time has come; unless it waits for its subject
  *
- * A refused request changes nothing: so the policy's rule works on a copy of the terms, and an eligibility counts as
+ * A refused request changes nothing but its task's record: so the policy's rule works on a copy of the terms, and an eligibility counts as
  * used only when there is a grant. */
 #include "base/check.h"
 #include "base/minmax.h"
@@ -13,6 +13,7 @@
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
 #include "store/governance/responsible.h"
+#include "store/governance/tasks.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/binding.h"
 #include "store/operations/presenters.h"
@@ -227,14 +228,21 @@ static uint32_t insert_grant(struct apply *apply, const struct grant *terms, uin
     if (parent != 0)
         parent_index_adopt(store, parent, slot);
     extension_link(store, terms->extends, slot);
+    if (!grant_id_is_zero(terms->task_id))
+        task_grants_add(store, terms->task_id, slot);
     return slot;
 }
 
-lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent)
+lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t parent, struct task_request *task)
 {
     lapse_result result = grant_id_is_zero(terms->extends) ? lapse_ok() : extension_fill(apply, terms);
     if (lapse_is_ok(result))
-        result = check_people(apply, terms);
+        result = task_request_find(apply, terms, task);
+    if (!lapse_is_ok(result))
+        return result;
+    result = check_people(apply, terms);
+    if (!lapse_is_ok(result) && locks_of_resource(apply->store, terms->resource, apply->now_ms) != NULL)
+        task_request_refused(apply, terms, task);
     if (lapse_is_ok(result))
         result = check_times(apply, terms);
     if (lapse_is_ok(result) && !grant_id_is_zero(terms->parent))
@@ -242,8 +250,13 @@ lapse_result request_check(struct apply *apply, struct grant *terms, uint32_t pa
     apply->waits = lapse_is_ok(result) && waiting_is_for(apply->store, apply->command->principal, terms);
     if (lapse_is_ok(result))
         result = responsible_propose(apply, terms, parent);
+    if (!lapse_is_ok(result))
+        return result;
+    result = policies_decide(apply, terms);
+    if (result.code == LAPSE_PERMISSION_DENIED)
+        task_request_refused(apply, terms, task);
     if (lapse_is_ok(result))
-        result = policies_decide(apply, terms);
+        result = task_request_decide(apply, terms, task);
     if (lapse_is_ok(result))
         presenters_hold(apply, terms);
     if (lapse_is_ok(result))
@@ -268,16 +281,18 @@ lapse_result apply_request(struct apply *apply)
     for (size_t i = 0; i < ARRAY_LEN(times); i++)
         *times[i] = cluster_time_of_caller(apply, *times[i]);
     struct decision decision;
+    struct task_request task;
     uint32_t parent = grant_id_is_zero(terms.parent) ? 0 : slot_find(apply->store, terms.parent);
     lapse_result result = transitions_permit(apply->store, transition, apply->command, 0, apply_error(apply));
     if (lapse_is_ok(result))
-        result = request_check(apply, &terms, parent);
+        result = request_check(apply, &terms, parent, &task);
     bool decided = lapse_is_ok(result) && grant_approvals_needed(&terms) == 0;
     if (decided)
         result = decision_make(apply, &terms, parent, &decision);
     if (!apply_acts(apply, result))
         return result;
     uint32_t slot = insert_grant(apply, &terms, parent);
+    task_request_carry_out(apply, &terms, &task);
     if (decided && !apply->waits) {
         transition_pass(apply, slot, transition);
         decision_carry_out(apply, slot, &decision);

@@ -22,7 +22,8 @@ static lapse_result validate_undecided(const struct grant *terms, struct lapse_e
                    terms->login_by.len > 0 || terms->token_rule != 0 || terms->token_sha256.len > 0 ||
                    terms->access_began_ms != 0 || basis->role.len > 0 || basis->role_group.len > 0 ||
                    basis->group.len > 0 || basis->subject_group.len > 0 || basis->eligibility.len > 0 ||
-                   basis->outlives || terms->responsible_by != 0 || terms->n_claims > 0;
+                   basis->outlives || terms->task_root || terms->held_reason.len > 0 || terms->responsible_by != 0 ||
+                   terms->n_claims > 0;
     if (decided)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "policy_version, rule, steps, ... are what the cluster makes of a request; leave them out");

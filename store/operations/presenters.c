@@ -209,6 +209,7 @@ static void tell_steps(const struct grant *grant, struct prospect *prospect)
 static lapse_result preview_request(struct apply *apply, struct prospect *prospect)
 {
     struct grant terms = apply->command->terms;
+    struct task_request task;
     lapse_result result = check_token(apply);
     if (lapse_is_ok(result))
         result = resource_validate(terms.resource, true, apply_error(apply));
@@ -217,7 +218,7 @@ static lapse_result preview_request(struct apply *apply, struct prospect *prospe
                                     apply_error(apply));
     if (!lapse_is_ok(result))
         return result;
-    result = request_check(apply, &terms, 0);
+    result = request_check(apply, &terms, 0, &task);
     if (!lapse_is_ok(result)) {
         if (terms.resource.data[terms.resource.len - 1] == '*' && policies_allow_part(apply, &apply->command->terms))
             prospect->outlook = OUTLOOK_PARTLY;

@@ -4,6 +4,7 @@
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
+#include "store/governance/tasks.h"
 
 bool store_get(const struct store *store, struct grant_id id, struct grant *grant)
 {
@@ -46,6 +47,8 @@ bool store_filter_matches(const struct store_filter *filter, const struct grant 
     if (filter->states != 0 && (filter->states & 1u << grant->state) == 0)
         return false;
     if (!grant_id_is_zero(filter->parent) && grant_id_compare(filter->parent, grant->parent) != 0)
+        return false;
+    if (!grant_id_is_zero(filter->task_id) && grant_id_compare(filter->task_id, grant->task_id) != 0)
         return false;
     if (filter->resource.len > 0 && !resource_covers(filter->resource, grant->resource))
         return false;
@@ -262,7 +265,9 @@ static enum grant_verdict judge(const struct search *search, uint32_t slot)
     /* Its own end may still be due: it lost its parent, or was revoked with many others. */
     if (state_at(search->store, slot, search->now_ms) == GRANT_REVOKED)
         grant.state = GRANT_REVOKED;
-    return grant_allows(&grant, search->query, search->now_ms);
+    enum grant_verdict verdict = grant_allows(&grant, search->query, search->now_ms);
+    return verdict == GRANT_ALLOWS && grant.max_uses > 0 && tasks_used_up(search->store, &grant) ? GRANT_USED_UP
+                                                                                                 : verdict;
 }
 
 static void consider(struct search *search, uint32_t slot)

@@ -85,7 +85,10 @@ const char *store_event_name(enum store_event_type type)
                                         "DISABLED",
                                         "NOT_DISABLED",
                                         "ENABLED",
-                                        "RETIRED"};
+                                        "RETIRED",
+                                        "TASK_BEGAN",
+                                        "TASK_REFUSED",
+                                        "TASK_ENDED"};
     return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
 }
 
@@ -152,6 +155,7 @@ void store_free(struct store *store)
     table_free(&store->ids);
     requesters_free(store);
     parent_index_free(store);
+    task_grants_free(store);
     item_pool_free(&store->links);
     sessions_free(&store->sessions);
     barriers_free(&store->barriers);

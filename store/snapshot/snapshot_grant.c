@@ -200,6 +200,11 @@ static const char *link_parent(struct store *store, uint32_t slot)
     if (extended != 0 && requested(store, extended) >= requested(store, slot))
         return "a grant older than what it extends";
     extension_link(store, terms.extends, slot);
+    if (!grant_id_is_zero(terms.task_id) && !grant_state_is_ended((enum grant_state)store_record(store, slot)->state)) {
+        if (task_grants_live(store, terms.task_id, NULL) == LIMIT_TASK_GRANTS)
+            return "a task with too many grants";
+        task_grants_add(store, terms.task_id, slot);
+    }
     if (grant_id_is_zero(terms.parent))
         return NULL;
     uint32_t parent = slot_find(store, terms.parent), depth = 1;

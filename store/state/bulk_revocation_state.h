@@ -18,7 +18,7 @@ enum bulk_revocation_way {
 struct bulk_revocation_entry {
     uint64_t id; /* revision */
     string_id subject, resource, requester, approver, ticket, policy, binding, label, person, responsible, by, reason;
-    struct grant_id parent;
+    struct grant_id parent, task_id;
     uint32_t states;
     uint64_t policy_version;
     bool disallowed; /* only what the policy, which the filter names, would not allow any more */

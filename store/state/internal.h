@@ -95,6 +95,12 @@ struct role_grants {
     uint32_t n, capacity;
 };
 
+/* The live grants of each task that has any, by its id (store/state/task_grants.c). */
+struct task_grants {
+    struct task_slots *tasks;
+    uint32_t n, capacity;
+};
+
 struct store {
     uint32_t live_max, ended_max;
     uint64_t requester_bytes_max, ended_bytes_max;
@@ -144,6 +150,7 @@ struct store {
     uint32_t other_names;                       /* of people, in their certificates */
     uint32_t locked_subjects, locked_resources; /* how many of these locks there are */
     struct role_grants role_grants;
+    struct task_grants task_grants;
     struct cluster_time cluster_time;
     uint64_t seed;
 
@@ -247,6 +254,14 @@ uint32_t parent_index_parent(const struct store *store, uint32_t slot);
 uint32_t parent_index_next_child(const struct store *store, uint32_t parent_slot, uint32_t child_slot);
 void parent_index_set_extension(struct store *store, uint32_t slot, uint32_t extension);
 uint32_t parent_index_extension(const struct store *store, uint32_t slot);
+
+/* task_grants.c */
+void task_grants_free(struct store *store);
+/* Called when a grant of a task is made, in the order of requests, and when it ends. */
+void task_grants_add(struct store *store, struct grant_id task, uint32_t slot);
+void task_grants_remove(struct store *store, struct grant_id task, uint32_t slot);
+/* How many live grants the task has. Copies them to `slots`, which may be NULL, the oldest first. */
+uint32_t task_grants_live(const struct store *store, struct grant_id task, uint32_t slots[LIMIT_TASK_GRANTS]);
 
 /* timers.c */
 void timers_free(struct store *store);

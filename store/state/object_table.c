@@ -37,6 +37,9 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_STANDING_SCAN] = LIMIT_STANDING_SCANS,
         [OBJECT_STANDING_FINDING] = LIMIT_STANDING_FINDINGS,
         [OBJECT_ROLE_TERM] = LIMIT_ROLE_BINDINGS,
+        [OBJECT_TASK] = LIMIT_TASKS,
+        [OBJECT_TASK_MEMBER] = LIMIT_TASK_MEMBERS,
+        [OBJECT_TASK_CARRIED] = LIMIT_TASK_MEMBERS + LIMIT_TASKS,
     };
     return most[kind];
 }

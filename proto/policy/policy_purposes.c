@@ -1,0 +1,46 @@
+/* Which resources serve one purpose, as the rules say. A task asks this after a refusal (0067). */
+#include "proto/policy/policy.h"
+
+struct purposes {
+    struct slice names[LIMIT_PURPOSES];
+    uint32_t n;
+};
+
+static bool has_purpose(const struct purposes *purposes, struct slice name)
+{
+    for (uint32_t i = 0; i < purposes->n; i++)
+        if (slice_equal(purposes->names[i], name))
+            return true;
+    return false;
+}
+
+/* All that the resource, or a part of it, serves. False: that is not known. */
+static bool find_purposes(const struct policy *const *policies, uint32_t n, struct slice resource,
+                          struct purposes *found)
+{
+    bool covered = false;
+    for (uint32_t p = 0; p < n; p++)
+        for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
+            const struct policy_rule *rule = &policies[p]->rules[r];
+            for (uint32_t i = 0; rule->purpose.len > 0 && i < rule->resources.n; i++) {
+                covered = covered || resource_covers(rule->resources.items[i], resource);
+                if (!resource_overlaps(rule->resources.items[i], resource) || has_purpose(found, rule->purpose))
+                    continue;
+                if (found->n == LIMIT_PURPOSES)
+                    return false;
+                found->names[found->n++] = rule->purpose;
+            }
+        }
+    return covered;
+}
+
+bool policy_purposes_differ(const struct policy *const *policies, uint32_t n, struct slice a, struct slice b)
+{
+    struct purposes of_a = {.n = 0}, of_b = {.n = 0};
+    if (!find_purposes(policies, n, a, &of_a) || !find_purposes(policies, n, b, &of_b))
+        return false;
+    for (uint32_t i = 0; i < of_a.n; i++)
+        if (has_purpose(&of_b, of_a.names[i]))
+            return false;
+    return true;
+}

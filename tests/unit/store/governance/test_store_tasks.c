@@ -1,0 +1,374 @@
+/* Tasks: which grants belong to one, that they share its budget, that nobody gets a fresh one, and how they end. */
+#include <stdio.h>
+
+#include "proto/command/levels.h"
+#include "tests/unit/store/governance/tasks_fixture.h"
+#include "tests/unit/unit.h"
+
+static const struct task_budget wide = {.time_ms = 10 * MINUTE_MS, .helpers = LIMIT_TASK_HELPERS};
+
+/* Task 1 of AGENT has begun, with a grant on all of mcp/work. */
+static struct store *working(struct task_budget budget)
+{
+    struct store *store = tasks_store(budget, false);
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
+    return store;
+}
+
+static struct command by_login(struct command command, uint8_t number)
+{
+    command.login = key(number);
+    return command;
+}
+
+static void log_agent_in(struct store *store, uint8_t number, int64_t time_ms)
+{
+    struct login login = login_of(AGENT, number, NULL);
+    login.token = key(number);
+    fixture_must(store, word_of_issuer(COMMAND_LOG_IN, login), time_ms);
+}
+
+/* --- who belongs to it -------------------------------------------------------------------------------------------- */
+
+Test(store_tasks, a_rule_with_a_budget_begins_one_and_the_text_task_decides_nothing)
+{
+    struct store *store = tasks_store(wide, false);
+    struct command plain = task_ask(1, AGENT, NULL, "db/a"), first = task_ask(2, AGENT, NULL, "mcp/work/a"),
+                   other = task_ask(3, HELPER, NULL, "db/a");
+    struct heard heard = {0};
+    plain.terms.task = first.terms.task = other.terms.task = S("clean up");
+    expect(grant_id_is_zero(task_got(store, plain, T0).task_id));
+    fixture_apply_heard(store, first, T0, &heard);
+    expect(heard.n == 4 && heard.types[0] == STORE_EVENT_TASK_BEGAN);
+    const struct grant root = fixture_get(store, 2);
+    const struct task task = task_numbered(store, 2);
+    expect(task_has(&root, 2) && root.task_root && slice_equal(task.agent, S(AGENT)));
+    expect(slice_equal(task.description, S("clean up")) && task.deadline_ms == T0 + wide.time_ms);
+    expect(grant_id_is_zero(task_got(store, other, T0).task_id));
+    points_finish(store);
+}
+
+Test(store_tasks, derived_grants_and_new_requests_of_agent_and_helpers_belong_to_it)
+{
+    struct store *store = working(wide);
+    const struct command commands[] = {task_pass_on(2, 1, AGENT, HELPER), task_ask(3, AGENT, NULL, "db/a"),
+                                       task_ask(4, HELPER, NULL, "mcp/work/b"), task_ask(5, HELPER, HELPER2, "db/b"),
+                                       task_ask(6, HELPER2, NULL, "mcp/db/inner")};
+    for (size_t i = 0; i < 5; i++) {
+        const struct grant grant = task_got(store = tasks_restored(store), commands[i], T0);
+        expect(task_has(&grant, 1) && !grant.task_root && grant.state == GRANT_ACTIVE);
+    }
+    const struct task task = task_numbered(store, 1);
+    expect(task.requests == 5 && task.helpers == 2 && store_object_at(store, OBJECT_TASK, 1) == NULL);
+    task_refuses(store, task_ask(7, "spiffe://a/other", NULL, "mcp/db/inner"), T0, LAPSE_FAILED_PRECONDITION,
+                 "only within a task");
+    points_finish(store);
+}
+
+Test(store_tasks, who_passes_on_a_grant_from_outside_is_the_agent_of_one_task)
+{
+    struct store *store = tasks_store(wide, false);
+    struct policy_rule rule;
+    struct policy policy = fixture_open_policy(&rule);
+    struct slice all = S("*");
+    struct command outside = task_ask(1, AGENT, NULL, "mcp/work/*");
+    rule.requesters.items = &all, rule.automatic = true, rule.delegation_depth = 1;
+    outside.terms.policy = policy.name = S("q");
+    fixture_must(store, fixture_applying(&policy), T0);
+    expect(grant_id_is_zero(task_got(store, outside, T0).task_id));
+    fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
+    const struct grant second = task_got(store, task_pass_on(3, 1, AGENT, HELPER2), T0);
+    expect(task_has(&second, 2) && task_numbered(store, 2).helpers == 2);
+    points_finish(store);
+}
+
+Test(store_tasks, who_is_in_several_names_one_and_strangers_name_none)
+{
+    struct store *store = tasks_store(wide, false);
+    fixture_must(store, task_ask(1, "user:req1", AGENT, "mcp/work/*"), T0);
+    fixture_must(store, task_ask(2, "user:req1", AGENT, "mcp/work/*"), T0);
+    struct grant grant = task_got(store, task_ask(3, AGENT, NULL, "db/a"), T0);
+    expect(task_has(&grant, 1), "the oldest: nobody pulls an agent out of its task");
+    struct command named = task_ask(4, AGENT, NULL, "db/a"), stranger = task_ask(5, HELPER, NULL, "db/a"),
+                   across = task_pass_on(5, 1, AGENT, NULL);
+    named.terms.task_id = stranger.terms.task_id = across.terms.task_id = fixture_id(2);
+    grant = task_got(store, named, T0);
+    expect(task_has(&grant, 2));
+    task_refuses(store, stranger, T0, LAPSE_PERMISSION_DENIED, "has no task with that id");
+    task_refuses(store, across, T0, LAPSE_PERMISSION_DENIED, "another task");
+    points_finish(store);
+}
+
+Test(store_tasks, a_person_carries_a_task_only_under_rules_for_tasks)
+{
+    struct store *store = tasks_store(wide, false);
+    fixture_must(store, task_ask(1, "user:req1", NULL, "mcp/work/a"), T0);
+    const struct grant tool = task_got(store, task_ask(2, "user:req1", NULL, "mcp/work/b"), T0);
+    expect(task_has(&tool, 1));
+    expect(grant_id_is_zero(task_got(store, task_ask(3, "user:req1", NULL, "db/a"), T0).task_id));
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    expect(fixture_state(store, 2) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
+    expect_eq(task_got(store, task_ask(4, "user:req1", NULL, "db/b"), T0).state, GRANT_ACTIVE);
+    expect(task_got(store, task_ask(5, "user:req1", NULL, "mcp/work/a"), T0).held);
+    points_finish(store);
+}
+
+/* --- the budget --------------------------------------------------------------------------------------------------- */
+
+Test(store_tasks, uses_count_over_all_grants_and_shares_count_when_they_are_taken)
+{
+    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .uses = 10, .helpers = 2});
+    expect_eq(task_got(store, task_pass_on(2, 1, AGENT, HELPER), T0).max_uses, 10);
+    expect_eq(task_got(store, task_ask(3, HELPER, HELPER2, "db/a"), T0).max_uses, 10);
+    fixture_must(store, task_use(1, 1), T0);
+    fixture_must(store, task_use(2, 8), T0);
+    task_refuses(store = tasks_restored(store), task_use(3, 8), T0, LAPSE_FAILED_PRECONDITION, "budget of 10 uses");
+    const struct grant_query query = {.subject = S(HELPER2), .resource = S("db/a"), .action = S("read")};
+    struct grant grant;
+    bool found;
+    expect_eq(store_check(store, &query, T0, &grant, &found), GRANT_ALLOWS);
+    fixture_must(store, task_use(3, 1), T0);
+    expect_eq(store_check(store, &query, T0, &grant, &found), GRANT_USED_UP);
+    for (uint64_t i = 1; i <= 3; i++) {
+        task_refuses(store, task_use(i, 1), T0, LAPSE_FAILED_PRECONDITION, "budget of 10 uses");
+        expect_eq(fixture_state(store, i), GRANT_ACTIVE, "what is running goes on");
+    }
+    task_refuses(store, task_ask(4, HELPER, NULL, "mcp/work/b"), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 10 uses");
+    points_finish(store);
+}
+
+Test(store_tasks, helpers_and_requests_count_over_all_generations)
+{
+    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .requests = 3});
+    fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
+    task_refuses(store, task_pass_on(3, 2, HELPER, HELPER2), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 1 helpers");
+    fixture_must(store, task_pass_on(3, 1, AGENT, HELPER), T0);
+    fixture_must(store, task_ask(4, HELPER, NULL, "db/a"), T0);
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 4, HELPER), T0);
+    task_refuses(store, task_ask(5, AGENT, NULL, "mcp/work/b"), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 3 requests");
+    points_finish(store);
+
+    store = working((struct task_budget){.time_ms = MINUTE_MS});
+    task_refuses(store, task_pass_on(2, 1, AGENT, HELPER), T0, LAPSE_RESOURCE_EXHAUSTED, "budget of 0 helpers");
+    points_finish(store);
+}
+
+Test(store_tasks, G3_no_grant_and_no_extension_outlasts_the_time_of_its_task)
+{
+    const int64_t end_ms = T0 + 90000;
+    struct store *store = working((struct task_budget){.time_ms = 90000});
+    struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .grant = fixture_id(2)};
+    extension.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
+    const struct grant longer = task_got(store, extension, T0 + 1);
+    expect(longer.deadline_ms == end_ms && task_has(&longer, 1) && longer.task_root);
+    extension.grant = fixture_id(3), extension.terms.extends = fixture_id(2);
+    task_refuses(store, extension, T0 + 2, LAPSE_FAILED_PRECONDITION, "its task's time");
+
+    tasks_advance(store, T0 + 70000);
+    expect_eq(fixture_state(store, 1), GRANT_EXPIRED, "the task outlives its first grant");
+    expect_eq(task_got(store, task_ask(3, AGENT, NULL, "db/a"), T0 + 70000).deadline_ms, end_ms);
+    fixture_must(store, task_ask(4, AGENT, NULL, "mcp/db/ask"), T0 + 70000);
+    task_refuses(store, fixture_about(COMMAND_APPROVE, 4, "user:app1"), end_ms, LAPSE_FAILED_PRECONDITION,
+                 "has had its time");
+    tasks_advance(store, end_ms);
+    expect(fixture_state(store, 3) == GRANT_EXPIRED && fixture_state(store, 4) == GRANT_CANCELLED);
+    expect(task_numbered(store, 1).state == TASK_EXPIRED && task_numbered(store, 1).ended_ms == end_ms);
+    points_finish(store);
+}
+
+Test(store_tasks, its_time_runs_from_the_first_decision)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = 30000}, false);
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/db/ask"), T0);
+    tasks_advance(store, T0 + HOUR_MS);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0 + HOUR_MS);
+    expect_eq(fixture_get(store, 1).deadline_ms, T0 + HOUR_MS + 30000);
+    expect_eq(task_numbered(store, 1).deadline_ms, T0 + HOUR_MS + 30000);
+    points_finish(store);
+}
+
+/* --- no fresh budget ---------------------------------------------------------------------------------------------- */
+
+Test(store_tasks, a_new_login_is_in_the_same_task)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = MINUTE_MS, .requests = 1}, false);
+    log_agent_in(store, 1, T0);
+    fixture_must(store, by_login(task_ask(1, AGENT, NULL, "mcp/work/a"), 1), T0);
+    fixture_must(store, by_login(task_ask(2, AGENT, NULL, "mcp/work/b"), 1), T0);
+    log_agent_in(store, 2, T0 + 1);
+    task_refuses(store, by_login(task_ask(3, AGENT, NULL, "mcp/work/c"), 2), T0 + 1, LAPSE_RESOURCE_EXHAUSTED,
+                 "budget of 1 requests");
+    points_finish(store);
+}
+
+Test(store_tasks, who_completes_its_task_gets_the_next_one_only_from_an_approver)
+{
+    struct store *store = tasks_store(wide, false);
+    log_agent_in(store, 1, T0);
+    fixture_must(store, by_login(task_ask(1, AGENT, NULL, "mcp/work/*"), 1), T0);
+    fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 1, AGENT), T0 + 1);
+    expect(fixture_state(store, 1) == GRANT_COMPLETED && fixture_state(store, 2) == GRANT_REVOKED);
+    log_agent_in(store = tasks_restored(store), 2, T0 + 2);
+    const struct command refused[] = {by_login(task_ask(3, AGENT, NULL, "mcp/work/a"), 1),
+                                      by_login(task_ask(3, AGENT, NULL, "db/a"), 2),
+                                      task_ask(3, HELPER, NULL, "mcp/work/a")};
+    for (size_t i = 0; i < 3; i++)
+        task_refuses(store, refused[i], T0 + 2, LAPSE_FAILED_PRECONDITION, "was completed");
+
+    const struct grant next = task_got(store, by_login(task_ask(3, AGENT, NULL, "mcp/work/a"), 2), T0 + 2);
+    expect(next.state == GRANT_PENDING && next.held && next.held_reason.len > 0 && task_has(&next, 3));
+    fixture_must(store, fixture_about(COMMAND_CANCEL, 3, AGENT), T0 + 2);
+    expect(task_got(store, task_ask(4, AGENT, NULL, "db/a"), T0 + 2).held, "the new task is no way around");
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 4, "user:app1"), T0 + 3);
+    expect_eq(task_got(store, task_ask(5, AGENT, NULL, "db/b"), T0 + 3).state, GRANT_ACTIVE);
+    points_finish(store);
+}
+
+Test(store_tasks, after_its_pause_the_next_one_begins_by_itself_and_later_nothing_is_left)
+{
+    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .helpers = 1, .pause_ms = 5000});
+    fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
+    tasks_advance(store, T0 + MINUTE_MS + 4999);
+    task_refuses(store, task_ask(3, HELPER, NULL, "db/a"), T0 + MINUTE_MS + 4999, LAPSE_FAILED_PRECONDITION,
+                 "has had its time");
+    const struct grant next = task_got(store, task_ask(3, AGENT, NULL, "mcp/work/a"), T0 + MINUTE_MS + 5000);
+    expect(next.state == GRANT_ACTIVE && task_has(&next, 3));
+    tasks_advance(store, T0 + HOUR_MS);
+    expect_eq(task_numbered(store = tasks_restored(store), 1).state, TASK_EXPIRED);
+    tasks_advance(store, T0 + 2 * HOUR_MS);
+    for (int kind = OBJECT_TASK; kind <= OBJECT_TASK_CARRIED; kind++)
+        expect(store_object_at(store, (enum object_kind)kind, 0) == NULL);
+    points_finish(store);
+}
+
+/* --- the end ------------------------------------------------------------------------------------------------------ */
+
+Test(store_tasks, G5_one_command_ends_the_most_grants_that_it_can_have_under_one_barrier)
+{
+    struct store *store = working(wide);
+    struct barrier barrier;
+    char helper[32];
+    struct command points[] = {fixture_register("gateway", 1, "mcp/work/*"), fixture_register("other", 2, "mcp/db/*"),
+                               fixture_register("database", 3, "db/*")};
+    for (size_t i = 0; i < 3; i++) {
+        points[i].count = LEVEL_TASKS;
+        fixture_must(store, points[i], T0);
+    }
+    fixture_must(store, task_ask(2, AGENT, NULL, "mcp/db/ask"), T0);
+    for (uint32_t i = 3; i <= LIMIT_TASK_GRANTS; i++) {
+        (void)snprintf(helper, sizeof helper, "spiffe://a/h%u", i % 50);
+        fixture_must(store, i % 2 ? task_pass_on(i, 1, AGENT, helper) : task_ask(i, AGENT, helper, "mcp/db/read"), T0);
+    }
+    task_refuses(store, task_ask(5000, AGENT, NULL, "mcp/db/read"), T0, LAPSE_RESOURCE_EXHAUSTED, "are live");
+    fixture_must(store, task_ask(5000, "spiffe://a/other", NULL, "mcp/work/a"), T0);
+
+    store = tasks_restored(store);
+    const uint64_t id = fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0 + 1).revision;
+    for (uint32_t i = 1; i <= LIMIT_TASK_GRANTS; i++)
+        expect_eq(fixture_state(store, i), i == 2 ? GRANT_CANCELLED : GRANT_REVOKED);
+    expect_eq(fixture_state(store, 5000), GRANT_ACTIVE);
+    expect(store_barriers_open(store) == 1 && task_numbered(store, 1).barrier_id == id);
+    expect(store_barrier_of(store, fixture_id(1), &barrier) && barrier.id == id);
+    expect(barrier.grants == LIMIT_TASK_GRANTS && barrier.points == 2 && barrier.revision == store_revision(store));
+    points_finish(store);
+}
+
+Test(store_tasks, after_its_end_nothing_is_requested_in_it)
+{
+    struct store *store = working(wide);
+    struct command named = task_ask(3, AGENT, NULL, "mcp/work/a");
+    named.terms.task_id = fixture_id(1);
+    fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    const struct command commands[] = {named, task_pass_on(3, 2, HELPER, NULL), task_ask(3, HELPER, NULL, "db/a"),
+                                       fixture_about(COMMAND_REVOKE, 1, "user:ops")};
+    for (size_t i = 0; i < 4; i++)
+        expect_eq(task_refuses(store, commands[i], T0, LAPSE_FAILED_PRECONDITION, "was revoked").n_events, 0);
+    points_finish(store);
+}
+
+Test(store_tasks, its_id_ends_it_when_the_first_grant_has_long_gone_but_not_for_everybody)
+{
+    const int64_t later_ms = T0 + 3 * HOUR_MS;
+    struct store *store = tasks_store((struct task_budget){.time_ms = 4 * HOUR_MS, .helpers = 1}, false);
+    fixture_must(store, task_ask(1, "user:req1", AGENT, "mcp/work/a"), T0);
+    tasks_advance(store, T0 + MINUTE_MS);
+    tasks_advance(store, later_ms);
+    expect_eq(fixture_state(store, 1), 0);
+    fixture_must(store, task_ask(2, AGENT, HELPER, "db/a"), later_ms);
+    task_refuses(store, fixture_about(COMMAND_REVOKE, 1, HELPER), later_ms, LAPSE_PERMISSION_DENIED, "may not");
+    task_refuses(store, fixture_about(COMMAND_REVOKE, 1, "user:req2"), later_ms, LAPSE_PERMISSION_DENIED, "may not");
+    task_refuses(store, fixture_about(COMMAND_COMPLETE, 1, "user:ops"), later_ms, LAPSE_PERMISSION_DENIED, "may not");
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:req1"), later_ms);
+    expect_eq(fixture_state(store, 2), GRANT_REVOKED);
+    points_finish(store);
+}
+
+Test(store_tasks, it_ends_when_something_else_revokes_its_root)
+{
+    struct store *store = working((struct task_budget){.time_ms = MINUTE_MS, .uses = 5, .helpers = 1});
+    struct command matching = {.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .text = S("incident")};
+    matching.filter.resource = S("mcp/work/*");
+    fixture_must(store, task_ask(2, AGENT, HELPER, "db/a"), T0);
+    fixture_must(store, matching, T0 + 1);
+    store = tasks_restored(store);
+    task_refuses(store, task_use(2, 1), T0 + 1, LAPSE_FAILED_PRECONDITION, "was revoked");
+    task_refuses(store, task_ask(3, HELPER, NULL, "db/b"), T0 + 1, LAPSE_FAILED_PRECONDITION, "was revoked");
+    tasks_advance(store, T0 + 1);
+    const struct grant grant = fixture_get(store, 2);
+    expect(grant.state == GRANT_REVOKED && slice_equal(grant.reason, S("incident")));
+    expect(task_numbered(store, 1).barrier_id != 0);
+    points_finish(store);
+}
+
+Test(store_tasks, G10_none_goes_on_after_a_restore)
+{
+    struct store *store = working(wide);
+    tasks_advance(store, T0 + 2 * MINUTE_MS);
+    const struct command epoch = {.type = COMMAND_BEGIN_EPOCH, .epoch = 7ULL << 32, .text = S("from a backup")};
+    fixture_must(store, epoch, T0 + 2 * MINUTE_MS);
+    tasks_advance(store, T0 + 2 * MINUTE_MS);
+    expect_eq(task_numbered(store, 1).state, TASK_REVOKED);
+    points_finish(store);
+}
+
+Test(store_tasks, one_name_carries_a_limited_number)
+{
+    struct store *store = tasks_store(wide, false);
+    for (uint32_t i = 1; i <= LIMIT_TASKS_CARRIED; i++)
+        fixture_must(store, task_ask(i, "user:req1", AGENT, "mcp/work/a"), T0);
+    task_refuses(store, task_ask(999, "user:req1", AGENT, "mcp/work/a"), T0, LAPSE_RESOURCE_EXHAUSTED, "the limit");
+    fixture_must(store, task_ask(999, "user:req1", HELPER, "mcp/work/a"), T0);
+    points_finish(store);
+}
+
+Test(store_tasks, one_requester_leaves_room_for_the_tasks_of_others)
+{
+    struct store *store = tasks_store(wide, false);
+    char agent[32];
+    for (uint32_t i = 1; i <= LIMIT_TASKS / 2; i++) {
+        (void)snprintf(agent, sizeof agent, "spiffe://a/%06u", i);
+        fixture_must(store, task_ask(i, "user:req1", agent, "mcp/work/a"), T0);
+    }
+    task_refuses(store, task_ask(99999, "user:req1", AGENT, "mcp/work/a"), T0, LAPSE_RESOURCE_EXHAUSTED, "no room");
+    fixture_must(store, task_ask(99999, "user:req2", AGENT, "mcp/work/a"), T0);
+    store_free(store);
+}
+
+Test(store_tasks, a_budget_takes_the_feature_level)
+{
+    struct policy_rule rule;
+    const struct policy policy = fixture_open_policy(&rule);
+    struct buf bytes;
+    rule.budget = wide;
+    struct command commands[] = {fixture_applying(&policy), fixture_request(2)};
+    commands[1].terms.task_id = fixture_id(1);
+    buf_init(&bytes, LIMIT_COMMAND_BYTES);
+    for (size_t i = 0; i < 2; i++) {
+        buf_clear(&bytes);
+        expect(lapse_is_ok(command_encode(&commands[i], &bytes)));
+        expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_TASKS);
+    }
+    buf_free(&bytes);
+}
