@@ -163,7 +163,7 @@ cli_sources = [
   'cli/commands/cmd_account.c', 'cli/commands/cmd_archive.c', 'cli/commands/cmd_audit.c', 'cli/commands/cmd_backup.c', 'cli/commands/cmd_break_glass.c',
   'cli/commands/cmd_campaign_show.c', 'cli/commands/cmd_change.c', 'cli/commands/cmd_cluster.c', 'cli/commands/cmd_role_terms.c', 'cli/commands/cmd_connect.c', 'cli/commands/cmd_console.c', 'cli/commands/cmd_point.c',
   'cli/commands/cmd_eligibility.c',
-  'cli/commands/cmd_enforcement.c', 'cli/commands/cmd_evidence.c', 'cli/commands/cmd_issuer.c', 'cli/commands/cmd_lifecycle.c', 'cli/commands/cmd_local.c', 'cli/commands/cmd_login.c',
+  'cli/commands/cmd_enforcement.c', 'cli/commands/cmd_evidence.c', 'cli/commands/cmd_issuer.c', 'cli/commands/cmd_lifecycle.c', 'cli/commands/cmd_task.c', 'cli/commands/cmd_local.c', 'cli/commands/cmd_login.c',
   'cli/commands/cmd_lock.c', 'cli/commands/cmd_offboard.c', 'cli/commands/cmd_open.c', 'cli/commands/cmd_policy.c',
   'cli/commands/cmd_policy_check.c', 'cli/commands/cmd_probe.c', 'cli/commands/cmd_profile.c', 'cli/commands/cmd_read.c', 'cli/commands/cmd_report.c',
   'cli/commands/cmd_review.c', 'cli/commands/cmd_run.c', 'cli/commands/cmd_sessions.c', 'cli/commands/cmd_token.c', 'cli/commands/cmd_undo.c', 'cli/commands/cmd_upgrade.c', 'cli/commands/cmd_watch.c', 'cli/commands/cmd_who.c',

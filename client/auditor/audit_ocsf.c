@@ -104,6 +104,9 @@ static const struct mapping mappings[] = {
     {"EVENT_HOLD_OPENED", ENTITY, CREATE, "hold", "name", MEDIUM},
     {"EVENT_HOLD_ENDED", ENTITY, DELETE, "hold", "name", MEDIUM},
     {"EVENT_STANDING_SCANNED", ENTITY, UPDATE, "standing", "resource", LOW},
+    {"EVENT_TASK_BEGAN", ENTITY, CREATE, "task", "id", INFORMATIONAL},
+    {"EVENT_TASK_REFUSED", ENTITY, UPDATE, "task", "id", MEDIUM},
+    {"EVENT_TASK_ENDED", ENTITY, DELETE, "task", "id", INFORMATIONAL},
 };
 
 static struct mapping mapping_of(const json_t *event)

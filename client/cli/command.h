@@ -36,6 +36,7 @@
     {.name = "person", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants whose subject, requester or responsible person is this person, under any of their names"}, \
     {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants for which this person is responsible"}, \
     {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only children of this grant"}, \
+    {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "only grants of this task"}, \
     {.name = "state", .value = "STATE,...", .kind = CLI_CHOICES, .choices = STATES, .help = "only grants in one of these states"}
 #define REQUEST_ID_FLAG \
     {.name = "request-id", .value = "ID", .kind = CLI_TEXT, \
@@ -83,6 +84,8 @@ extern const struct cli_command command_lock_resource;
 extern const struct cli_command command_lock_point;
 extern const struct cli_command command_unlock;
 extern const struct cli_command command_locks;
+extern const struct cli_command command_task_list;
+extern const struct cli_command command_task_show;
 extern const struct cli_command command_lifecycle_show;
 extern const struct cli_command command_lifecycle_set;
 extern const struct cli_command command_lifecycle_holds;

@@ -26,6 +26,8 @@ const struct cli_command *const cli_commands[] = {
     &command_sessions_end,
     &command_get,
     &command_list,
+    &command_task_list,
+    &command_task_show,
     &command_token,
     &command_check,
     &command_why,

@@ -17,6 +17,7 @@ void cli_filter_take(const struct cli *cli, struct cli_filter *out)
                                         .ticket = cli_text(cli, "ticket"),
                                         .policy = cli_text(cli, "policy"),
                                         .parent = cli_text(cli, "parent"),
+                                        .task_id = cli_text(cli, "task-id"),
                                         .policy_version = (uint64_t)cli_number(cli, "policy-version"),
                                         .binding = cli_text(cli, "binding"),
                                         .label = cli_text(cli, "label"),

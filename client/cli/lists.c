@@ -35,6 +35,7 @@ LIST(role_terms, lapse_list_role_terms, role_term, member, false);
 LIST(scim_resources, lapse_list_scim_resources, scim_resource, name, false);
 LIST(scim_senders, lapse_list_scim_senders, scim_sender, name, false);
 LIST(sessions, lapse_list_sessions, session, id, true);
+LIST(tasks, lapse_list_tasks, task, id, false);
 
 /* A page has one array (its items), one text (the next page's token) and, mostly, the cluster's time. */
 static lapse_result visit_page(struct cli *cli, const struct cli_list *list, const char *page, cli_list_visit visit,

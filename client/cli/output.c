@@ -110,7 +110,7 @@ static void print_state(FILE *out, enum lapse_grant_state state)
 
 /* ---- A grant */
 
-static void line(FILE *out, const char *name, const char *text)
+void output_line(FILE *out, const char *name, const char *text)
 {
     if (*text == '\0')
         return;
@@ -119,20 +119,20 @@ static void line(FILE *out, const char *name, const char *text)
     fputc('\n', out);
 }
 
-static void line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_ms)
+void output_line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_ms)
 {
     char text[96];
     if (time_ms == 0)
         return;
     value_format_time(time_ms, now_ms, text, sizeof text);
-    line(out, name, text);
+    output_line(out, name, text);
 }
 
 static void line_list(FILE *out, const char *name, const char *const *words, size_t n)
 {
     char text[1024];
     output_join(words, n, ",", text, sizeof text);
-    line(out, name, text);
+    output_line(out, name, text);
 }
 
 static void lines_of_approvals(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
@@ -143,7 +143,7 @@ static void lines_of_approvals(FILE *out, const struct lapse_grant *grant, int64
         value_format_time(approval->time_ms, now_ms, when, sizeof when);
         snprintf(text, sizeof text, "%s, %s%s%s", approval->approver, when, *approval->comment == '\0' ? "" : ": ",
                  approval->comment);
-        line(out, "approved by", text);
+        output_line(out, "approved by", text);
     }
 }
 
@@ -152,14 +152,17 @@ static void lines_of_policy(FILE *out, const struct lapse_grant *grant)
 {
     char text[256];
     if (grant->policy_version == 0) {
-        line(out, "policy", grant->policy);
+        output_line(out, "policy", grant->policy);
         return;
     }
     snprintf(text, sizeof text, "%s, version %" PRIu64 ", rule %s%s", grant->policy, grant->policy_version, grant->rule,
              grant->break_glass ? " (break-glass)" : "");
-    line(out, "policy", text);
-    line(out, "held", grant->held ? "past a limit of its rule: an approver has to decide" : "");
-    line(out, "approved by", grant->automatic && grant->state != LAPSE_STATE_PENDING ? "the rule, automatically" : "");
+    output_line(out, "policy", text);
+    output_line(out, "held",
+                grant->held && *grant->held_reason == '\0' ? "past a limit of its rule: an approver has to decide"
+                                                           : grant->held_reason);
+    output_line(out, "approved by",
+                grant->automatic && grant->state != LAPSE_STATE_PENDING ? "the rule, automatically" : "");
 }
 
 /* Approvals of this step: earlier steps take theirs first. */
@@ -187,18 +190,18 @@ static void lines_of_steps(FILE *out, const struct lapse_grant *grant)
         return;
     if (output_awaits_login(grant)) {
         snprintf(text, sizeof text, "%s to log in for the first time; it begins then", grant->subject);
-        line(out, "waits for", text);
+        output_line(out, "waits for", text);
         return;
     }
     if (grant->n_steps == 0)
-        line(out, "waits for", "any approver");
+        output_line(out, "waits for", "any approver");
     for (size_t i = 0; i < grant->n_steps; i++) {
         size_t missing = grant->steps[i].count - approvals_of(grant, i);
         if (missing == 0)
             continue;
         snprintf(text, sizeof text, "step %zu of %zu: %zu more of %s", i + 1, grant->n_steps, missing,
                  *grant->steps[i].approvers == '\0' ? "any approver" : grant->steps[i].approvers);
-        line(out, "waits for", text);
+        output_line(out, "waits for", text);
     }
 }
 
@@ -209,46 +212,47 @@ static void lines_of_basis(FILE *out, const struct lapse_basis *basis)
         return;
     snprintf(text, sizeof text, "role %s%s%s", basis->role, *basis->role_group == '\0' ? "" : ", by ",
              basis->role_group);
-    line(out, "basis", text);
-    line(out, "basis", basis->group);
+    output_line(out, "basis", text);
+    output_line(out, "basis", basis->group);
     snprintf(text, sizeof text, "%s, of the subject", basis->subject_group);
-    line(out, "basis", *basis->subject_group == '\0' ? "" : text);
+    output_line(out, "basis", *basis->subject_group == '\0' ? "" : text);
     snprintf(text, sizeof text, "eligibility %s", basis->eligibility);
-    line(out, "basis", *basis->eligibility == '\0' ? "" : text);
-    line(out, "basis", basis->outlives ? "its rule lets it go on without these" : "");
+    output_line(out, "basis", *basis->eligibility == '\0' ? "" : text);
+    output_line(out, "basis", basis->outlives ? "its rule lets it go on without these" : "");
 }
 
 static void lines_of_terms(FILE *out, const struct lapse_grant *grant)
 {
     char text[600];
     line_list(out, "networks", grant->binding.networks, grant->binding.n_networks);
-    line(out, "spiffe id", grant->binding.spiffe_id);
+    output_line(out, "spiffe id", grant->binding.spiffe_id);
     for (size_t i = 0; i < grant->n_labels; i++) {
         snprintf(text, sizeof text, "%s=%s", grant->labels[i].key, grant->labels[i].value);
-        line(out, "label", text);
+        output_line(out, "label", text);
     }
     if (grant->max_uses > 0) {
         snprintf(text, sizeof text, "%" PRIu32 " of %" PRIu32, grant->uses, grant->max_uses);
-        line(out, "uses", text);
+        output_line(out, "uses", text);
     }
     if (grant->duration_ms > 0 && grant->deadline_ms == 0) {
         duration_format(grant->duration_ms, text, sizeof text);
-        line(out, "duration", text);
+        output_line(out, "duration", text);
     }
-    line(out, "parent", grant->parent);
-    line(out, "extends", grant->extends);
+    output_line(out, "parent", grant->parent);
+    output_line(out, "in task", grant->task_id);
+    output_line(out, "extends", grant->extends);
     lines_of_policy(out, grant);
     lines_of_basis(out, &grant->basis);
-    line(out, "token", grant->token_sha256.len > 0 ? "has one" : "");
+    output_line(out, "token", grant->token_sha256.len > 0 ? "has one" : "");
 }
 
 static void lines_of_use(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRIu32, grant->times_used);
-    line(out, "times used", grant->times_used > 0 ? text : "");
-    line_time(out, "first use", grant->first_use_ms, now_ms);
-    line_time(out, "last use", grant->last_use_ms, now_ms);
+    output_line(out, "times used", grant->times_used > 0 ? text : "");
+    output_line_time(out, "first use", grant->first_use_ms, now_ms);
+    output_line_time(out, "last use", grant->last_use_ms, now_ms);
 }
 
 void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
@@ -256,57 +260,59 @@ void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms)
     fprintf(out, "%s  ", grant->id);
     print_state(out, grant->state);
     fputc('\n', out);
-    line(out, "subject", grant->subject);
-    line(out, "resource", grant->resource);
+    output_line(out, "subject", grant->subject);
+    output_line(out, "resource", grant->resource);
     line_list(out, "actions", grant->actions, grant->n_actions);
-    line(out, "justification", grant->justification);
-#define LINE(name, limit) line(out, #name, grant->name);
+    output_line(out, "justification", grant->justification);
+#define LINE(name, limit) output_line(out, #name, grant->name);
     GRANT_TEXTS(LINE)
 #undef LINE
-    line(out, "requester", grant->requester);
-    line(out, "through", grant->through);
-    line(out, "responsible", grant->responsible);
+    output_line(out, "requester", grant->requester);
+    output_line(out, "through", grant->through);
+    output_line(out, "responsible", grant->responsible);
     for (size_t i = 0; i < grant->n_claims; i++)
-        line(out, "login said", grant->claims[i]);
+        output_line(out, "login said", grant->claims[i]);
     lines_of_terms(out, grant);
-    line_time(out, "requested", grant->requested_ms, now_ms);
+    output_line_time(out, "requested", grant->requested_ms, now_ms);
     if (grant->state == LAPSE_STATE_PENDING)
-        line_time(out, "decide by", grant->pending_until_ms, now_ms);
+        output_line_time(out, "decide by", grant->pending_until_ms, now_ms);
     lines_of_approvals(out, grant, now_ms);
     lines_of_steps(out, grant);
-    line_time(out, "begins", grant->activated_ms == 0 ? grant->not_before_ms : 0, now_ms);
-    line_time(out, "access since", grant->access_began_ms, now_ms);
-    line_time(out, "active since", grant->activated_ms, now_ms);
+    output_line_time(out, "begins", grant->activated_ms == 0 ? grant->not_before_ms : 0, now_ms);
+    output_line_time(out, "access since", grant->access_began_ms, now_ms);
+    output_line_time(out, "active since", grant->activated_ms, now_ms);
     lines_of_use(out, grant, now_ms);
-    line_time(out, "deadline", grant->deadline_ms, now_ms);
-    line_time(out, "ended", grant->ended_ms, now_ms);
+    output_line_time(out, "deadline", grant->deadline_ms, now_ms);
+    output_line_time(out, "ended", grant->ended_ms, now_ms);
     if (grant->end_recorded_ms - grant->ended_ms >= 1000) /* the cluster was down */
-        line_time(out, "end recorded", grant->end_recorded_ms, now_ms);
-    line(out, "ended by", grant->ended_by);
-    line(out, "reason", grant->reason);
+        output_line_time(out, "end recorded", grant->end_recorded_ms, now_ms);
+    output_line(out, "ended by", grant->ended_by);
+    output_line(out, "reason", grant->reason);
 }
 
 void output_grant_view(FILE *out, const struct lapse_grant_view *view)
 {
     output_grant(out, &view->grant, view->time_ms);
-    line(out, "extended by", view->extended_by);
+    output_line(out, "extended by", view->extended_by);
     /* Only `lapse evidence` can tell whether it was never used. */
     if (view->grant.activated_ms != 0 && view->grant.times_used == 0 && view->grant.uses == 0)
-        line(out, "use", "no use on record");
+        output_line(out, "use", "no use on record");
 }
 
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id)
 {
-    switch (cli_output(cli)) {
-    case CLI_JSON:
+    /* A task's first grant may have ended long before, and be gone. */
+    const bool ends_task = done->barrier.id != 0 && *done->barrier.grant_id == '\0' && cli->n_operands > 0 &&
+                           (done->grant.task_root || *done->grant.id == '\0');
+    if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_mutation, done, request_id);
-        break;
-    case CLI_ID:
-        fprintf(cli->out, "%s\n", done->grant.id);
-        break;
-    default:
+    else if (cli_output(cli) == CLI_ID)
+        fprintf(cli->out, "%s\n", ends_task ? cli->operands[0] : done->grant.id);
+    else if (ends_task)
+        fprintf(cli->out, "task %s has ended, with %" PRIu64 " grants and requests\n",
+                done->grant.task_root ? done->grant.task_id : cli->operands[0], done->barrier.grants);
+    else
         output_grant(cli->out, &done->grant, done->time_ms);
-    }
 }
 
 static const char *standing(const struct lapse_barrier *barrier)

@@ -22,6 +22,9 @@ void output_json_message_plain(FILE *out, const struct codec_message *message, c
 void output_document(const struct cli *cli, json_t *document, void (*print_text)(FILE *out, const json_t *document),
                      void (*print_html)(FILE *out, const json_t *document));
 
+/* Prints one field of a grant or task, with its name; nothing if it is empty or 0. */
+void output_line(FILE *out, const char *name, const char *text);
+void output_line_time(FILE *out, const char *name, int64_t time_ms, int64_t now_ms);
 /* Prints all non-empty fields of a grant, one a line. `now_ms`: cluster time. */
 void output_grant(FILE *out, const struct lapse_grant *grant, int64_t now_ms);
 /* The same, with the grant that extends it. */

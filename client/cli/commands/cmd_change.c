@@ -69,6 +69,7 @@ static void request_fill(struct cli *cli, const struct request_lists *lists, str
                                         .labels = lists->labels,
                                         .n_labels = lists->n_label_texts,
                                         .parent = cli_text(cli, "parent"),
+                                        .task_id = cli_text(cli, "task-id"),
                                         .policy = cli_text(cli, "policy"),
                                         .responsible = cli_text(cli, "responsible"),
                                         .break_glass = cli_given(cli, "break-glass")};
@@ -209,7 +210,7 @@ static int cmd_use(struct cli *cli)
 /* For request and extend: a flag for each of GRANT_TEXTS (proto/grant/terms.h). */
 #define TEXT_FLAGS \
     {.name = "ticket", .value = "TICKET", .kind = CLI_TEXT, .help = "the ticket that this is about"}, \
-    {.name = "task", .value = "TASK", .kind = CLI_TEXT, .help = "the task that this is for"}
+    {.name = "task", .value = "TASK", .kind = CLI_TEXT, .help = "what this is for, in your words"}
 static const struct cli_flag request_flags[] = {
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*"},
     {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions, for example read,connect"},
@@ -224,6 +225,7 @@ static const struct cli_flag request_flags[] = {
     {.name = "responsible", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "the person who answers for a workload's grant, where the policy lets you name one"},
     {.name = "label", .value = "KEY=VALUE", .kind = CLI_LIST, .help = "a label; may be repeated"},
     {.name = "parent", .value = GRANT_ID, .kind = CLI_TEXT, .help = "the grant that this one is derived from"},
+    {.name = "task-id", .value = "TASK-ID", .kind = CLI_TEXT, .help = "in this task of yours (lapse task list); otherwise in that of its parent, or in your oldest"},
     {.name = "bind-spiffe-id", .value = "SPIFFE-ID", .kind = CLI_TEXT, .help = "only for a presenter with this SPIFFE ID; filled in where a policy requires the subject's own"},
     {.name = "bind-certificate-sha256", .value = "HEX", .kind = CLI_TEXT, .help = "only for a presenter with this certificate"},
     {.name = "bind-network", .value = "CIDR", .kind = CLI_LIST, .help = "only from this network; may be repeated"},

@@ -165,14 +165,14 @@ static int cmd_revoke_matching(struct cli *cli)
                                                          .reason = cli_text(cli, "reason"),
                                                          .wait = cli_wait(cli)}};
     const struct lapse_filter *f = &filter.filter;
-    const char *texts[] = {f->subject, f->resource, f->requester, f->approver, f->ticket,
-                           f->policy,  f->parent,   f->binding,   f->label,    f->person};
+    const char *texts[] = {f->subject, f->resource, f->requester, f->approver, f->ticket, f->policy,
+                           f->parent,  f->binding,  f->label,     f->person,   f->task_id};
     size_t given = 0;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
         given += texts[i] != NULL;
     if (given == 0)
         return cli_usage_error(cli, "say which grants: --subject, --resource, --requester, --approver, --ticket, "
-                                    "--policy, --binding, --label, --person or --parent");
+                                    "--policy, --binding, --label, --person, --task-id or --parent");
     return follow(cli, &args);
 }
 
@@ -219,8 +219,8 @@ EXAMPLES(revoke_examples) = {
     {"the same, showing which points confirm", "lapse revoke $GRANT --reason \"laptop lost\" --progress", OPERATOR, "ACTIVE", 0},
     {"only wait for the commit", "lapse revoke $GRANT --until committed", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_revoke = {
-    "revoke", GRANT_ID, 1, 1, "end an approved or active grant everywhere",
-    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point could not end a session. It is 7 when all access is denied, but connections that were already open may go on at the named points, which can't end them or went away before ending them. So it is with a call to an MCP server that was only asked to stop; `lapse sessions --ended-by` has the verdict of each call.",
+    "revoke", GRANT_ID, 1, 1, "end an approved or active grant, or a whole task, everywhere",
+    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The first grant of a task has the task's id: then all grants of the agent and its helpers end, and nothing more is requested in the task. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point could not end a session. It is 7 when all access is denied, but connections that were already open may go on at the named points, which can't end them or went away before ending them. So it is with a call to an MCP server that was only asked to stop; `lapse sessions --ended-by` has the verdict of each call.",
     revoke_flags, revoke_examples, cmd_revoke, true};
 
 static const struct cli_flag revoke_matching_flags[] = {

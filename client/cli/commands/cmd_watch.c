@@ -97,6 +97,16 @@ static void print_object(FILE *out, const struct lapse_event *event)
         fprintf(out, "  %" PRIu32 " people  %s%s", event->hold.people, event->hold.ended,
                 *event->hold.ended == '\0' ? "" : "  ");
         output_text(out, event->hold.reason);
+    } else if (*event->task.id != '\0') {
+        const struct lapse_task *task = &event->task;
+        const bool refused = event->type == LAPSE_EVENT_TASK_REFUSED && task->n_refusals > 0;
+        output_text(out, task->id);
+        fputs("  ", out);
+        output_text(out, refused ? task->refusals[task->n_refusals - 1].subject : task->agent);
+        fputs("  ", out);
+        output_text(out, refused               ? task->refusals[task->n_refusals - 1].resource
+                         : task->ended_ms != 0 ? task->reason
+                                               : task->description);
     } else if (*event->leaver.name != '\0') {
         output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
     } else if (*event->scim_sender.name != '\0' || *event->scim_resource.name != '\0') {

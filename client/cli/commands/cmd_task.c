@@ -1,0 +1,171 @@
+/* lapse task list, show: grants that have one budget and end together. `lapse revoke` ends a task. */
+#include <inttypes.h>
+
+#include "base/duration.h"
+#include "client/cli/command.h"
+#include "client/cli/lists.h"
+#include "client/lib/schema.h"
+#include "client/text/value.h"
+#include "proto/grant/grant.h"
+
+static const char *state_of(const struct lapse_task *task)
+{
+    static const char *const names[] = {"UNKNOWN", "ACTIVE", "EXPIRED", "REVOKED", "COMPLETED"};
+    return names[task->state <= LAPSE_TASK_COMPLETED ? task->state : 0];
+}
+
+struct amount {
+    char text[48];
+};
+
+/* "3 of 50"; without a limit "3". */
+static struct amount amount(uint32_t spent, uint32_t budget, bool is_limited)
+{
+    struct amount out;
+    snprintf(out.text, sizeof out.text, is_limited ? "%" PRIu32 " of %" PRIu32 : "%" PRIu32, spent, budget);
+    return out;
+}
+
+/* ---- list */
+
+static void add_task(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_task *task = item;
+    char end[96] = "", refused[16];
+    if (task->started_ms != 0 || task->ended_ms != 0)
+        value_format_time(task->ended_ms != 0 ? task->ended_ms : task->deadline_ms, now_ms, end, sizeof end);
+    snprintf(refused, sizeof refused, "%" PRIu32, task->refused);
+    output_table_texts(table, task->id, state_of(task), task->agent,
+                       task->budget.uses > 0 ? amount(task->uses, task->budget.uses, true).text : "",
+                       amount(task->helpers, task->budget.helpers, true).text, refused, end, task->description, NULL);
+}
+
+static bool is_active(const void *arg, const void *item)
+{
+    (void)arg;
+    return ((const struct lapse_task *)item)->state == LAPSE_TASK_ACTIVE;
+}
+
+static int cmd_list(struct cli *cli)
+{
+    static const char *const titles[] = {"TASK", "STATE", "AGENT", "USES", "HELPERS", "REFUSED", "END", "FOR"};
+    const struct lapse_list_objects_args args = {
+        .page_size = LIMIT_PAGE, .page_token = cli->page_token, .mine = cli_given(cli, "mine")};
+    const bool all = cli_given(cli, "all");
+    return cli_list_print(cli, &cli_tasks, &args,
+                          &(struct cli_table){8, titles, add_task, all ? "No tasks." : "No task is active.",
+                                              .shows = all ? NULL : is_active});
+}
+
+/* ---- show */
+
+static void print_task(FILE *out, const struct lapse_task *task, int64_t now_ms)
+{
+    static const char *const titles[] = {"REFUSED", "TO", "WHEN", "BY", "REASON"};
+    const struct lapse_task_budget *budget = &task->budget;
+    char text[256], time[64];
+    fprintf(out, "task %s  %s\n", task->id, state_of(task));
+    output_line(out, "for", task->description);
+    output_line(out, "agent", task->agent);
+    output_line(out, "requester", strcmp(task->requester, task->agent) == 0 ? "" : task->requester);
+    output_line(out, "responsible", task->responsible);
+    snprintf(text, sizeof text, "%s, rule %s", task->policy, task->rule);
+    output_line(out, "policy", text);
+    output_line(out, "uses", budget->uses > 0 ? amount(task->uses, budget->uses, true).text : "not counted");
+    output_line(out, "helpers", amount(task->helpers, budget->helpers, true).text);
+    output_line(out, "requests", amount(task->requests, budget->requests, budget->requests > 0).text);
+    duration_format(budget->time_ms, time, sizeof time);
+    snprintf(text, sizeof text, "%s%s", time, task->started_ms == 0 ? ", once its first grant is decided" : "");
+    output_line(out, "time", text);
+    output_line_time(out, "began", task->began_ms, now_ms);
+    output_line_time(out, "deadline", task->started_ms == 0 ? 0 : task->deadline_ms, now_ms);
+    output_line(out, "all is held", task->held_reason);
+    output_line_time(out, "ended", task->ended_ms, now_ms);
+    output_line(out, "ended by", task->ended_by);
+    output_line(out, "reason", task->reason);
+    snprintf(text, sizeof text, "%" PRIu64 " (lapse barrier %" PRIu64 ")", task->barrier_id, task->barrier_id);
+    output_line(out, "revocation", task->barrier_id == 0 ? "" : text);
+    if (task->n_refusals == 0)
+        return;
+
+    struct output_table *table = output_table_new(5, titles);
+    for (size_t i = 0; i < task->n_refusals; i++) {
+        const struct lapse_task_refusal *refusal = &task->refusals[i];
+        value_format_time(refusal->time_ms, now_ms, text, sizeof text);
+        output_table_texts(table, refusal->resource, refusal->subject, text, refusal->by, refusal->reason, NULL);
+    }
+    fputc('\n', out);
+    output_table_print(table, out, "");
+    output_table_free(table);
+    if (task->refused > task->n_refusals)
+        fprintf(out, "and %zu before these\n", task->refused - task->n_refusals);
+}
+
+static void add_grant(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_grant *grant = item;
+    const bool is_held = grant->held && grant->state == LAPSE_STATE_PENDING;
+    (void)now_ms;
+    output_table_texts(table, grant->id, is_held ? "HELD" : lapse_grant_state_name(grant->state), grant->subject,
+                       grant->resource, amount(grant->uses, 0, false).text,
+                       *grant->held_reason != '\0' && is_held ? grant->held_reason : grant->reason, NULL);
+}
+
+static int cmd_show(struct cli *cli)
+{
+    static const char *const titles[] = {"GRANT", "STATE", "SUBJECT", "RESOURCE", "USES", "NOTE"};
+    struct grant_id parsed;
+    char id[GRANT_ID_TEXT_SIZE];
+    struct lapse_task_list found;
+    struct lapse_error error;
+    if (!lapse_is_ok(grant_id_parse(slice_str(cli->operands[0]), &parsed)))
+        return cli_usage_error(cli, "a task's id has 26 characters; look at `lapse task list`");
+    grant_id_format(parsed, id);
+    if (!lapse_is_ok(lapse_list_tasks(cli->client, &(struct lapse_list_objects_args){.prefix = id}, cli->timeout_ms,
+                                      &found, &error)))
+        return cli_fail(&error);
+    const bool exists = found.n_tasks > 0;
+    if (exists && cli_output(cli) == CLI_JSON)
+        output_json_message(cli->out, &schema_task, found.tasks);
+    else if (exists && cli_output(cli) == CLI_ID)
+        fprintf(cli->out, "%s\n", id);
+    else if (exists)
+        print_task(cli->out, found.tasks, found.time_ms);
+    lapse_task_list_free(&found);
+    if (!exists) {
+        (void)lapse_fail(&error, LAPSE_NOT_FOUND,
+                         "no task %s that you may see; look at `lapse task list --all`, or at `lapse evidence` if it "
+                         "ended a while ago",
+                         id);
+        return cli_fail(&error);
+    }
+    if (cli_output(cli) != CLI_TABLE)
+        return CLI_OK;
+    const struct lapse_list_args args = {
+        .filter = {.task_id = id}, .page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    fputc('\n', cli->out);
+    return cli_list_print(cli, &cli_grants, &args, &(struct cli_table){6, titles, add_grant, "No grants."});
+}
+
+/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+
+/* clang-format off */
+static const struct cli_flag list_flags[] = {
+    {.name = "all", .kind = CLI_SWITCH, .help = "also those that have ended lately"},
+    {.name = "mine", .kind = CLI_SWITCH, .help = "only those of which you are the agent, a helper, the requester or the responsible person"},
+    END};
+EXAMPLES(list_examples) = {
+    {"what agents are working on", "lapse task list", OPERATOR, NULL, 0},
+    {"your own, also those that have ended", "lapse task list --mine --all", DEV, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_task_list = {
+    "task list", "", 0, 0, "list the tasks of agents, and what they have spent",
+    "A task is the grants of an agent and its helpers. They have one budget, which a policy's rule gives, and `lapse revoke` with the task's id ends them all. Operators, auditors and approvers see all tasks; everybody else sees their own.",
+    list_flags, list_examples, cmd_list, true, .reads = true};
+
+EXAMPLES(show_examples) = {
+    {"one task; here the grant has begun none", "lapse task show $GRANT", OPERATOR, "ACTIVE", CLI_NOT_FOUND}, NO_EXAMPLES};
+const struct cli_command command_task_show = {
+    "task show", "TASK-ID", 1, 1, "show a task: its budget, what was refused, its grants, and what is held",
+    "A task has the id of its first grant. With --output json it prints the task alone; `lapse list --task-id` has its grants.",
+    NULL, show_examples, cmd_show, true, .reads = true};
+/* clang-format on */
