@@ -4,8 +4,10 @@ sim_commit = vcs_tag(input: 'commit.h.in', output: 'commit.h', command: ['git', 
 sim_exe = executable('lapse-sim',
   files('main.c', 'sim.c', 'events.c', 'profile.c', 'chaos.c', 'network.c', 'node.c', 'node_disk_queue.c', 'node_lease.c', 'node_stream.c',
     'attacker.c', 'attacker_frames.c', 'backup.c', 'client.c', 'workload/workload.c', 'workload/workload_governance.c', 'workload/workload_logins.c', 'break_logins.c', 'break_peers.c', 'put_back.c', 'regions.c', 'subscriber.c', 'timekeeper.c', 'points/point.c', 'points/point_cache.c', 'points/point_chaos.c', 'points/point_link.c', 'points/point_locks.c', 'points/point_session.c',
+    'workload/workload_tasks.c', 'break_tasks.c', 'oracle/oracle_tasks.c',
     'oracle/oracle.c', 'oracle/oracle_grants.c', 'oracle/oracle_clock.c', 'oracle/oracle_points.c', 'oracle/oracle_barriers.c', 'oracle/oracle_chain.c', 'oracle/oracle_governance.c', 'oracle/oracle_access.c', 'oracle/oracle_accounts.c', 'oracle/oracle_locks.c', 'oracle/oracle_logins.c', 'virtual_disk.c'),
   files('../../client/guard/guard_state.c', '../../node/shared/ring.c'), lease_sources, sim_commit, next_command, link_args: next_command_args + ['-Wl,--wrap=level_admits', '-Wl,--wrap=locks_of_login', '-Wl,--wrap=store_epoch_start', '-Wl,--wrap=login_encode', '-Wl,--wrap=accounts_identify',
+    '-Wl,--wrap=tasks_spend', '-Wl,--wrap=tasks_named', '-Wl,--wrap=policies_purposes_differ',
     '-Wl,--wrap=replica_is_welcome', '-Wl,--wrap=consensus_check_terms', '-Wl,--wrap=replica_can_apply'],
   override_options: busy_options, dependencies: [raft_room_dep, store_dep, base_dep, threads_dep])
 
@@ -26,6 +28,7 @@ foreach name, what : sim_tests
   test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: 0)
 endforeach
 test('sim G6 between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: 0)
+test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '25'], suite: 'sim', timeout: 0)
 test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: 0)
 
 # The oracle itself: what is broken on purpose must be noticed.
@@ -62,6 +65,9 @@ sim_breaks = {
   'strangers': 'outsider',
   'claims': 'stolen',
   'unread': 'usurper',
+  'budget': 'tasks',
+  'task-end': 'tasks',
+  'held': 'tasks',
 }
 # These need a rare moment: one in a thousand seeds has it. They begin shortly before one that has.
 sim_rare = {'goodbye': '596', 'grace': '6618'}

@@ -684,6 +684,7 @@ void nodes_new(struct sim *sim)
     admits_all_levels = sim->broken == BREAK_LEVEL;
     break_logins(sim->broken);
     break_peers(sim->broken);
+    break_tasks(sim->broken);
     lapse_result result = replica_bootstrap(members, sim->n_voters, "sim-01", "spiffe://sim.test/user/operator",
                                             slice_of(NULL, 0), entries, &error);
     CHECK(lapse_is_ok(result));

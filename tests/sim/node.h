@@ -75,9 +75,10 @@ const char *node_address(uint32_t place);
 uint32_t nodes_old_level(const struct sim *sim);
 uint32_t nodes_new_level(const struct sim *sim);
 
-/* --- break_logins.c, break_peers.c --- */
+/* --- break_logins.c, break_peers.c, break_tasks.c --- */
 
 void break_logins(enum sim_break broken);
+void break_tasks(enum sim_break broken);
 void break_peers(enum sim_break broken);
 
 /* The election timeout: ten round trips, as the manual recommends; 0: the default, for a single site. */

@@ -69,6 +69,7 @@ struct profile {
     uint32_t point_lease_ms; /* their longest lease */
     uint32_t governance_ppm; /* of operations: policies, locks, eligibility, ...; from 100,000 on points' locks, too */
     uint32_t logins_ppm;     /* of operations: people log in, renew and are logged out; 0: never */
+    uint32_t tasks_ppm;      /* of operations: what agents and their helpers do; 0: never */
     int64_t think_us;        /* clients' mean pause between operations */
     bool upgrades; /* some nodes run this release and others the next (tests/next/next.h), until all run that */
     bool put_back; /* finally the cluster is put back to an earlier state */

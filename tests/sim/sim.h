@@ -65,6 +65,9 @@ enum sim_break {
     BREAK_CLAIMS,      /* nodes believe whoever says that they lead */
     BREAK_UNREAD,      /* a leader's entries are written before they are read */
     BREAK_FAR,         /* leaders don't say that nodes are far from each other */
+    BREAK_BUDGET,      /* uses count for each grant, not for its task */
+    BREAK_TASK_END,    /* the end of a task's first grant takes only what derives from it */
+    BREAK_HELD,        /* after a refusal another way to the same end is open */
     BREAK_COUNT
 };
 const char *sim_break_name(enum sim_break broken);

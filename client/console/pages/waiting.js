@@ -144,7 +144,7 @@ function Asked({ grant, isOver = false }) {
     ['Asked', html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, lapses ${moment(grant.pending_until_ms)}</span>`}`],
     ['Used', grant.activated_ms > 0 && (grant.times_used ? html`${count(grant.times_used, 'time')}, last ${ago(grant.last_use_ms)}` : 'no use on record')],
     ['Emergency', grant.break_glass && 'yes: looked at afterwards'],
-    ['Held', grant.held && (grant.heldReason || 'they have asked for much lately, or it would be automatic')],
+    ['Held', grant.held && (grant.held_reason ? shown(grant.held_reason) : 'they have asked for much lately, or it would be automatic')],
   ];
   return html`
     <div class="access-head">

@@ -39,6 +39,7 @@ struct cursor {
 struct oracle {
     struct sim *sim;
     struct grants_model *grants;
+    struct tasks_model *tasks;
     struct clock_model clock;
     struct chain_model *chain;
     struct governance_model *governance;
@@ -67,7 +68,8 @@ struct oracle *oracle_new(struct sim *sim)
 {
     struct oracle *oracle = mem_calloc(1, sizeof(*oracle));
     oracle->sim = sim;
-    oracle->grants = grants_model_new(sim);
+    oracle->tasks = tasks_model_new(sim);
+    oracle->grants = grants_model_new(sim, oracle->tasks);
     oracle->chain = chain_model_new(sim);
     oracle->governance = governance_model_new(sim);
     clock_model_init(&oracle->clock, sim);
@@ -81,6 +83,7 @@ void oracle_free(struct oracle *oracle)
         return;
     }
     grants_model_free(oracle->grants);
+    tasks_model_free(oracle->tasks);
     chain_model_free(oracle->chain);
     governance_model_free(oracle->governance);
     points_model_free(oracle->sim->points_oracle);
@@ -252,6 +255,7 @@ void oracle_event(struct oracle *oracle, uint32_t place, uint64_t epoch, const s
     }
     oracle->event_hashes[oracle->n_events++] = hash;
     grants_model_event(oracle->grants, event);
+    tasks_model_event(oracle->tasks, event);
     points_model_event(oracle->sim->points_oracle, event);
     governance_model_event(oracle->governance, event);
 }
@@ -422,6 +426,7 @@ void oracle_applied(struct oracle *oracle, uint32_t place, uint64_t index, const
         }
         first_application(oracle, applied, command, outcome, time_ms);
         governance_model_first(oracle->governance, place, command, outcome, store);
+        tasks_model_applied(oracle->tasks, command, outcome);
     } else {
         const struct history_command *known = &oracle->commands[cursor->next];
         if (known->index != index || known->hash != applied.hash) {

@@ -6,6 +6,7 @@
  *   oracle_clock.c    G3: cluster time against true time
  *   oracle_points.c   G5, G6: enforcement points (with oracle_barriers.c and oracle_locks.c)
  *   oracle_chain.c    G9: one audit chain
+ *   oracle_tasks.c    what 0067-tasks.md says of budgets, refusals and the end of tasks
  *   oracle_governance.c, oracle_access.c   what 0012-governance.md says of policies, approvals, locks, reviews, ...
  *
  * The oracle stands outside of the cluster: it sees all nodes at once, and true time. */

@@ -230,7 +230,8 @@ static const char *check_rule(const struct governance_model *model, const struct
         return "the requester is not eligible";
     }
     if (grant->n_steps != rule->n_steps || grant->self_approval != rule->self_approval ||
-        grant->automatic != (rule->automatic && !grant->held) || (grant->held && !rule->limits.hold)) {
+        grant->automatic != (rule->automatic && !grant->held) ||
+        (grant->held && !rule->limits.hold && grant->held_reason.len == 0)) {
         return "it does not ask for the approvals of its rule";
     }
     if (rule->limits.concurrent != 0 && model->bulk_revocations == 0 &&

@@ -128,6 +128,9 @@ void model_check_grant_end(struct points_model *model, const struct store_event 
 
 static bool matches(const struct store_filter *filter, const struct known_grant *grant)
 {
+    if (!grant_id_is_zero(filter->task_id)) { /* all of them, wherever the store thinks that they are */
+        return grant_id_compare(filter->task_id, grant->task) == 0;
+    }
     return (filter->subject.len == 0 || slice_equal(filter->subject, slice_str(grant->subject))) &&
            (filter->requester.len == 0 || slice_equal(filter->requester, slice_str(grant->requester))) &&
            (filter->person.len == 0 || slice_equal(filter->person, slice_str(grant->subject)) ||
@@ -474,7 +477,9 @@ void points_model_applied(struct points_model *model, const struct command *comm
 {
     bool works = outcome->error.code == LAPSE_OK && !outcome->repeated;
     if (works && command->type >= COMMAND_CANCEL && command->type <= COMMAND_REVOKE) {
-        ended(model, command, outcome);
+        if (find_barrier(model, outcome->revision) == NULL) { /* else it was a task, and its sweep has opened one */
+            ended(model, command, outcome);
+        }
     } else if (command->type == COMMAND_LOCK && works) {
         locked(model, command, outcome);
     } else if ((command->type == COMMAND_LOG_OUT ||

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/model.h"
 #include "tests/sim/network.h"
 
@@ -29,6 +30,7 @@ struct model_grant {
 
 struct grants_model {
     struct sim *sim;
+    const struct tasks_model *tasks;
     struct model_grant *grants;
     uint32_t n, max;
     uint32_t *slots; /* open addressing: place in `grants` + 1 */
@@ -39,10 +41,11 @@ struct grants_model {
     int64_t slow_until_ms; /* cluster time runs at half speed */
 };
 
-struct grants_model *grants_model_new(struct sim *sim)
+struct grants_model *grants_model_new(struct sim *sim, const struct tasks_model *tasks)
 {
     struct grants_model *model = mem_calloc(1, sizeof(*model));
     model->sim = sim;
+    model->tasks = tasks;
     model->n_slots = 1024;
     model->slots = mem_calloc(model->n_slots, sizeof(*model->slots));
     return model;
@@ -200,14 +203,16 @@ static const char *check_deadline(const struct grants_model *model, const struct
 {
     const struct grant *grant = event->grant;
     bool known_before = known->extends && event->type != STORE_EVENT_REQUESTED;
-    if ((known->fixed || known_before) && grant->deadline_ms != known->deadline_ms) {
+    const int64_t task_ms = tasks_model_end_ms(model->tasks, grant->task_id, event->time_ms);
+    bool is_cut = !known->fixed && grant->deadline_ms == task_ms && task_ms < known->deadline_ms;
+    if ((known->fixed || known_before) && grant->deadline_ms != known->deadline_ms && !is_cut) {
         return "moves the deadline";
     }
     bool decided = event->type == STORE_EVENT_APPROVED && grant->state == GRANT_APPROVED;
     if (decided && known->duration_ms != 0 && !known->extends) {
         int64_t begin = event->time_ms > known->not_before_ms ? event->time_ms : known->not_before_ms;
         int64_t end_ms = after(model, begin, known->duration_ms);
-        int64_t latest_ms = latest_end_ms(model, known);
+        int64_t latest_ms = min_i64(latest_end_ms(model, known), task_ms);
         if (grant->deadline_ms != (end_ms < latest_ms ? end_ms : latest_ms)) {
             return "sets another deadline than begin + duration";
         }

@@ -5,10 +5,21 @@
 #include "tests/sim/oracle/oracle.h"
 #include "tests/sim/oracle/oracle_points.h"
 
+/* --- oracle_tasks.c --- */
+
+struct tasks_model;
+struct tasks_model *tasks_model_new(struct sim *sim);
+void tasks_model_free(struct tasks_model *model);
+/* The next event of the history; and a command that the first node has applied, behind its events. */
+void tasks_model_event(struct tasks_model *model, const struct store_event *event);
+void tasks_model_applied(struct tasks_model *model, const struct command *command, const struct store_outcome *outcome);
+/* The latest deadline of a grant of that task that is decided now; INT64_MAX: there is no such task. */
+int64_t tasks_model_end_ms(const struct tasks_model *model, struct grant_id id, int64_t now_ms);
+
 /* --- oracle_grants.c --- */
 
 struct grants_model;
-struct grants_model *grants_model_new(struct sim *sim);
+struct grants_model *grants_model_new(struct sim *sim, const struct tasks_model *tasks);
 void grants_model_free(struct grants_model *model);
 /* The next event of the history, seen for the first time. */
 void grants_model_event(struct grants_model *model, const struct store_event *event);

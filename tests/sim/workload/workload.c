@@ -11,6 +11,7 @@
 #include "tests/sim/node_lease.h"
 #include "tests/sim/workload/workload_governance.h"
 #include "tests/sim/workload/workload_logins.h"
+#include "tests/sim/workload/workload_tasks.h"
 
 #define RECENT 48u
 #define SUBJECTS 5u
@@ -30,13 +31,14 @@ struct workload {
     uint64_t n_known;
     struct governance governance;
     struct logins logins;
+    struct tasks tasks;
 };
 
 struct workload *workload_new(struct sim *sim)
 {
     struct workload *workload = mem_calloc(1, sizeof(*workload));
     workload->sim = sim;
-    workload->governance.sim = workload->logins.sim = sim;
+    workload->governance.sim = workload->logins.sim = workload->tasks.sim = sim;
     sim->logins = &workload->logins;
     return workload;
 }
@@ -324,6 +326,8 @@ void workload_next(struct workload *workload, struct workload_op *op)
     begin_op(workload, op);
     if (workload->n_roles < 3) {
         give_role(workload, op);
+    } else if (sim->profile->tasks_ppm > 0 && sim_chance(sim, sim->profile->tasks_ppm)) {
+        tasks_next(&workload->tasks, op);
     } else if (logins_are_there(sim) && sim_chance(sim, sim->profile->logins_ppm)) {
         logins_next(&workload->logins, op);
     } else {
@@ -388,6 +392,10 @@ void workload_fill(struct workload *workload, struct workload_op *op, int64_t no
 
 void workload_succeeded(struct workload *workload, const struct workload_op *op)
 {
+    if (op->of_agents) {
+        tasks_succeeded(&workload->tasks, op);
+        return;
+    }
     if (op->governs) {
         governance_succeeded(&workload->governance, op);
     } else if (op->logs_in) {

@@ -14,8 +14,9 @@ struct workload_op {
     struct command command;
     uint32_t wait; /* for a revocation: RECEIPT_ENFORCED, RECEIPT_RECEIVED, or 0: just for the commit */
     char principal[32], subject[32], resource[32], member[32], name[96];
-    bool governs; /* it comes from workload_governance.c */
-    bool logs_in; /* it comes from workload_logins.c */
+    bool governs;   /* it comes from workload_governance.c */
+    bool logs_in;   /* it comes from workload_logins.c */
+    bool of_agents; /* it comes from workload_tasks.c */
     uint8_t login[LOGIN_KEY_BYTES];
     enum lock_kind lock_kind;
     uint8_t value[1536]; /* of a policy, lock, ..., or a token's hash */

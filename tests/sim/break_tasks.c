@@ -1,0 +1,31 @@
+/* --break budget, task-end, held: breaks what tasks do, in the same way on all nodes. */
+#include "store/governance/tasks.h"
+#include "tests/sim/node.h"
+
+static enum sim_break how;
+
+void break_tasks(enum sim_break broken)
+{
+    how = broken;
+}
+
+lapse_result __real_tasks_spend(struct apply *apply, const struct grant *terms, uint32_t count);
+lapse_result __wrap_tasks_spend(struct apply *apply, const struct grant *terms, uint32_t count);
+lapse_result __wrap_tasks_spend(struct apply *apply, const struct grant *terms, uint32_t count)
+{
+    return __real_tasks_spend(apply, terms, how == BREAK_BUDGET ? 0 : count);
+}
+
+bool __real_tasks_named(const struct apply *apply, struct task *task);
+bool __wrap_tasks_named(const struct apply *apply, struct task *task);
+bool __wrap_tasks_named(const struct apply *apply, struct task *task)
+{
+    return how != BREAK_TASK_END && __real_tasks_named(apply, task);
+}
+
+bool __real_policies_purposes_differ(const struct store *store, struct slice a, struct slice b);
+bool __wrap_policies_purposes_differ(const struct store *store, struct slice a, struct slice b);
+bool __wrap_policies_purposes_differ(const struct store *store, struct slice a, struct slice b)
+{
+    return how == BREAK_HELD || __real_policies_purposes_differ(store, a, b);
+}
