@@ -12,6 +12,7 @@
 #include "client/reports/audit_evidence_internal.h"
 #include "client/reports/calls.h"
 #include "client/reports/session_end.h"
+#include "client/reports/task_story.h"
 #include "client/reports/use_sum.h"
 #include "proto/grant/grant.h"
 
@@ -53,6 +54,7 @@ void evidence_free(struct evidence *evidence)
                            evidence->named,    evidence->use};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
+    task_story_free(evidence->task);
     free(evidence->id);
     free(evidence);
 }
@@ -64,6 +66,8 @@ bool evidence_found(const struct evidence *evidence)
 
 uint64_t evidence_first(const struct evidence *evidence)
 {
+    if (evidence->task != NULL)
+        return task_story_first(evidence->task);
     return (uint64_t)audit_number(json_array_get(evidence->timeline, 0), "revision");
 }
 
@@ -85,7 +89,16 @@ void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps)
 
 /* ---- The timeline */
 
-/* Adds an entry to the timeline. `kind`: "request", "decision", "access", "end", "enforcement", "review", "lock". */
+json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind, const char *title,
+                       const char *detail)
+{
+    return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision",
+                                    (json_int_t)record->revision, "epoch", (json_int_t)record->epoch, "time_ms",
+                                    (json_int_t)audit_number(event, "time_ms"), "type", audit_text(event, "type"),
+                                    "kind", kind, "actor", audit_text(event, "actor"), "title", audit_cut_text(title),
+                                    "detail", detail, "hash", audit_base64(record->hash));
+}
+
 static void tell(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
                  const char *kind, const char *title, const char *detail)
 {
@@ -93,12 +106,7 @@ static void tell(struct evidence *evidence, const struct lapse_audit_record *rec
         evidence->untold++;
         return;
     }
-    json_array_append_new(evidence->timeline,
-                          json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision",
-                                    (json_int_t)record->revision, "epoch", (json_int_t)record->epoch, "time_ms",
-                                    (json_int_t)audit_number(event, "time_ms"), "type", audit_text(event, "type"),
-                                    "kind", kind, "actor", audit_text(event, "actor"), "title", audit_cut_text(title),
-                                    "detail", detail, "hash", audit_base64(record->hash)));
+    json_array_append_new(evidence->timeline, evidence_entry(record, event, kind, title, detail));
 }
 
 static const char *by_whom(const json_t *event)
@@ -381,6 +389,7 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
     struct evidence *evidence = arg;
     const char *type = audit_text(event, "type");
     evidence_take_family(evidence, event);
+    task_story_add(evidence, record, event);
     if (strcmp(type, "EVENT_RECEIPTS") == 0)
         evidence_take_receipts(evidence, record, event);
     else if (strcmp(type, "EVENT_ENFORCED") == 0)

@@ -4,7 +4,8 @@
  *                                                                 '--> evidence_print_html
  *
  * The document (lapse-audit(5)): "grant" in its last state, "policy", "approvals", "sessions", "uses", "use", "enforcement"
- * with receipts, "review", "timeline", "checks" (which evidence is present or missing), "complete", "proof". */
+ * with receipts, "review", "timeline", "checks" (which evidence is present or missing), "complete", "proof";
+ * "task" if the grant has begun one (task_story.h). */
 #ifndef LAPSE_CLIENT_REPORTS_AUDIT_EVIDENCE_H
 #define LAPSE_CLIENT_REPORTS_AUDIT_EVIDENCE_H
 

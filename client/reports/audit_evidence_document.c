@@ -13,6 +13,7 @@
 #include "client/reports/audit_evidence_internal.h"
 #include "client/reports/calls.h"
 #include "client/reports/session_end.h"
+#include "client/reports/task_story.h"
 
 #define DETAIL 512
 
@@ -344,23 +345,34 @@ static json_t *approvals_json(const struct evidence *evidence)
     return approvals == NULL ? json_array() : json_deep_copy(approvals);
 }
 
-static int compare_sessions(const void *a, const void *b)
+int evidence_compare_sessions(const void *a, const void *b)
 {
     int64_t x = audit_number(*(json_t *const *)a, "began_ms"), y = audit_number(*(json_t *const *)b, "began_ms");
     return (x > y) - (x < y);
 }
 
+json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *))
+{
+    const size_t n = json_array_size(array);
+    json_t **all = calloc(n + 1, sizeof *all);
+    CHECK(all != NULL);
+    for (size_t i = 0; i < n; i++)
+        all[i] = json_incref(json_array_get(array, i));
+    qsort(all, n, sizeof *all, compare);
+    for (size_t i = 0; i < n; i++)
+        json_array_set_new(array, i, all[i]);
+    free(all);
+    return array;
+}
+
 static json_t *sessions_json(const struct evidence *evidence)
 {
-    size_t n = json_object_size(evidence->sessions), at = 0;
-    json_t **all = calloc(n + 1, sizeof *all), *array = json_array(), *session;
+    json_t *array = json_array(), *session;
     int64_t ended_ms = audit_number(evidence->end, "time_ms");
     const char *id;
-    CHECK(all != NULL);
-    json_object_foreach(evidence->sessions, id, session) all[at++] = session;
-    qsort(all, n, sizeof *all, compare_sessions);
-    for (size_t i = 0; i < n; i++) {
-        json_t *copy = json_deep_copy(all[i]);
+    json_object_foreach(evidence->sessions, id, session)
+    {
+        json_t *copy = json_deep_copy(session);
         int64_t late_ms = session_end_late_ms(evidence->leases, copy, ended_ms);
         if (late_ms != 0)
             json_object_set_new(copy, "after_end_ms", json_integer(late_ms));
@@ -370,8 +382,7 @@ static json_t *sessions_json(const struct evidence *evidence)
             json_object_set_new(copy, "after_ms", json_integer(max_i64(0, audit_number(copy, "ended_ms") - ended_ms)));
         json_array_append_new(array, copy);
     }
-    free(all);
-    return array;
+    return evidence_sorted(array, evidence_compare_sessions);
 }
 
 /* The receipts for the grant's barrier. */
@@ -483,5 +494,7 @@ json_t *evidence_document(const struct evidence *evidence, const struct evidence
                   timeline_json(evidence), "checks", checks.array, "proof", proof_json(proof));
     CHECK(document != NULL);
     json_object_set(document, "use", evidence->use);
+    if (evidence->task != NULL)
+        task_story_extend(evidence->task, proof, document);
     return document;
 }

@@ -8,6 +8,7 @@
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence.h"
 #include "client/reports/html_page.h"
+#include "client/reports/task_story.h"
 #include "client/reports/use_sum.h"
 #include "client/reports/html_plot.h"
 
@@ -49,6 +50,12 @@ static void print_terms(FILE *out, const json_t *document)
     html_fact(out, "Ticket", audit_text(grant, "ticket"));
     html_fact(out, "Task", audit_text(grant, "task"));
     html_fact(out, "Requester", audit_text(grant, "requester"));
+    char *claims = audit_join(audit_member(grant, "claims"), ", "), text[TEXT];
+    html_fact(out, "Responsible", responsible_words(grant, text, sizeof text));
+    html_fact(out, "Its login said", claims);
+    free(claims);
+    html_fact(out, "In task", audit_text(grant, "task_id"));
+    html_fact(out, "Held", audit_text(grant, "held_reason"));
     if (audit_number(grant, "duration_ms") != 0)
         html_fact(out, "Duration", audit_duration(audit_number(grant, "duration_ms"), duration));
     html_fact(out, "Bound to", audit_text(grant, "binding.spiffe_id"));
@@ -290,21 +297,27 @@ static void print_use(FILE *out, const json_t *use)
 void evidence_print_html(FILE *out, const json_t *document)
 {
     char text[TEXT], clock[AUDIT_CLOCK_SIZE];
-    snprintf(text, sizeof text, "Evidence of grant %s", audit_text(document, "evidence"));
+    const bool of_task = audit_member(document, "task") != NULL;
+    snprintf(text, sizeof text, "Evidence of %s %s", of_task ? "task" : "grant", audit_text(document, "evidence"));
     html_begin(out, text);
     fputs("<p class=\"lead\">", out);
-    html_badge(out, "plain", audit_text(document, "grant.state"));
+    html_badge(out, "plain", of_task ? audit_word(document, "task.state") : audit_text(document, "grant.state"));
     fputs(" ", out);
-    html_text(out, audit_text(document, "grant.subject"));
+    html_text(out, audit_text(document, of_task ? "task.agent" : "grant.subject"));
     fputs(" on ", out);
-    html_text(out, audit_text(document, "grant.resource"));
+    html_text(out, audit_text(document, of_task ? "task.scope" : "grant.resource"));
     fputs("</p>\n", out);
     print_verdict(out, document);
+    if (of_task) {
+        task_story_print_html(out, document);
+        print_timeline(out, document);
+    } else {
     print_terms(out, document);
     print_decision(out, document);
     print_use(out, audit_member(document, "use"));
     print_timeline(out, document);
     print_sessions(out, document);
+    }
     print_enforcement(out, document);
     print_checks(out, document);
     print_proof(out, document);

@@ -36,7 +36,15 @@ struct evidence {
     json_t *advisory; /* a point that has guarded the grant, and could be passed by; NULL: none is recorded */
     json_t *leases;   /* of all points, by id */
     json_t *policies; /* the newest versions by name */
+    struct task_story *task; /* NULL: the grant has begun no task */
 };
+
+/* Returns a new entry of a timeline. `kind`: "request", "decision", "access", "end", "enforcement", "review", "lock". */
+json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind, const char *title,
+                       const char *detail);
+/* Sorts an array that it takes over, and returns it. `compare` gets pointers to its items, as from qsort. */
+json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *));
+int evidence_compare_sessions(const void *a, const void *b);
 
 /* --- audit_evidence_barrier.c --- */
 

@@ -5,6 +5,7 @@
 
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence.h"
+#include "client/reports/task_story.h"
 #include "client/reports/use_sum.h"
 #include "client/text/output_table.h"
 
@@ -30,6 +31,12 @@ static void print_terms(FILE *out, const json_t *document)
     line(out, "reason", audit_text(grant, "justification"));
     line(out, "ticket", audit_text(grant, "ticket"));
     line(out, "requester", audit_text(grant, "requester"));
+    line(out, "responsible", responsible_words(grant, text, sizeof text));
+    char *claims = audit_join(audit_member(grant, "claims"), ", ");
+    line(out, "login said", claims);
+    free(claims);
+    line(out, "in task", audit_text(grant, "task_id"));
+    line(out, "held", audit_text(grant, "held_reason"));
     if (json_is_true(audit_member(document, "policy.built_in"))) {
         line(out, "policy", "the built-in rule: one approver");
     } else {
@@ -80,9 +87,14 @@ static void print_checks(FILE *out, const json_t *document)
 
 void evidence_print_text(FILE *out, const json_t *document)
 {
+    if (audit_member(document, "task") != NULL) {
+        fprintf(out, "Task %s  %s\n", audit_text(document, "evidence"), audit_word(document, "task.state"));
+        task_story_print_text(out, document);
+    } else {
     fprintf(out, "Grant %s  %s\n", audit_text(document, "evidence"), audit_text(document, "grant.state"));
     print_terms(out, document);
     use_sum_tell(out, line, "use", audit_member(document, "use"), audit_text(document, "use.summary"));
+    }
     print_timeline(out, document);
     print_checks(out, document);
 }

@@ -4,7 +4,8 @@
  *   - the barrier of its end: receipts, ENFORCED (by the barrier's id, which its end names);
  *   - if a bulk revocation ended it, the bulk revocation's beginning and end, and its barrier;
  *   - if its parent's end did, the parent's end and barrier, and so on upwards;
- *   - the beginning of the grant that extends it.
+ *   - the beginning of the grant that extends it;
+ *   - if it began a task: the task's records, which have its id, and all of the above for the task's other grants.
  *
  * All of it lies in the segments from the grant's request on, and not long after the longest that a grant can last.
  *
@@ -30,6 +31,7 @@ struct finding {
     uint32_t capacity;
     const struct audit_gaps *tracker;
     uint64_t first, last; /* revisions among which the story lies */
+    uint64_t barrier;     /* the last one whose records were noted: most grants of a task have the same */
 };
 
 static lapse_result note(struct finding *finding, uint64_t revision)
@@ -265,6 +267,9 @@ static lapse_result note_ending(struct finding *finding, const uint8_t grant[16]
                lapse_is_ok(grant_id_parse(ending->end.parent, &id));
     if (*goes_on)
         memcpy(parent, &id, 16);
+    if (ending->end.has_barrier && barrier == finding->barrier)
+        return result;
+    finding->barrier = barrier;
     if (ending->end.ended_by.len > 0)
         result = note_bulk_revocations(finding, ending);
     if (lapse_is_ok(result) && !ending->end.has_barrier)
@@ -307,10 +312,10 @@ static void sort_once(struct audit_job *job)
     job->n_found = kept;
 }
 
-static lapse_result note_own(struct finding *finding)
+static lapse_result note_own(struct finding *finding, const uint8_t grant[16])
 {
     const struct search search = {
-        .sql = "SELECT revision FROM %s WHERE grant_id = ?1", .grant = finding->job->filter.grant, .each = note_row};
+        .sql = "SELECT revision FROM %s WHERE grant_id = ?1", .grant = grant, .each = note_row};
     return search_all(finding, finding->first, &search);
 }
 
@@ -336,14 +341,67 @@ static lapse_result check_begins(struct finding *finding)
 }
 
 /* Up the family, as long as one ended because the one above did. */
-static lapse_result find_all(struct finding *finding)
+static lapse_result note_ends(struct finding *finding, const uint8_t first[16])
 {
     uint8_t grant[16], parent[16] = {0};
     bool goes_on = true;
+    lapse_result result = lapse_ok();
+    memcpy(grant, first, sizeof grant);
+    for (uint32_t depth = 0; depth <= LIMIT_GRANT_DEPTH && goes_on && lapse_is_ok(result); depth++) {
+        result = note_end(finding, grant, depth == 0, parent, &goes_on);
+        memcpy(grant, parent, sizeof grant);
+    }
+    return result;
+}
+
+struct task_grants {
+    struct grant_id *ids;
+    uint32_t n, capacity;
+};
+
+/* Two tasks may have the same link; and a viewer gets only their own grants of a task. */
+static lapse_result take_task_grant(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
+{
+    struct task_grants *grants = arg;
+    const struct audit_job *job = finding->job;
+    const struct slice event = sqlite_column_slice(row, 0), id = sqlite_column_slice(row, 1);
+    struct audit_end request;
+    struct grant_id task;
+    audit_end_read(event, &request);
+    if (id.len != sizeof task || !lapse_is_ok(grant_id_parse(request.task, &task)) ||
+        memcmp(&task, job->filter.grant, sizeof task) != 0 || memcmp(id.data, &task, sizeof task) == 0 ||
+        (job->viewer.len > 0 && audit_owner_of(event, job->viewer) != AUDIT_OWN))
+        return lapse_ok();
+    ARRAY_GROW(grants->ids, grants->n, grants->capacity);
+    memcpy(&grants->ids[grants->n++], id.data, sizeof task);
+    *enough = grants->n == LIMIT_AUDIT_EVIDENCE; /* note() refuses them */
+    return lapse_ok();
+}
+
+static lapse_result note_task(struct finding *finding)
+{
+    struct task_grants grants = {0};
+    const struct search search = {
+        .sql = "SELECT event, grant_id FROM records WHERE revision IN (SELECT revision FROM links WHERE id = ?1)",
+        .number = audit_task_link(finding->job->filter.grant),
+        .each = take_task_grant,
+        .arg = &grants};
+    lapse_result result = search_all(finding, finding->first, &search);
+    for (uint32_t i = 0; i < grants.n && lapse_is_ok(result); i++) {
+        result = note_own(finding, grants.ids[i].bytes);
+        if (lapse_is_ok(result))
+            result = note_ends(finding, grants.ids[i].bytes);
+    }
+    free(grants.ids);
+    return result;
+}
+
+static lapse_result find_all(struct finding *finding)
+{
     bool owns = false;
     lapse_result result = check_begins(finding);
     if (lapse_is_ok(result))
-        result = note_own(finding);
+        result = note_own(finding, finding->job->filter.grant);
     if (lapse_is_ok(result) && finding->job->n_found == 0)
         return no_record(finding->job);
     if (lapse_is_ok(result))
@@ -352,11 +410,10 @@ static lapse_result find_all(struct finding *finding)
         return no_record(finding->job);
     if (lapse_is_ok(result)) /* what it goes on as */
         result = note_links(finding, audit_extension_link(finding->job->filter.grant), finding->first);
-    memcpy(grant, finding->job->filter.grant, sizeof grant);
-    for (uint32_t depth = 0; depth <= LIMIT_GRANT_DEPTH && goes_on && lapse_is_ok(result); depth++) {
-        result = note_end(finding, grant, depth == 0, parent, &goes_on);
-        memcpy(grant, parent, sizeof grant);
-    }
+    if (lapse_is_ok(result))
+        result = note_ends(finding, finding->job->filter.grant);
+    if (lapse_is_ok(result))
+        result = note_task(finding);
     sort_once(finding->job);
     return result;
 }

@@ -38,6 +38,9 @@ static const struct {
     [STORE_EVENT_HOLD_ENDED] = {.plural = "holds that have ended"},
     [STORE_EVENT_DISABLED] = {.plural = "disabled people"},
     [STORE_EVENT_NOT_DISABLED] = {.plural = "last operators who have left"},
+    [STORE_EVENT_TASK_BEGAN] = {.plural = "new tasks"},
+    [STORE_EVENT_TASK_REFUSED] = {.plural = "refusals in tasks"},
+    [STORE_EVENT_TASK_ENDED] = {.plural = "tasks that have ended"},
 };
 
 const char *hook_note_plural(enum store_event_type type)
@@ -48,7 +51,7 @@ const char *hook_note_plural(enum store_event_type type)
 bool hook_note_calls(enum store_event_type type)
 {
     return type == STORE_EVENT_REQUESTED || type == STORE_EVENT_REVIEW_OPENED || type == STORE_EVENT_REVIEW_OVERDUE ||
-           type == STORE_EVENT_HOLD_OPENED || type == STORE_EVENT_NOT_DISABLED;
+           type == STORE_EVENT_HOLD_OPENED || type == STORE_EVENT_NOT_DISABLED || type == STORE_EVENT_TASK_BEGAN;
 }
 
 /* --- runs --------------------------------------------------------------------------------------------------------- */
@@ -135,13 +138,21 @@ static void say_duration(struct hook_note *note, const char *before, int64_t ms)
     say(note, text);
 }
 
-/* The grant's page; without a console the commands, of which the second may be NULL. */
-static void say_where(struct hook_note *note, const char *console, const char *id, const char *label,
+static void add_name(struct hook_note *note, const char *label, const char *text)
+{
+    if (*text == '\0')
+        return;
+    begin_line(note, label);
+    name(note, text);
+}
+
+/* The console's page about `id`; without a console the commands, of which the second may be NULL. */
+static void say_where(struct hook_note *note, const char *console, const char *page, const char *id, const char *label,
                       const char *command, const char *other)
 {
     char text[URL_SIZE];
     if (*console != '\0') {
-        (void)snprintf(text, sizeof text, "%s/#/request/%s", console, id);
+        (void)snprintf(text, sizeof text, "%s/#/%s/%s", console, page, id);
         hook_note_add(note, HOOK_RUN_BREAK, "");
         hook_note_add(note, HOOK_RUN_LINK, text);
         return;
@@ -279,7 +290,9 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
     const json_t *grant = json_object_get(event->value, "grant");
     const char *id = hook_text(grant, "id");
     bool asks = is_undecided(grant);
-    if (is_one_of_many(event) || (event->type == STORE_EVENT_REQUESTED && is_automatic(grant)))
+    /* A task is told once, not with each tool that its agent gets. */
+    bool in_task = event->type == STORE_EVENT_APPROVED && *hook_text(grant, "task_id") != '\0';
+    if (is_one_of_many(event) || ((event->type == STORE_EVENT_REQUESTED || in_task) && is_automatic(grant)))
         return false;
     say_sentence(note, event, grant);
     add_fact(note, "Why",
@@ -288,9 +301,11 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
     add_fact(note, "Comment", event->type == STORE_EVENT_APPROVED && by_somebody ? last_comment(grant) : "");
     add_fact(note, "Ticket", hook_text(grant, "ticket"));
     add_fact(note, "Held", asks ? hook_text(grant, "held_reason") : "");
+    add_name(note, "Responsible", hook_text(grant, "responsible"));
+    add_fact(note, "Held", asks ? hook_text(grant, "held_reason") : "");
     if (asks)
         say_approvers(note, grant);
-    say_where(note, console, id, asks ? "Decide" : "More", asks ? "approve" : "get", asks ? "deny" : NULL);
+    say_where(note, console, "request", id, asks ? "Decide" : "More", asks ? "approve" : "get", asks ? "deny" : NULL);
     return true;
 }
 
@@ -319,7 +334,7 @@ static bool write_bulk_revocation(struct hook_note *note, const struct hook_even
     const json_t *sweep = json_object_get(event->value, "sweep");
     int64_t grants = hook_number(sweep, "grants");
     char text[64];
-    if (grants == 0)
+    if (grants == 0 || *hook_text(sweep, "task_id") != '\0') /* the task's end tells it */
         return false;
     name(note, hook_text(sweep, "by"));
     (void)snprintf(text, sizeof text, " revoked %" PRId64 " grant%s at once", grants, grants == 1 ? "" : "s");
@@ -350,7 +365,7 @@ static bool write_review(struct hook_note *note, const struct hook_event *event,
     add_fact(note, "Why", hook_text(review, "justification"));
     begin_line(note, "Who can review");
     name_approvers(note, hook_text(review, "reviewers"));
-    say_where(note, console, hook_text(review, "name"), "Close it", "break-glass close", NULL);
+    say_where(note, console, "request", hook_text(review, "name"), "Close it", "break-glass close", NULL);
     return true;
 }
 
@@ -372,7 +387,7 @@ static bool write_hold(struct hook_note *note, const struct hook_event *event)
     name(note, hook_text(hold, "name"));
     add_fact(note, "Why", strcmp(ended, "RESOLVED") == 0 ? "" : hook_text(hold, "reason"));
     if (event->type == STORE_EVENT_HOLD_OPENED)
-        say_where(note, "", hook_text(hold, "name"), "Who", "lifecycle show", NULL);
+        say_where(note, "", "", hook_text(hold, "name"), "Who", "lifecycle show", NULL);
     return true;
 }
 
@@ -412,6 +427,39 @@ static bool write_leaver(struct hook_note *note, const struct hook_event *event)
     return true;
 }
 
+/* A denial or revocation in a task is told with its grant. */
+static bool write_task(struct hook_note *note, const struct hook_event *event, const char *console)
+{
+    const json_t *task = json_object_get(event->value, "task"), *refusals = json_object_get(task, "refusals");
+    const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
+    const char *id = hook_text(task, "id"), *by = hook_text(task, "ended_by");
+    if (event->type == STORE_EVENT_TASK_BEGAN) {
+        name(note, hook_text(task, "agent"));
+        say(note, " begins a task on ");
+        name(note, hook_text(task, "scope"));
+        say_duration(note, " for at most ", hook_number(json_object_get(task, "budget"), "time_ms"));
+        add_fact(note, "What for", hook_text(task, "description"));
+    } else if (event->type == STORE_EVENT_TASK_REFUSED) {
+        if (*hook_text(refusal, "grant_id") != '\0')
+            return false;
+        name(note, hook_text(refusal, "subject"));
+        say(note, " was refused in its task: ");
+        name(note, hook_text(refusal, "resource"));
+        add_fact(note, "Why", hook_text(refusal, "reason"));
+    } else {
+        hook_note_add(note, *by == '\0' ? HOOK_RUN_OURS : HOOK_RUN_NAME, *by == '\0' ? "Time" : by);
+        say(note, strcmp(hook_text(task, "state"), "TASK_COMPLETED") == 0 ? " completed the task of " : " ended the task of ");
+        name(note, hook_text(task, "agent"));
+        add_fact(note, "Why", hook_text(task, "reason"));
+    }
+    add_name(note, "Responsible", hook_text(task, "responsible"));
+    if (event->type == STORE_EVENT_TASK_ENDED)
+        say_where(note, console, "evidence", id, "Its story", "evidence", NULL);
+    else
+        say_where(note, console, "agents", id, "Stop it", "revoke", NULL);
+    return true;
+}
+
 static bool write_any(struct hook_note *note, const struct hook_event *event, const char *console)
 {
     switch (event->type) {
@@ -424,6 +472,10 @@ static bool write_any(struct hook_note *note, const struct hook_event *event, co
     case STORE_EVENT_DISABLED:
     case STORE_EVENT_NOT_DISABLED:
         return write_leaver(note, event);
+    case STORE_EVENT_TASK_BEGAN:
+    case STORE_EVENT_TASK_REFUSED:
+    case STORE_EVENT_TASK_ENDED:
+        return write_task(note, event, console);
     case STORE_EVENT_ROLES_CHANGED:
         return write_lapsed_roles(note, event);
     case STORE_EVENT_SWEEP_ENDED:

@@ -12,24 +12,25 @@
 #include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "store/governance/leavers.h"
+#include "store/governance/tasks.h"
 
-/* Who answers for what comes from the grant in `slot`. A person answers for what a workload makes of their own grant. */
-static struct slice passed_on(const struct store *store, uint32_t slot, const struct grant *terms)
+/* Who answers for what comes from a grant or task of `holder`. A person answers for what a workload gets from theirs. */
+static struct slice passed_on(struct slice responsible, struct slice holder, const struct grant *terms)
 {
-    if (slot == 0)
-        return (struct slice){0};
-    const struct slice subject = store_string(store, store_record(store, slot)->subject);
-    const struct slice responsible = slot_responsible(store, slot);
-    return responsible.len == 0 && principal_is_person(subject) && !principal_is_person(terms->subject) ? subject
-                                                                                                        : responsible;
+    return responsible.len == 0 && principal_is_person(holder) && !principal_is_person(terms->subject) ? holder : responsible;
 }
 
 static struct slice inherited(const struct apply *apply, const struct grant *terms, uint32_t parent)
 {
     const struct store *store = apply->store;
-    struct slice person = passed_on(store, parent, terms);
-    if (person.len == 0 && !grant_id_is_zero(terms->extends))
-        person = passed_on(store, slot_find(store, terms->extends), terms);
+    const uint32_t sources[] = {parent, grant_id_is_zero(terms->extends) ? 0 : slot_find(store, terms->extends)};
+    struct slice person = {0};
+    struct task task;
+    if (tasks_find(store, terms->task_id, &task))
+        person = passed_on(task.responsible, task.agent, terms);
+    for (size_t i = 0; i < ARRAY_LEN(sources) && person.len == 0; i++)
+        if (sources[i] != 0)
+            person = passed_on(slot_responsible(store, sources[i]), store_string(store, store_record(store, sources[i])->subject), terms);
     return person;
 }
 

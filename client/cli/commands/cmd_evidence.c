@@ -1,4 +1,4 @@
-/* lapse evidence: the history of one grant, with proof. */
+/* lapse evidence: the history of one grant or task, with proof. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -204,7 +204,7 @@ EXAMPLES(evidence_examples) = {
     {"who asked, who decided, what was done, how it ended", "lapse evidence $GRANT", OPERATOR, "REVOKED", 0},
     {"a page for an auditor", "lapse evidence $GRANT --format html >evidence.html", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_evidence = {
-    "evidence", GRANT_ID, 1, 1, "show a grant's whole history, with proof",
-    "Shows the request, reason, policy, approvals, uses, sessions, end, enforcement points' receipts and review; whether anything is missing; and whether the records verify.\n\nAuditors and operators may ask about every grant, others about grants that they requested or are the subject of, even long after their end. With --keys, auditors also read and verify all records in between, which proves that none was left out.\n\nThe exit code is 0 when the evidence is complete, 5 when something is missing or still under way, 2 when records don't verify, and 7 when nothing is missing but connections that were open may go on somewhere.",
+    "evidence", GRANT_ID, 1, 1, "show a grant's or a task's whole history, with proof",
+    "Shows the request, reason, policy, approvals, uses, sessions, end, enforcement points' receipts and review; whether anything is missing; and whether the records verify. For a task, which has the id of its first grant, it shows one story of all its grants: the agent, its responsible person, what its login said, each call, and what was refused or held.\n\nAuditors and operators may ask about every grant, others about grants that they requested, are the subject of or are responsible for, even long after their end. With --keys, auditors also read and verify all records in between, which proves that none was left out.\n\nThe exit code is 0 when the evidence is complete, 5 when something is missing or still under way, 2 when records don't verify, and 7 when nothing is missing but connections that were open may go on somewhere.",
     evidence_flags, evidence_examples, cmd_evidence, true, "export", .reads = true};
 /* clang-format on */

@@ -13,6 +13,7 @@ import { link, route } from './route.js';
 import * as session from './session.js';
 import { person, plain } from './text.js';
 import { Button, Command, Failure, Icon, Loading, Notices, ignoreSecondClicks, useAction } from './ui.js';
+import { Agents, useAgentCount } from './agents.js';
 import { Cluster } from './cluster.js';
 import { Doors } from './doors.js';
 import { Evidence } from './evidence.js';
@@ -26,6 +27,7 @@ import { OneRequest, Waiting, WithWaiting, useWaiting } from './waiting.js';
 /** `roles`: who has something to do there. Others can open it all the same, and are told by the cluster what they may not. */
 const PAGES = [
   { path: '', name: 'My access', icon: 'access', page: MyAccess },
+  { path: 'agents', name: 'Agents', icon: 'agents', page: Agents, roles: ['operator', 'auditor'] },
   { path: 'waiting', name: 'Waiting for me', short: 'Waiting', icon: 'waiting', page: Waiting, roles: ['approver'] },
   { path: 'revoke', name: 'Revoke', icon: 'revoke', page: Revoke, roles: ['operator', 'approver'] },
   { path: 'cluster', name: 'Cluster', icon: 'cluster', page: Cluster, roles: ['operator', 'auditor'] },
@@ -66,11 +68,11 @@ function toContent(event) {
 
 function Side({ me, at }) {
   const { waiting = [], reviews } = useWaiting();
-  const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me) };
+  const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me), agents: useAgentCount(me) };
   useEffect(() => live.listen(({ event }) => {
     if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.learn(); // a role begins or ends
   }), [me.name]);
-  const pages = PAGES.filter(page => !page.roles || session.hasRole(me, ...page.roles));
+  const pages = PAGES.filter(page => !page.roles || session.hasRole(me, ...page.roles) || (page.path === 'agents' && (counts.agents > 0 || at === 'agents')));
   return html`
     <header class="side">
       <a class="skip" href="#" onClick=${toContent}>To the page's content</a>

@@ -112,7 +112,7 @@ const HadOne = ({ grant, began_ms, ended_ms, live, use }) => html`
 function Story({ grant }) {
   const view = useDocument(`evidence/${encodeURIComponent(grant)}`, { format: 'html' });
   return html`
-    <${PageHead} title="Evidence" lead="The whole story of one grant, verified."><${Save} ...${view} name="evidence-${grant}.html" /><//>
+    <${PageHead} title="Evidence" lead="The whole story of one grant or task, verified."><${Save} ...${view} name="evidence-${grant}.html" /><//>
     <${Page} ...${view} title="Evidence" />`;
 }
 

@@ -97,9 +97,9 @@ export const awaitsLogin = grant => grant.state === 'PENDING'
 
 /** Whether it waits for this one: as far as a page can know it, since groups stand in the login. */
 export function waitsFor(grant, me, groups = []) {
-  const isOwn = grant.requester === me.name || grant.subject === me.name;
+  const asks = grant.requester === me.name || grant.responsible === me.name, isOwn = asks || grant.subject === me.name;
   const hasDecided = (grant.approvals ?? []).some(approval => approval.approver === me.name);
-  const mayDecide = me.roles.includes('approver') && (!isOwn || (grant.self_approval && grant.requester === me.name));
+  const mayDecide = me.roles.includes('approver') && (!isOwn || (grant.self_approval && asks));
   const step = progress(grant).find(each => each.by.length < each.count);
   return grant.state === 'PENDING' && !awaitsLogin(grant) && mayDecide && !hasDecided && isNamed(step?.approvers ?? [], me, groups);
 }

@@ -9,6 +9,7 @@ import { countdown, useNow } from './time.js';
 // ---- Words
 
 const ICONS = {
+  agents: 'M3 5.5h10v8H3zM8 5.5v-3M6 9v1M10 9v1',
   access: 'M8 14.5a6.5 6.5 0 1 1 0-13 6.5 6.5 0 0 1 0 13M8 4.5V8l2.3 1.4',
   waiting: 'M2 9.5 4 3h8l2 6.5V13H2zM2 9.5h3.5L6.5 11h3l1-1.5H14',
   revoke: 'M8 14.5a6.5 6.5 0 1 1 0-13 6.5 6.5 0 0 1 0 13M3.5 12.5l9-9',

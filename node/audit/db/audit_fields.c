@@ -18,7 +18,9 @@ enum {
     DOOR_REPORT_RESOURCE = 3,
 };
 
-#define TYPE_ACTIVATED 3u /* of an event, which tells it before what it is about */
+/* Types of events, which tell theirs before what they are about. */
+#define TYPE_REQUESTED 1u
+#define TYPE_ACTIVATED 3u
 
 /* Which member of which message is which column. 0: none. */
 static const struct about {
@@ -38,6 +40,7 @@ static const struct about {
     {FIELD_EVENT_LEAVER, 0, FIELD_LEAVER_PERSON, 0, 0},
     {FIELD_EVENT_DOOR, 0, 0, DOOR_REPORT_RESOURCE, 0},
     {FIELD_EVENT_STANDING, 0, 0, FIELD_STANDING_SCAN_RESOURCE, 0},
+    {FIELD_EVENT_TASK, FIELD_TASK_ID, FIELD_TASK_AGENT, 0, 0},
 };
 
 static const struct about *about_of(uint32_t message)
@@ -81,6 +84,11 @@ uint64_t audit_extension_link(const uint8_t grant[16])
     return link;
 }
 
+uint64_t audit_task_link(const uint8_t task[16])
+{
+    return audit_extension_link(task) << 1;
+}
+
 static void take_member(const struct about *about, const struct wire_field *member, struct audit_fields *fields)
 {
     bool is_text = member->type == WIRE_BYTES;
@@ -97,6 +105,11 @@ static void take_member(const struct about *about, const struct wire_field *memb
         struct grant_id id;
         if (lapse_is_ok(grant_id_parse(member->bytes, &id)))
             take_link(audit_extension_link(id.bytes), fields);
+    } else if (about->message == FIELD_EVENT_GRANT && member->number == FIELD_GRANT_TASK_ID && is_text &&
+               fields->type == TYPE_REQUESTED) {
+        struct grant_id id;
+        if (lapse_is_ok(grant_id_parse(member->bytes, &id)))
+            take_link(audit_task_link(id.bytes), fields);
     }
 }
 
@@ -186,6 +199,8 @@ static void read_grant(struct slice bytes, struct audit_end *end)
             end->ended_revision = field.value;
         else if (field.number == FIELD_GRANT_DEADLINE_MS)
             end->deadline_ms = (int64_t)field.value;
+        else if (field.number == FIELD_GRANT_TASK_ID)
+            end->task = field.bytes;
     }
 }
 

@@ -17,7 +17,7 @@ struct audit_fields {
     uint8_t grant[16];
     /* The event's subject, resource and actor; empty: none. Slices borrow from the event. */
     struct slice subject, resource, actor;
-    /* Barriers and bulk revocations by id, ascending, each once; or the grant that an ACTIVATED one extends. */
+    /* Barriers and bulk revocations by id, ascending, each once; the grant that an ACTIVATED one extends; the task of a REQUESTED one. */
     uint64_t links[AUDIT_LINKS_MAX];
     uint32_t n_links;
 };
@@ -25,6 +25,8 @@ struct audit_fields {
 /* Returns the link stored with a grant that extends this one. It is greater than any revision. Two grants may have the
  * same link. */
 uint64_t audit_extension_link(const uint8_t grant[16]);
+/* The same for the requests of a task. It is greater than those links, too. */
+uint64_t audit_task_link(const uint8_t task[16]);
 
 /* INVALID_ARGUMENT unless `event` is a lapse.v1.Event with a revision, a time and a type. */
 lapse_result audit_fields_read(struct slice event, struct audit_fields *fields,
@@ -33,7 +35,7 @@ lapse_result audit_fields_read(struct slice event, struct audit_fields *fields,
 /* What evidence needs to know of an event; empty and zero where it is not of that kind. */
 struct audit_end {
     uint32_t state;      /* of its grant */
-    struct slice parent; /* text */
+    struct slice parent, task; /* text */
     struct slice ended_by, reason;
     uint64_t ended_revision;
     int64_t deadline_ms;

@@ -1,0 +1,114 @@
+// Agents: the tasks and workloads that I answer for. One click ends each; operators and auditors see all tasks.
+
+import { html, useState } from './preact.js';
+import { change } from './api.js';
+import { useAnswer, useGrants } from './data.js';
+import { useValue } from './observable.js';
+import { Receipts } from './receipts.js';
+import { go, link } from './route.js';
+import { hasRole, info } from './session.js';
+import { count, person, plain, shown } from './text.js';
+import { ago, moment } from './time.js';
+import { Badge, Button, Countdown, Empty, Facts, Failure, Loading, PageHead, Reason, Resource, STATES, useAction, useFirst } from './ui.js';
+
+const CHANGES = ['EVENT_TASK_BEGAN', 'EVENT_TASK_REFUSED', 'EVENT_TASK_ENDED'];
+const LIVE = ['PENDING', 'APPROVED', 'ACTIVE'];
+const ENDS = { TASK_EXPIRED: 'Ran out', TASK_REVOKED: 'Stopped', TASK_COMPLETED: 'Done' };
+const REASON = 'stopped in the console';
+const isActive = task => task.state === 'TASK_ACTIVE';
+
+/** The live grants that this person answers for; null until they are known. */
+const useAnswered = me => useGrants({ responsible: me.name, states: LIVE }, grant => grant.responsible === me.name && LIVE.includes(grant.state));
+
+/** How many tasks and other grants this person answers for now. */
+export function useAgentCount(me) {
+  return new Set((useAnswered(me).grants ?? []).map(grant => grant.task_id || grant.id)).size;
+}
+
+export function Agents({ path }) {
+  const me = useValue(info), [, id] = path;
+  // Only those who see everything hear of tasks, and nobody hears of each use.
+  const { answer, error } = useAnswer('Tasks/List', id ? { prefix: id } : {}, { list: 'tasks', eachMs: 3000, after: CHANGES });
+  const others = (useAnswered(me).grants ?? []).filter(grant => !id && !grant.task_id);
+  const seesAll = id || hasRole(me, 'operator', 'auditor');
+  const tasks = (answer?.tasks ?? []).filter(task => seesAll || [task.responsible, task.requester].includes(me.name)).reverse();
+  const [firstTasks, moreTasks] = useFirst(tasks, 'task'), [firstOthers, moreOthers] = useFirst(others, 'grant');
+  return html`
+    <${PageHead} title="Agents" lead="What works in your name. Stopping a task ends all that its agent and its helpers have." />
+    <${Failure} error=${error} />
+    ${!answer && !error && html`<${Loading} />`}
+    ${answer && tasks.length + others.length === 0 && (id
+    ? html`<${Empty} icon="agents" title="This task is not here">It ended long ago, or is not yours. <a href=${link('evidence', id)}>Its story</a> is in the records.<//>`
+    : html`<${Empty} icon="agents" title="No agent works for you now">When one gets access in your name, it shows here.<//>`)}
+    ${tasks.length > 0 && html`
+      <section class="first"><h2 class="visually-hidden">Tasks</h2>
+        <ul class="cards">${firstTasks.map(task => html`<${Task} key=${task.id} task=${task} me=${me} isOpen=${Boolean(id)} />`)}</ul>${moreTasks}</section>`}
+    ${others.length > 0 && html`
+      <section><h2>Other workloads that you answer for</h2>
+        <ul class="cards">${firstOthers.map(grant => html`<${Workload} key=${grant.id} grant=${grant} />`)}</ul>${moreOthers}</section>`}`;
+}
+
+const spent = (task, name) => task.budget[name] > 0 && `${(task[name] ?? 0).toLocaleString('en')} of ${task.budget[name].toLocaleString('en')}`;
+
+function Task({ task, me, isOpen }) {
+  const [barrier, setBarrier] = useState(0), [shows, setShows] = useState(isOpen);
+  const { run, busy, error } = useAction(async () => setBarrier((await change('Grants/Revoke', { grant_id: task.id, reason: REASON })).revision));
+  const goesOn = isActive(task) && !barrier;
+  const mayStop = hasRole(me, 'operator') || [task.responsible, task.requester].includes(me.name);
+  const last = task.refusals?.at(-1);
+  const facts = [
+    ['Responsible', task.responsible ? person(task.responsible) : 'nobody'],
+    ['Began', ago(task.began_ms)],
+    ['Uses', spent(task, 'uses')], ['Helpers', spent(task, 'helpers')], ['Requests', spent(task, 'requests')],
+    ['Refused', last && html`${count(task.refused, 'time')}, last ${shown(last.resource)}`],
+    ['Ended', task.ended_ms > 0 && html`${moment(task.ended_ms)}${task.ended_by && html` by ${person(task.ended_by)}`}`],
+  ];
+  return html`
+    <li class="card">
+      <div class="access-head">
+        <h3><a href=${link('agents', task.id)}>${shown(task.agent)}</a></h3>
+        ${goesOn ? html`<${Countdown} until=${task.deadline_ms} />` : html`<${Badge}>${ENDS[task.state] ?? 'Stopped'}<//>`}
+      </div>
+      <blockquote>${shown(task.description)}</blockquote>
+      <${Facts} of=${facts} />
+      <details class="history" open=${shows} onToggle=${event => setShows(event.target.open)}>
+        <summary>What it has asked for</summary>${shows && html`<${Asked} id=${task.id} />`}
+      </details>
+      ${barrier > 0 && html`<${Receipts} question=${{ barrier }} />`}
+      <${Failure} error=${error} />
+      <div class="buttons">
+        ${goesOn && mayStop && html`<${Button} kind="danger" busy=${busy} onClick=${run} aria-label="Stop the task of ${plain(task.agent)}">Stop<//>`}
+        <a class="button quiet" href=${link('evidence', task.id)}>The whole story</a>
+      </div>
+    </li>`;
+}
+
+function Asked({ id }) {
+  const { grants, error } = useGrants({ task_id: id }, grant => grant.task_id === id);
+  const [first, more] = useFirst(grants ?? [], 'grant');
+  if (!grants) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
+  return html`
+    <ul class="rows">${first.map(grant => html`
+      <li key=${grant.id}>
+        <span class="row-main"><${Resource} grant=${grant} /></span>
+        <span class="soft">${person(grant.subject)}</span><${Badge}>${grant.held && grant.state === 'PENDING' ? 'Held' : STATES[grant.state]}<//>
+      </li>`)}</ul>${more}`;
+}
+
+function Workload({ grant }) {
+  const isPending = grant.state === 'PENDING';
+  const { run, busy, error } = useAction(async () => {
+    await change(isPending ? 'Grants/Cancel' : 'Grants/Revoke', { grant_id: grant.id, reason: REASON });
+    if (!isPending) go('revoke', grant.id); // which shows who has confirmed
+  });
+  return html`
+    <li class="card">
+      <div class="access-head">
+        <h3><b>${person(grant.subject)}</b> <${Resource} grant=${grant} /></h3>
+        ${grant.state === 'ACTIVE' ? html`<${Countdown} until=${grant.deadline_ms} />` : html`<${Badge}>${STATES[grant.state]}<//>`}
+      </div>
+      <${Reason} grant=${grant} />
+      <${Failure} error=${error} />
+      <div class="buttons"><${Button} kind="danger" busy=${busy} onClick=${run} aria-label="Stop ${plain(grant.subject)} on ${plain(grant.resource)}">Stop<//></div>
+    </li>`;
+}
