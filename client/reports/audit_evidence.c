@@ -89,14 +89,13 @@ void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps)
 
 /* ---- The timeline */
 
-json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind, const char *title,
-                       const char *detail)
+json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind,
+                       const char *title, const char *detail)
 {
-    return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision",
-                                    (json_int_t)record->revision, "epoch", (json_int_t)record->epoch, "time_ms",
-                                    (json_int_t)audit_number(event, "time_ms"), "type", audit_text(event, "type"),
-                                    "kind", kind, "actor", audit_text(event, "actor"), "title", audit_cut_text(title),
-                                    "detail", detail, "hash", audit_base64(record->hash));
+    return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision", (json_int_t)record->revision, "epoch",
+                     (json_int_t)record->epoch, "time_ms", (json_int_t)audit_number(event, "time_ms"), "type",
+                     audit_text(event, "type"), "kind", kind, "actor", audit_text(event, "actor"), "title",
+                     audit_cut_text(title), "detail", detail, "hash", audit_base64(record->hash));
 }
 
 static void tell(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,

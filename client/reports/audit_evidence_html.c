@@ -312,11 +312,11 @@ void evidence_print_html(FILE *out, const json_t *document)
         task_story_print_html(out, document);
         print_timeline(out, document);
     } else {
-    print_terms(out, document);
-    print_decision(out, document);
-    print_use(out, audit_member(document, "use"));
-    print_timeline(out, document);
-    print_sessions(out, document);
+        print_terms(out, document);
+        print_decision(out, document);
+        print_use(out, audit_member(document, "use"));
+        print_timeline(out, document);
+        print_sessions(out, document);
     }
     print_enforcement(out, document);
     print_checks(out, document);

@@ -40,8 +40,8 @@ struct evidence {
 };
 
 /* Returns a new entry of a timeline. `kind`: "request", "decision", "access", "end", "enforcement", "review", "lock". */
-json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind, const char *title,
-                       const char *detail);
+json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind,
+                       const char *title, const char *detail);
 /* Sorts an array that it takes over, and returns it. `compare` gets pointers to its items, as from qsort. */
 json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *));
 int evidence_compare_sessions(const void *a, const void *b);

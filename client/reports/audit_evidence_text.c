@@ -91,9 +91,9 @@ void evidence_print_text(FILE *out, const json_t *document)
         fprintf(out, "Task %s  %s\n", audit_text(document, "evidence"), audit_word(document, "task.state"));
         task_story_print_text(out, document);
     } else {
-    fprintf(out, "Grant %s  %s\n", audit_text(document, "evidence"), audit_text(document, "grant.state"));
-    print_terms(out, document);
-    use_sum_tell(out, line, "use", audit_member(document, "use"), audit_text(document, "use.summary"));
+        fprintf(out, "Grant %s  %s\n", audit_text(document, "evidence"), audit_text(document, "grant.state"));
+        print_terms(out, document);
+        use_sum_tell(out, line, "use", audit_member(document, "use"), audit_text(document, "use.summary"));
     }
     print_timeline(out, document);
     print_checks(out, document);

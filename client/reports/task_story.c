@@ -72,7 +72,8 @@ static void take_task(struct task_story *story, const struct lapse_audit_record 
         snprintf(title, sizeof title, "The task of %s began", audit_text(task, "agent"));
         entry = evidence_entry(record, event, "request", title, audit_text(task, "description"));
     } else if (strcmp(type, "EVENT_TASK_ENDED") == 0) {
-        snprintf(title, sizeof title, "The task ended: %s%s%s", audit_word(task, "state"), *by == '\0' ? "" : " by ", by);
+        snprintf(title, sizeof title, "The task ended: %s%s%s", audit_word(task, "state"), *by == '\0' ? "" : " by ",
+                 by);
         entry = evidence_entry(record, event, "end", title, audit_text(task, "reason"));
     } else {
         const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
@@ -109,7 +110,8 @@ static void take_grant(struct task_story *story, const char *task_id, const stru
 {
     const json_t *grant = audit_member(event, "grant");
     const char *id = audit_text(grant, "id");
-    if (strcmp(audit_text(event, "type"), "EVENT_REQUESTED") == 0 && strcmp(audit_text(grant, "task_id"), task_id) == 0) {
+    if (strcmp(audit_text(event, "type"), "EVENT_REQUESTED") == 0 &&
+        strcmp(audit_text(grant, "task_id"), task_id) == 0) {
         if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
             add_grant(story, id);
         if (json_is_true(audit_member(grant, "held")))
@@ -125,8 +127,7 @@ static void take_grant(struct task_story *story, const char *task_id, const stru
             evidence_take_family(story->grants[i], event);
 }
 
-void task_story_add(struct evidence *first, const struct lapse_audit_record *record,
-                    const json_t *event)
+void task_story_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
 {
     static const char *const of_grant[] = {"session.grant_id", "use.grant_id", "review.name"};
     const char *id = first->id;
@@ -134,10 +135,10 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
     if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_BEGAN") == 0) {
         first->task = mem_calloc(1, sizeof *first->task);
         *first->task = (struct task_story){.timeline = json_array(),
-                                   .refused = json_array(),
-                                   .places = json_object(),
-                                   .parents = json_incref(first->parents),
-                                   .leases = json_incref(first->leases)};
+                                           .refused = json_array(),
+                                           .places = json_object(),
+                                           .parents = json_incref(first->parents),
+                                           .leases = json_incref(first->leases)};
     }
     struct task_story *story = first->task;
     if (story == NULL)
@@ -254,8 +255,8 @@ static void check_task(struct joining *joining, const struct task_story *story)
         add_check(joining, "Other grants", joining->complete ? "NOT_ENDED" : "MISSING", detail);
     }
     if (found < counted)
-        snprintf(detail, sizeof detail, "it has %zu grants, and only %zu of them are among the records at hand", counted,
-                 found);
+        snprintf(detail, sizeof detail, "it has %zu grants, and only %zu of them are among the records at hand",
+                 counted, found);
     else
         snprintf(detail, sizeof detail, "%zu grants, %zu of them without an end; %s", found, live,
                  ended ? "its own end is recorded" : "no end of the task is recorded");
@@ -266,7 +267,8 @@ static int by_revision(const void *a, const void *b)
 {
     const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
     const int64_t first = audit_number(x, "revision"), second = audit_number(y, "revision");
-    return first != second ? (first > second) - (first < second) : strcmp(audit_text(x, "title"), audit_text(y, "title"));
+    return first != second ? (first > second) - (first < second)
+                           : strcmp(audit_text(x, "title"), audit_text(y, "title"));
 }
 
 void task_story_extend(const struct task_story *story, const struct evidence_proof *proof, json_t *document)

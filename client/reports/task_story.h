@@ -11,8 +11,7 @@
 struct task_story;
 
 /* Adds the next record to the story of the task that this grant has begun. The task's first record makes the story. */
-void task_story_add(struct evidence *first, const struct lapse_audit_record *record,
-                    const json_t *event);
+void task_story_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event);
 /* Accepts NULL. */
 void task_story_free(struct task_story *story);
 /* Revision of the task's beginning. */

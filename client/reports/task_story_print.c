@@ -13,11 +13,12 @@
 
 const char *responsible_words(const json_t *grant, char *out, size_t size)
 {
-    static const char *const ways[][2] = {{"RESPONSIBLE_BY_INHERITANCE", "by its task, or the grant that it comes from"},
-                                          {"RESPONSIBLE_BY_LOGIN", "named by the login"},
-                                          {"RESPONSIBLE_BY_REQUEST", "named by the requester"},
-                                          {"RESPONSIBLE_BY_REQUESTER", "its requester"},
-                                          {"RESPONSIBLE_BY_POLICY", "named by the policy"}};
+    static const char *const ways[][2] = {
+        {"RESPONSIBLE_BY_INHERITANCE", "by its task, or the grant that it comes from"},
+        {"RESPONSIBLE_BY_LOGIN", "named by the login"},
+        {"RESPONSIBLE_BY_REQUEST", "named by the requester"},
+        {"RESPONSIBLE_BY_REQUESTER", "its requester"},
+        {"RESPONSIBLE_BY_POLICY", "named by the policy"}};
     snprintf(out, size, "%s", audit_text(grant, "responsible"));
     for (size_t i = 0; i < ARRAY_LEN(ways); i++)
         if (strcmp(ways[i][0], audit_text(grant, "responsible_by")) == 0)
@@ -83,7 +84,8 @@ static void print_facts(struct form *form, const json_t *document)
     const bool ended = audit_number(task, "ended_ms") != 0;
     char text[TEXT], clock[AUDIT_CLOCK_SIZE], *claims = audit_join(audit_member(document, "grant.claims"), ", ");
     fact(form, "Agent", audit_text(task, "agent"));
-    fact(form, "Responsible", *responsible_words(audit_member(document, "grant"), text, sizeof text) == '\0' ? "nobody" : text);
+    fact(form, "Responsible",
+         *responsible_words(audit_member(document, "grant"), text, sizeof text) == '\0' ? "nobody" : text);
     fact(form, "Its login said", claims);
     fact(form, "For", audit_text(task, "description"));
     fact(form, "Requester", audit_text(task, "requester"));
@@ -97,7 +99,8 @@ static void print_facts(struct form *form, const json_t *document)
         len += (size_t)snprintf(text + len, sizeof text - len, ", ");
         if (ended)
             len += (size_t)snprintf(text + len, sizeof text - len, "%" PRId64 " of ", audit_number(task, counted[i]));
-        len += (size_t)snprintf(text + len, sizeof text - len, "%" PRId64 " %s", audit_number(budget, counted[i]), counted[i]);
+        len += (size_t)snprintf(text + len, sizeof text - len, "%" PRId64 " %s", audit_number(budget, counted[i]),
+                                counted[i]);
     }
     fact(form, "Budget", text);
     fact(form, "Began", audit_clock(audit_number(task, "began_ms"), clock));
@@ -117,8 +120,12 @@ static void print_grants(struct form *form, const json_t *task)
     json_array_foreach(audit_member(task, "grants"), i, grant)
     {
         snprintf(calls, sizeof calls, "%" PRId64, audit_number(grant, "sessions"));
-        const char *cells[] = {audit_text(grant, "id"),    audit_text(grant, "subject"), audit_text(grant, "resource"),
-                               audit_text(grant, "state"), calls, audit_text(grant, "justification")};
+        const char *cells[] = {audit_text(grant, "id"),
+                               audit_text(grant, "subject"),
+                               audit_text(grant, "resource"),
+                               audit_text(grant, "state"),
+                               calls,
+                               audit_text(grant, "justification")};
         table_row(form, ARRAY_LEN(cells), cells);
     }
     table_end(form);

@@ -7,6 +7,7 @@
 #include "node/core/core_internal.h"
 #include "node/leases/lease.h"
 #include "proto/lapse/v1/grant.pb.h"
+#include "proto/model.h"
 
 /* --- who is registered -------------------------------------------------------------------------------------------- */
 
@@ -186,10 +187,22 @@ static bool may_see_barrier(const struct core_call *call, const struct barrier *
            core_call_may_see(call, &grant);
 }
 
+/* A task's id names the barrier of its end, for all whom the task concerns. */
+static bool find_task_barrier(const struct core_call *call, struct barrier *barrier)
+{
+    const struct store *store = core_call_store(call);
+    char id[GRANT_ID_TEXT_SIZE];
+    struct task task = {.barrier_id = 0};
+    grant_id_format(call->grant, id);
+    const struct object *object = store_object(store, OBJECT_TASK, slice_str(id));
+    return object != NULL && task_read(object->value, &task) && store_barrier_get(store, task.barrier_id, barrier) &&
+           (core_call_sees_all(call) || store_task_concerns(store, object, slice_str(call->principal)));
+}
+
 void core_points_barrier(struct core_call *call)
 {
     struct barrier barrier;
-    if (find_barrier(call, &barrier) && may_see_barrier(call, &barrier)) {
+    if (find_task_barrier(call, &barrier) || (find_barrier(call, &barrier) && may_see_barrier(call, &barrier))) {
         core_call_finish(call, encode_barrier(call, &barrier));
         return;
     }

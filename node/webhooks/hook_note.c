@@ -448,7 +448,8 @@ static bool write_task(struct hook_note *note, const struct hook_event *event, c
         add_fact(note, "Why", hook_text(refusal, "reason"));
     } else {
         hook_note_add(note, *by == '\0' ? HOOK_RUN_OURS : HOOK_RUN_NAME, *by == '\0' ? "Time" : by);
-        say(note, strcmp(hook_text(task, "state"), "TASK_COMPLETED") == 0 ? " completed the task of " : " ended the task of ");
+        say(note, strcmp(hook_text(task, "state"), "TASK_COMPLETED") == 0 ? " completed the task of "
+                                                                          : " ended the task of ");
         name(note, hook_text(task, "agent"));
         add_fact(note, "Why", hook_text(task, "reason"));
     }

@@ -17,7 +17,8 @@
 /* Who answers for what comes from a grant or task of `holder`. A person answers for what a workload gets from theirs. */
 static struct slice passed_on(struct slice responsible, struct slice holder, const struct grant *terms)
 {
-    return responsible.len == 0 && principal_is_person(holder) && !principal_is_person(terms->subject) ? holder : responsible;
+    return responsible.len == 0 && principal_is_person(holder) && !principal_is_person(terms->subject) ? holder
+                                                                                                       : responsible;
 }
 
 static struct slice inherited(const struct apply *apply, const struct grant *terms, uint32_t parent)
@@ -30,7 +31,8 @@ static struct slice inherited(const struct apply *apply, const struct grant *ter
         person = passed_on(task.responsible, task.agent, terms);
     for (size_t i = 0; i < ARRAY_LEN(sources) && person.len == 0; i++)
         if (sources[i] != 0)
-            person = passed_on(slot_responsible(store, sources[i]), store_string(store, store_record(store, sources[i])->subject), terms);
+            person = passed_on(slot_responsible(store, sources[i]),
+                               store_string(store, store_record(store, sources[i])->subject), terms);
     return person;
 }
 

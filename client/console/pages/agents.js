@@ -51,9 +51,12 @@ export function Agents({ path }) {
 const spent = (task, name) => task.budget[name] > 0 && `${(task[name] ?? 0).toLocaleString('en')} of ${task.budget[name].toLocaleString('en')}`;
 
 function Task({ task, me, isOpen }) {
-  const [barrier, setBarrier] = useState(0), [shows, setShows] = useState(isOpen);
-  const { run, busy, error } = useAction(async () => setBarrier((await change('Grants/Revoke', { grant_id: task.id, reason: REASON })).revision));
-  const goesOn = isActive(task) && !barrier;
+  const [isStopped, setStopped] = useState(false), [shows, setShows] = useState(isOpen);
+  const { run, busy, error } = useAction(async () => {
+    await change('Grants/Revoke', { grant_id: task.id, reason: REASON });
+    setStopped(true);
+  });
+  const goesOn = isActive(task) && !isStopped;
   const mayStop = hasRole(me, 'operator') || [task.responsible, task.requester].includes(me.name);
   const last = task.refusals?.at(-1);
   const facts = [
@@ -74,7 +77,7 @@ function Task({ task, me, isOpen }) {
       <details class="history" open=${shows} onToggle=${event => setShows(event.target.open)}>
         <summary>What it has asked for</summary>${shows && html`<${Asked} id=${task.id} />`}
       </details>
-      ${barrier > 0 && html`<${Receipts} question=${{ barrier }} />`}
+      ${isStopped && html`<${Receipts} question=${{ grant_id: task.id }} />`}
       <${Failure} error=${error} />
       <div class="buttons">
         ${goesOn && mayStop && html`<${Button} kind="danger" busy=${busy} onClick=${run} aria-label="Stop the task of ${plain(task.agent)}">Stop<//>`}

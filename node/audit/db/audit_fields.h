@@ -34,7 +34,7 @@ lapse_result audit_fields_read(struct slice event, struct audit_fields *fields,
 
 /* What evidence needs to know of an event; empty and zero where it is not of that kind. */
 struct audit_end {
-    uint32_t state;      /* of its grant */
+    uint32_t state;            /* of its grant */
     struct slice parent, task; /* text */
     struct slice ended_by, reason;
     uint64_t ended_revision;

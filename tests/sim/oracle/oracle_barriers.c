@@ -134,7 +134,9 @@ static bool matches(const struct store_filter *filter, const struct known_grant 
     return (filter->subject.len == 0 || slice_equal(filter->subject, slice_str(grant->subject))) &&
            (filter->requester.len == 0 || slice_equal(filter->requester, slice_str(grant->requester))) &&
            (filter->person.len == 0 || slice_equal(filter->person, slice_str(grant->subject)) ||
-            slice_equal(filter->person, slice_str(grant->requester))) &&
+            slice_equal(filter->person, slice_str(grant->requester)) ||
+            slice_equal(filter->person, slice_str(grant->responsible))) &&
+           (filter->responsible.len == 0 || slice_equal(filter->responsible, slice_str(grant->responsible))) &&
            (filter->resource.len == 0 || slice_equal(filter->resource, slice_str(grant->resource)) ||
             resource_covers(filter->resource, slice_str(grant->resource)));
 }
@@ -154,6 +156,9 @@ void model_bulk_revocation_begins(struct points_model *model, const struct bulk_
     if (barrier->lock != 0) {
         barrier->logins = 1;
         snprintf(barrier->person, sizeof(barrier->person), "%s", model->locks[barrier->lock - 1].target);
+    }
+    if (bulk_revocation->filter.responsible.len > 0) { /* of a lock */
+        barrier->lock = lock_of(model, LOCK_SUBJECT, bulk_revocation->filter.responsible);
     }
     barrier->is_judged = bulk_revocation->filter.policy.len > 0 || bulk_revocation->hold.len > 0;
     /* Only the store knows which grants a policy's next version would not allow, or which have lost their basis.

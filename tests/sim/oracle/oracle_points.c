@@ -93,7 +93,8 @@ static struct known_grant *add_grant(struct points_model *model, const struct gr
     *slot_of(model, grant->id) = model->n_grants;
     bool fits = slice_to_cstr(grant->subject, known->subject, sizeof(known->subject)) &&
                 slice_to_cstr(grant->resource, known->resource, sizeof(known->resource)) &&
-                slice_to_cstr(grant->requester, known->requester, sizeof(known->requester));
+                slice_to_cstr(grant->requester, known->requester, sizeof(known->requester)) &&
+                slice_to_cstr(grant->responsible, known->responsible, sizeof(known->responsible));
     CHECK(fits);
     return known;
 }

@@ -15,7 +15,7 @@ struct named_barrier {
 
 struct known_grant {
     struct grant_id id, parent, task;
-    char subject[32], resource[32], requester[32];
+    char subject[32], resource[32], requester[32], responsible[32];
     enum grant_state state;
     int64_t deadline_ms, pending_until_ms;
     uint64_t revision; /* of its last event that concerns points */

@@ -7,6 +7,8 @@
 #include "proto/policy/policy.h"
 
 #define AGENTS "spiffe://sim.test/a"
+/* Answers for the agents, and is now and then locked by workload_governance.c. */
+#define OWNER "user:sub0"
 
 static struct slice name(char out[32], const char *text)
 {
@@ -23,7 +25,7 @@ static struct slice draw_agent(struct sim *sim, char out[32])
 /* Budgets are so small, and pauses so short, that a run meets each limit often. */
 static void apply_policy(struct sim *sim, struct workload_op *op)
 {
-    struct slice agents = slice_str(AGENTS "*"),
+    struct slice agents = slice_str(AGENTS "*"), owner = slice_str(OWNER),
                  resources[] = {slice_str(SIM_DENIED), slice_str(SIM_HARMFUL), slice_str(SIM_HARMLESS),
                                 slice_str("db/r0"), slice_str("db/r4/*")};
     const struct task_budget budget = {.time_ms = sim_between(sim, 300, 3000),
@@ -44,6 +46,7 @@ static void apply_policy(struct sim *sim, struct workload_op *op)
         if (!rules[i].deny) {
             rules[i].subjects = rules[i].requesters;
             rules[i].delegation_depth = 3;
+            rules[i].responsible = (struct policy_patterns){&owner, 1};
         }
     }
     struct buf bytes;

@@ -352,3 +352,48 @@ Test(issuer, which_part_of_a_name_comes_from_the_token_is_told)
     expect_chosen(RULE("ci/a-{repository/}"), "{\"sub\": \"7\", \"repository\": \"shop/web\"}", "shop/web");
     expect_chosen(RULE("ci/release"), "{\"sub\": \"7\", \"repository\": \"shop/web\"}", "");
 }
+
+#define AGENTS(more)                                                                                                   \
+    JOBS ", \"workloads\": [{\"name\": \"a\", \"when\": [{\"claim\": \"sub\", \"pattern\": \".*\"}], \"identity\": "   \
+         "\"ci/a\", " more "}]"
+
+Test(issuer, a_claim_is_kept_whole_or_not_at_all)
+{
+    struct issuer_identity identity;
+    struct lapse_error error;
+    char token[1024];
+    (void)snprintf(
+        token, sizeof token,
+        "{\"sub\": \"s\", \"k8s\": {\"pod\": \"a-7\"}, \"try\": 2, \"list\": [\"main\"], \"lines\": \"a\\nref=main\", "
+        "\"long\": \"%0*d\", \"fits\": \"%0*d\"}",
+        LIMIT_KEPT_CLAIM - 4, 0, LIMIT_KEPT_CLAIM - 5, 0);
+    expect(lapse_is_ok(identify(
+               AGENTS("\"keep\": [\"k8s.pod\", \"k8s\", \"list\", \"lines\", \"long\", \"none\", \"try\", \"fits\"]"),
+               token, &identity, &error)),
+           "%s", error.message);
+    expect_eq(identity.n_claims, 3);
+    expect_str_eq(identity.claims[0], "k8s.pod=a-7");
+    expect_str_eq(identity.claims[1], "try=2");
+    expect_eq(strlen(identity.claims[2]), LIMIT_KEPT_CLAIM);
+    expect_refused(AGENTS("\"keep\": [\"ref=main\"]"), "bare name");
+}
+
+Test(issuer, the_responsible_person_is_one_name_of_a_person)
+{
+    static const char *const hostile[] = {"\"\"",        "[\"dev1\"]", "\"a/b\"", "\"group:dba\"",
+                                          "\"dev1\\n\"", "\"*\"",      "null"};
+    const char *rule = AGENTS("\"responsible\": \"user:{actor}@corp.example\"");
+    struct issuer_identity identity;
+    struct lapse_error error;
+    char token[64];
+    expect(lapse_is_ok(identify(rule, "{\"sub\": \"s\", \"actor\": \"dev1\"}", &identity, &error)), "%s",
+           error.message);
+    expect_str_eq(identity.responsible, "user:dev1@corp.example");
+    for (size_t i = 0; i < ARRAY_LEN(hostile); i++) {
+        (void)snprintf(token, sizeof token, "{\"sub\": \"s\", \"actor\": %s}", hostile[i]);
+        expect_eq(identify(rule, token, &identity, &error).code, LAPSE_INVALID_ARGUMENT, "%s", token);
+    }
+    expect_refused(AGENTS("\"responsible\": \"{actor}\""), "responsible");
+    expect_refused(AGENTS("\"responsible\": \"group:dba\""), "takes a person");
+    expect_refused(AGENTS("\"responsible\": \"user:{a}{b}\""), "one claim at most");
+}

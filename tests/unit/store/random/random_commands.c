@@ -124,6 +124,8 @@ static void request(struct random_commands *world, struct command *command)
     if (random_chance(world, 20))
         terms->pending_until_ms = world->now_ms + 1 + random_pick(world, 60);
     terms->max_uses = random_chance(world, 30) ? 1 + random_pick(world, 3) : 0;
+    if (store_level(world->store) >= LEVEL_RESPONSIBLE && random_chance(world, 4))
+        terms->responsible = slice_str("user:dev1");
     if (random_chance(world, 25) && store_get(world->store, some_grant(world), &parent)) {
         terms->parent = parent.id;
         terms->subject = parent.subject;
@@ -239,7 +241,7 @@ static void give_receipt(struct random_commands *world, struct command *command)
 
 /* --- governance --------------------------------------------------------------------------------------------------- */
 
-static struct policy_patterns everybody, approvers, all, databases; /* of one item each */
+static struct policy_patterns everybody, approvers, all, databases, owners; /* of one item each */
 
 static struct policy_patterns one(struct slice *item, const char *text)
 {
@@ -249,11 +251,12 @@ static struct policy_patterns one(struct slice *item, const char *text)
 
 static void make_patterns(void)
 {
-    static struct slice items[4];
+    static struct slice items[5];
     everybody = one(&items[0], "*");
     approvers = one(&items[1], "user:app*");
     all = one(&items[2], "*");
     databases = one(&items[3], "db/*");
+    owners = one(&items[4], "user:dev1");
 }
 
 static void make_rule(struct random_commands *world, struct policy_rule *rule)
@@ -266,6 +269,8 @@ static void make_rule(struct random_commands *world, struct policy_rule *rule)
     rule->delegation_depth = random_pick(world, 3);
     rule->token = (enum token_rule)random_pick(world, 3);
     rule->decide_within_ms = 20 + random_pick(world, 100);
+    if (store_level(world->store) >= LEVEL_RESPONSIBLE && random_chance(world, 30))
+        rule->responsible = owners;
     if (rule->break_glass)
         rule->review_within_ms = 10 + random_pick(world, 50);
     if (!rule->automatic && random_chance(world, 60)) {

@@ -57,6 +57,10 @@ static void log_in(struct random_commands *world, struct command *command)
         login.token_until_ms = -(int64_t)(1 + random_pick(world, 800));
         login.new_key = random_chance(world, 30);
     }
+    if (store_level(world->store) >= LEVEL_RESPONSIBLE && login.token.len > 0 && random_chance(world, 50)) {
+        login.responsible = slice_str("user:dev2");
+        login.claims[login.n_claims++] = slice_str("ref=main");
+    }
     command->principal = (struct slice){0};
     end_value(world, command, login_encode(&login, random_value(world)));
 }

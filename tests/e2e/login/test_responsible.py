@@ -1,0 +1,130 @@
+#!/usr/bin/python3
+"""A person answers for an agent: its token names them, they are told, they stop its task, and the evidence tells the task as one story."""
+
+import json
+import pathlib
+import sys
+import unittest
+import uuid
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "records"))
+from harness import LAPSE, eventually, messages, run
+from login_cluster import Issuer, LoginCluster, Person
+from point import Point
+from test_webhooks import Receiver
+
+AGENTS = "spiffe://example.org/agents/"
+RULE = {"name": "agents", "when": [{"claim": "repository_owner", "pattern": "shop"}], "identity": "agents/{run_id}",
+        "keep": ["ref", "image", "missing"], "responsible": "user:{actor}"}
+FOR_AGENTS = {"requesters": [AGENTS + "*"], "subjects": [AGENTS + "*"], "responsible": ["user:*"]}
+AUTOMATIC = FOR_AGENTS | {"approval": {"automatic": True}}
+POLICY = {"policy": "agents", "rules": [
+    {"name": "never", "deny": True, "requesters": ["*"], "resources": ["mcp/db/drop_db"]},
+    {"name": "begin", "resources": ["mcp/db/query"], "budget": {"time": "1h", "helpers": 2}, "login": {"claims": ["ref=main"]}} | AUTOMATIC,
+    {"name": "tools", "resources": ["mcp/*"], "in_task": True} | AUTOMATIC]}
+
+
+class Responsible(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.issuer, cls.receiver, cls.cluster = cls.enterClassContext(Issuer()), Receiver(), LoginCluster()
+        cls.addClassCleanup(cls.receiver.close)
+        hooks = cls.cluster.dir / "webhooks.conf"
+        hooks.write_text(f"[chat]\nkind = slack\nurl = {cls.receiver.url}/chat\nconsole = https://console.example.org\n")
+        cls.cluster.settings["webhooks-file"] = str(hooks)
+        cls.enterClassContext(cls.cluster)
+        cls.cluster.apply_issuer(cls.issuer, issuer="ci", person=None, workloads=[RULE])
+        cls.cluster.said("operator", "cluster", "roles", "set", AGENTS + "*", "requester", "--yes")
+        (cls.cluster.dir / "policy.yaml").write_text(json.dumps(POLICY))
+        cls.cluster.said("operator", "policy", "apply", cls.cluster.dir / "policy.yaml")
+        cls.gateway = cls.enterClassContext(Point(cls.cluster, "gateway", scope=["mcp/*"]))
+
+    def agent(self, name, code=0, **claims):
+        agent = Person(self.cluster, name)
+        claims = {"repository_owner": "shop", "run_id": name, "actor": "dev1", "ref": "main", "image": "agent@sha256:1"} | claims
+        agent.said = agent.log_in("--token-file", "-", input=self.issuer.job_token(name, **claims), code=code)
+        return agent
+
+    def ask(self, agent, tool, *more, code=0):
+        return agent.lapse("request", "--resource", f"mcp/db/{tool}", "--action", "call", "--duration", "10m", "--justification", f"needs <b>{tool}",
+                           "--output", "id", *more, code=code).strip()
+
+    def story(self, task, *more, user="auditor", code=0):
+        return json.loads(self.cluster.lapse(user, "evidence", task, "--format", "json", *more, code=code).stdout)
+
+    def call(self, grant, what):
+        session = uuid.uuid4().bytes
+        self.gateway.send(session_began=self.gateway.m.SessionBegan(session=session, grant_id=grant, description=what, call=True))
+        self.gateway.send(session_ended=self.gateway.m.SessionEnded(session=session, call_end=messages("grant").CALL_ANSWERED))
+        eventually("the call is on record", lambda: "SESSION_ENDED" in self.cluster.said("auditor", "audit", "query", "--grant", grant))
+
+    def test_they_are_told_stop_the_task_and_read_its_story(self):
+        agent, helper = self.agent("one"), self.agent("one-helper")
+        task = self.ask(agent, "query", "--task", "tidy the orders")
+        echo = self.ask(agent, "echo", "--subject", AGENTS + "one-helper")
+        self.call(echo, "tools/call echo")
+        self.ask(helper, "drop_db", code=None)
+        held = self.ask(helper, "wipe_db")
+        chat = lambda: " ".join(json.loads(body)["text"] for _, body in self.receiver.at("/chat"))
+        eventually("the chat has it", lambda: "wipe_db" in chat())
+        for words in ("begins a task", "Responsible: `user:dev1`", f"https://console.example.org/#/agents/{task}", "was refused in its task", "Held: "):
+            self.assertIn(words, chat())
+        self.assertNotIn("mcp/db/echo", chat(), "each tool that a rule allows would drown the rest")
+
+        self.assertCountEqual(self.cluster.said("dev1", "list", "--responsible", "user:dev1", "--state", "ACTIVE,PENDING", "--resource", "mcp/db/*", "--output", "id").split(),
+                              [task, echo, held])
+        self.assertRegex(self.cluster.said("dev1", "get", task), r"responsible +user:dev1\n +login said +ref=main\n +login said +image=agent@sha256:1\n +[^l ]")
+        for command in ("get", task), ("evidence", task), ("revoke", task, "--reason", "mine?"):
+            self.assertNotEqual(self.cluster.lapse("dev2", *command, code=None).returncode, 0)
+        self.assertFalse(self.story(task, code=5)["complete"])
+        self.cluster.said("dev1", "revoke", task, "--reason", "it went astray", "--timeout", "60s")
+        self.assertEqual(self.gateway.grants.keys() & {task, echo}, set())
+        self.assertIn("gateway", self.cluster.said("dev1", "barrier", task))
+        self.cluster.lapse("dev2", "barrier", task, code=3)
+
+        export, keys = self.cluster.dir / "audit.jsonl", self.cluster.dir / "keys.json"
+        export.write_text(self.cluster.said("auditor", "audit", "export"))
+        keys.write_text(self.cluster.said("auditor", "audit", "keys"))
+        for story in self.story(task), self.story(task, user="dev1"), self.story(task, "--export", export, "--keys", keys):
+            self.assertTrue(story["complete"] and story["proof"]["verified"], story["checks"])
+            self.assertEqual([story["task"][name] for name in ("agent", "responsible", "state")], [AGENTS + "one", "user:dev1", "TASK_REVOKED"])
+            self.assertEqual([(each["id"], each["state"], each["sessions"]) for each in story["task"]["grants"]],
+                             [(task, "REVOKED", 0), (echo, "REVOKED", 1), (held, "CANCELLED", 0)])
+            self.assertEqual([(each["what"], each["resource"]) for each in story["task"]["refused"]], [("refused", "mcp/db/drop_db"), ("held", "mcp/db/wipe_db")])
+            self.assertEqual([(each["subject"], each["call_end"]) for each in story["sessions"]], [(AGENTS + "one-helper", "CALL_ANSWERED")])
+            self.assertEqual([(each["point"], each["level"]) for each in story["enforcement"]["receipts"]], [("gateway", "RECEIPT_ENFORCED")])
+            self.assertEqual(sum(each["type"] == "EVENT_RECEIPTS" for each in story["timeline"]), 1)
+        for form in "text", "html":
+            told = self.cluster.said("auditor", "evidence", task, "--format", form)
+            for words in ("user:dev1 (named by the login)", "ref=main", "tidy the orders", "tools/call echo", "mcp/db/drop_db", "it went astray"):
+                self.assertIn(words, told)
+        self.assertNotIn("needs <b>", told)
+        export.write_text(export.read_text().replace("drop_db", "drop_xx"))
+        self.cluster.lapse("auditor", "evidence", task, "--export", export, "--keys", keys, code=2)
+
+        # The agent may not read what its helper asked for, and its story says so.
+        partly = json.loads(run(LAPSE, "evidence", task, "--format", "json", check=False, env=agent.environment()).stdout)
+        self.assertIn("it has 3 grants, and only 2", [check["detail"][:27] for check in partly["checks"] if check["standing"] == "MISSING"])
+
+    def test_G5_offboarding_the_person_ends_the_access_of_their_agents_before_it_returns(self):
+        agent = self.agent("two", actor="dev2")
+        task, other = self.ask(agent, "query"), self.ask(self.agent("three"), "query")
+        self.addCleanup(self.cluster.said, "operator", "unlock", "subject:user:dev2", "--reason", "back")
+        echo = self.ask(agent, "echo")
+        self.addCleanup(self.cluster.said, "dev1", "revoke", other, "--reason", "done")
+        eventually("the gateway has them", lambda: {task, echo, other} <= self.gateway.grants.keys())
+        self.cluster.said("operator", "offboard", "user:dev2", "--reason", "left the company", "--timeout", "60s")
+        self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
+        self.assertIn("was revoked", self.ask(agent, "echo", code=5))
+        story = eventually("the task has ended", lambda: (told := self.story(task, code=None))["complete"] and told)
+        self.assertEqual([each["reason"] for each in story["task"]["grants"]], ["left the company"] * 2)
+
+    def test_a_token_from_another_branch_or_without_a_person_gets_nothing(self):
+        refusal = self.agent("four", ref="try-this").lapse("request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--justification", "x", code=5)
+        self.assertIn("only within a task", refusal)
+        self.assertIn("says who is responsible", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
+
+
+if __name__ == "__main__":
+    unittest.main()

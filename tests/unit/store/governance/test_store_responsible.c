@@ -1,0 +1,284 @@
+/* Who answers for a workload's grant, what they may do, and what their leaving ends; claims that stay with grants. */
+#include "base/check.h"
+#include "proto/command/levels.h"
+#include "proto/grant/lock.h"
+#include "proto/model.h"
+#include "store/governance/responsible.h"
+#include "tests/unit/store/governance/movers_fixture.h"
+#include "tests/unit/store/governance/store_policy_fixture.h"
+#include "tests/unit/store/points_fixture.h"
+#include "tests/unit/unit.h"
+
+#define AGENT "spiffe://a/agent"
+#define HELPER "spiffe://a/helper"
+#define P0 "user:p0"
+#define P1 "user:p1"
+#define P2 "user:p2"
+#define P3 "user:p3"
+#define PATTERNS(...)                                                                                                  \
+    ((struct policy_patterns){(struct slice[]){__VA_ARGS__}, ARRAY_LEN(((struct slice[]){__VA_ARGS__}))})
+
+/* Each rule has the resources below its name. `branch`: what the rule "main" asks for. */
+static struct command policy_for_branch(const char *branch)
+{
+    struct policy_rule rules[] = {
+        {.name = S("db"), .resources = PATTERNS(S("db/*"))},
+        {.name = S("own"), .resources = PATTERNS(S("own/*")), .responsible = PATTERNS(S(P2), S("group:dba"))},
+        {.name = S("dba"), .resources = PATTERNS(S("dba/*")), .responsible = PATTERNS(S("group:dba"))},
+        {.name = S("any"), .resources = PATTERNS(S("any/*")), .responsible = PATTERNS(S("user:*"))},
+        {.name = S("task"), .resources = PATTERNS(S("task/*")), .budget = {.time_ms = HOUR_MS, .helpers = 1}},
+        {.name = S("main"),
+         .resources = PATTERNS(S("main/*")),
+         .claims = PATTERNS(S(branch), S("ref=release/*"), S("image=agent@sha256:1"))},
+        {.name = S("ask"), .resources = PATTERNS(S("ask/*"))},
+        {.name = S("self"), .resources = PATTERNS(S("self/*")), .self_approval = true},
+    };
+    struct slice everybody = S("*");
+    for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+        rules[i].requesters = rules[i].subjects = (struct policy_patterns){&everybody, 1};
+        rules[i].automatic = i < ARRAY_LEN(rules) - 2;
+        rules[i].delegation_depth = 2;
+    }
+    return fixture_applying(
+        &(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules), .end_disallowed = true});
+}
+
+/* p0 and p1 are in group:dba, p2 and p3 in no group. */
+static struct store *store_with_agents(void)
+{
+    struct store *store = company(10, 2, DBA);
+    fixture_must(store, company_groups(COMMAND_LOG_IN, 2, 0), T0);
+    fixture_must(store, company_groups(COMMAND_LOG_IN, 3, 0), T0);
+    fixture_must(store, give_roles("spiffe://a/*", ROLE_REQUESTER), T0);
+    fixture_must(store, policy_for_branch("ref=main"), T0);
+    return store;
+}
+
+/* The agent logs in with this key; `claims` have a space between each. */
+static void agent_logs_in(struct store *store, uint8_t number, const char *responsible, const char *claims)
+{
+    struct login login = login_of(AGENT, number, NULL);
+    struct slice rest = S(claims);
+    login.responsible = S(responsible);
+    while (scope_next(&rest, &login.claims[login.n_claims]))
+        login.n_claims++;
+    fixture_must(store, word_of_issuer(COMMAND_LOG_IN, login), T0);
+}
+
+/* For the agent. `login`: the number of the requester's key; 0: a certificate. */
+static struct command ask(uint64_t number, const char *requester, uint8_t login, const char *resource,
+                          const char *named)
+{
+    struct command command = fixture_request(number);
+    command.principal = S(requester);
+    command.login = login == 0 ? (struct slice){0} : key(login);
+    command.terms.subject = S(AGENT);
+    command.terms.resource = S(resource);
+    command.terms.responsible = S(named);
+    return command;
+}
+
+static void expect_responsible(struct store *store, struct command request, const char *person, enum responsible_by by)
+{
+    struct grant grant;
+    fixture_must(store, request, T0);
+    expect(store_get(store, request.grant, &grant));
+    expect(slice_equal(grant.responsible, S(person)), "%.*s, not %s", SHOWN(grant.responsible), person);
+    expect_eq(grant.responsible_by, by);
+}
+
+static struct command lock_of(const char *person)
+{
+    struct buf value;
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    CHECK(lapse_is_ok(
+        lock_encode(&(struct lock){.kind = LOCK_SUBJECT, .target = S(person), .reason = S("laptop stolen")}, &value)));
+    const struct command command = {.type = COMMAND_LOCK, .principal = S("user:ops"), .value = keep(&value)};
+    buf_free(&value);
+    return command;
+}
+
+static struct command offboarding(const char *person)
+{
+    return (struct command){
+        .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .member = S(person), .text = S("left")};
+}
+
+Test(store_responsible, the_login_the_request_the_requester_or_the_rule_names_the_person)
+{
+    struct store *store = store_with_agents();
+    agent_logs_in(store, 50, P0, "");
+    expect_responsible(store, ask(1, AGENT, 50, "db/x", ""), P0, RESPONSIBLE_BY_LOGIN);
+    expect_responsible(store, ask(2, AGENT, 0, "dba/x", P1), P1, RESPONSIBLE_BY_REQUEST);
+    expect_responsible(store, ask(3, P3, 0, "db/x", ""), P3, RESPONSIBLE_BY_REQUESTER);
+    expect_responsible(store, ask(4, AGENT, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
+    expect_responsible(store, ask(5, P3, 0, "own/x", ""), P2, RESPONSIBLE_BY_POLICY);
+    expect_responsible(store, ask(6, P0, 0, "own/x", ""), P0, RESPONSIBLE_BY_REQUESTER);
+    expect_responsible(store, ask(7, AGENT, 0, "db/x", ""), "", RESPONSIBLE_BY_NOBODY);   /* as before an upgrade */
+    expect_responsible(store, company_request(8, 3, "dba/x"), "", RESPONSIBLE_BY_NOBODY); /* a person's own */
+    points_finish(store);
+}
+
+Test(store_responsible, a_workload_cannot_name_just_anybody)
+{
+    struct store *store = store_with_agents();
+    agent_logs_in(store, 50, P0, "");
+    agent_logs_in(store, 51, P3, "");
+    agent_logs_in(store, 52, "user:p77", "");
+    fixture_must(store, log_in("user:guest", 53, NULL), T0);
+    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "lets no request name");
+    expect_refused(store, ask(1, AGENT, 0, "dba/x", ""), LAPSE_FAILED_PRECONDITION, "needs a responsible person");
+    expect_refused(store, ask(1, AGENT, 0, "dba/x", P3), LAPSE_FAILED_PRECONDITION, "is not among those");
+    expect_refused(store, ask(1, AGENT, 51, "own/x", ""), LAPSE_FAILED_PRECONDITION, "is not among those");
+    expect_refused(store, ask(1, AGENT, 50, "dba/x", P1), LAPSE_PERMISSION_DENIED, "can't name somebody else");
+    expect_refused(store, ask(1, AGENT, 0, "any/x", "user:p77"), LAPSE_FAILED_PRECONDITION, "not known here");
+    expect_refused(store, ask(1, AGENT, 52, "db/x", ""), LAPSE_FAILED_PRECONDITION, "not known here");
+    expect_refused(store, ask(1, AGENT, 0, "any/x", "user:guest"), LAPSE_FAILED_PRECONDITION, "has no role");
+    expect_refused(store, ask(1, AGENT, 0, "any/x", HELPER), LAPSE_INVALID_ARGUMENT, "takes a person");
+    struct command forged = ask(1, AGENT, 0, "main/x", "");
+    forged.terms.claims[forged.terms.n_claims++] = S("ref=main");
+    expect_refused(store, forged, LAPSE_INVALID_ARGUMENT, "leave them out");
+    fixture_must(store, fixture_removing("p"), T0);
+    expect_refused(store, ask(1, AGENT, 0, "db/x", P0), LAPSE_FAILED_PRECONDITION, "only a policy's rule");
+    points_finish(store);
+}
+
+Test(store_responsible, nothing_is_asked_for_in_the_name_of_somebody_who_has_left)
+{
+    struct store *store = store_with_agents();
+    agent_logs_in(store, 50, P2, "");
+    fixture_must(store, ask(1, P0, 0, "db/*", ""), T0);
+    fixture_must(store, offboarding(P2), T0);
+    struct command derived = ask(2, AGENT, 50, "db/x", "");
+    derived.terms.parent = fixture_id(1);
+    const struct command all[] = {ask(2, AGENT, 50, "db/x", ""), ask(2, AGENT, 0, "any/x", P2),
+                                  ask(2, AGENT, 0, "own/x", ""), derived};
+    for (size_t i = 0; i < ARRAY_LEN(all); i++)
+        expect_refused(store, all[i], LAPSE_FAILED_PRECONDITION, "is locked or has left");
+    points_finish(store);
+}
+
+Test(store_responsible, the_person_is_inherited_from_parent_extended_grant_and_task)
+{
+    struct store *store = store_with_agents();
+    struct command child = ask(2, AGENT, 0, "db/x", ""), more = fixture_request(3);
+    fixture_must(store, ask(1, P0, 0, "db/*", ""), T0);
+    child.terms.parent = fixture_id(1);
+    child.terms.subject = S(HELPER);
+    expect_responsible(store, child, P0, RESPONSIBLE_BY_INHERITANCE);
+    more.principal = S(AGENT);
+    more.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
+    expect_responsible(store, more, P0, RESPONSIBLE_BY_INHERITANCE);
+
+    struct command for_helper = ask(5, AGENT, 0, "any/x", ""), by_helper = ask(6, HELPER, 0, "dba/x", "");
+    for_helper.terms.subject = by_helper.terms.subject = S(HELPER);
+    fixture_must(store, ask(4, P1, 0, "task/x", ""), T0);
+    expect_responsible(store, for_helper, P1, RESPONSIBLE_BY_INHERITANCE);
+    expect_responsible(store, by_helper, P1, RESPONSIBLE_BY_INHERITANCE);
+    expect_refused(store, ask(7, AGENT, 0, "any/x", P3), LAPSE_PERMISSION_DENIED, "can't name somebody else");
+    points_finish(store);
+}
+
+Test(store_responsible, they_may_end_it_and_count_as_its_requester_for_four_eyes)
+{
+    struct store *store = store_with_agents();
+    agent_logs_in(store, 50, P0, "");
+    fixture_must(store, give_roles(P0, ROLE_APPROVER), T0);
+    fixture_must(store, ask(1, AGENT, 50, "db/x", ""), T0);
+    fixture_must(store, ask(2, AGENT, 50, "ask/x", ""), T0);
+    fixture_must(store, ask(3, AGENT, 50, "self/x", ""), T0);
+    expect_refused(store, fixture_about(COMMAND_REVOKE, 1, P1), LAPSE_PERMISSION_DENIED, "may not REVOKE");
+    expect_refused(store, fixture_about(COMMAND_CANCEL, 2, P1), LAPSE_PERMISSION_DENIED, "may not CANCEL");
+    expect_refused(store, fixture_about(COMMAND_APPROVE, 2, P0), LAPSE_PERMISSION_DENIED, "or their agents");
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, P0), T0);
+    fixture_must(store, fixture_about(COMMAND_CANCEL, 2, P0), T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 3, P0), T0);
+    points_finish(store);
+}
+
+static struct command disabling(struct store *store, const char *person)
+{
+    const struct slice name = S("hr Users 00000000000000000000000000000001");
+    struct buf value;
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&value);
+    scim_sender_write(&writer, &(struct scim_sender){S("hr"), S("corp"), key(1)});
+    fixture_must(store,
+                 (struct command){.type = COMMAND_PUT_SCIM_SENDER, .principal = S("user:ops"), .value = keep(&value)},
+                 T0);
+    buf_clear(&value);
+    scim_resource_write(&writer, &(struct scim_resource){name, S(person), S(person), true});
+    const struct command command = {.type = COMMAND_SCIM_PUT, .value = keep(&value)};
+    buf_free(&value);
+    return command;
+}
+
+/* The store is restored first: it has to know again who answers for something. */
+Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_access_under_one_barrier)
+{
+    for (int way = 0; way < 3; way++) {
+        struct store *before = store_with_agents();
+        struct command point = fixture_register("gateway", 7, "db/*");
+        struct points_log log = {0};
+        point.count = level_newest();
+        fixture_must(before, point, T0);
+        agent_logs_in(before, 50, P0, "");
+        agent_logs_in(before, 51, P1, "");
+        fixture_must(before, ask(1, AGENT, 50, "db/x", ""), T0);
+        fixture_must(before, ask(2, AGENT, 50, "ask/x", ""), T0);
+        fixture_must(before, ask(3, AGENT, 51, "db/y", ""), T0);
+        struct buf snapshot = fixture_snapshot(before, 4096);
+        struct store *store = fixture_restore(buf_slice(&snapshot), 4096, NULL, NULL);
+        buf_free(&snapshot);
+        store_free(before);
+
+        (void)points_told(store, way == 0 ? offboarding(P0) : way == 1 ? lock_of(P0) : disabling(store, P0), T0, &log);
+        expect_eq(fixture_state(store, 1), GRANT_REVOKED, "way %d", way);
+        expect_eq(fixture_state(store, 2), GRANT_CANCELLED, "way %d", way);
+        expect_eq(fixture_state(store, 3), GRANT_ACTIVE, "way %d", way);
+        uint64_t barrier = 0;
+        for (uint32_t i = 0; i < log.n; i++)
+            if (log.named[i] != 0) {
+                expect(barrier == 0 || barrier == log.named[i], "way %d has two barriers", way);
+                barrier = log.named[i];
+            }
+        expect(points_barrier(store, barrier).points == 1 && !points_barrier(store, barrier).done, "way %d", way);
+        expect(!responsible_for_any(store, S(P0)) && responsible_for_any(store, S(P1)));
+        points_finish(store);
+    }
+}
+
+Test(store_responsible, a_rule_asks_for_what_the_login_said_and_the_grant_keeps_it)
+{
+    struct store *store = store_with_agents();
+    agent_logs_in(store, 50, "", "ref=main image=agent@sha256:1 pod=a-7");
+    agent_logs_in(store, 51, "", "ref=release/2 image=agent@sha256:1");
+    agent_logs_in(store, 52, "", "ref=main2 image=agent@sha256:1");
+    agent_logs_in(store, 53, "", "ref=main pod=image=agent@sha256:1");
+    expect_refused(store, ask(1, AGENT, 0, "main/x", ""), LAPSE_FAILED_PRECONDITION, "a login that says ref=main");
+    expect_refused(store, ask(1, AGENT, 52, "main/x", ""), LAPSE_FAILED_PRECONDITION, "says ref=main");
+    expect_refused(store, ask(1, AGENT, 53, "main/x", ""), LAPSE_FAILED_PRECONDITION, "says image=");
+    fixture_must(store, ask(1, AGENT, 50, "main/x", ""), T0);
+    fixture_must(store, ask(2, AGENT, 51, "main/x", ""), T0);
+
+    /* The logins are gone, and a new version of the policy judges the grants by what they have kept. */
+    fixture_must(store, log_out("user:ops", AGENT), T0);
+    fixture_must(store, policy_for_branch("ref=trunk"), T0);
+    fixture_must(store, fixture_advance(100), T0);
+    expect_eq(fixture_state(store, 1), GRANT_REVOKED);
+    expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
+    const struct grant grant = fixture_get(store, 1);
+    expect(grant.n_claims == 3 && slice_equal(grant.claims[2], S("pod=a-7")));
+    points_finish(store);
+}
+
+Test(store_responsible, below_its_feature_level_nobody_is_responsible)
+{
+    struct store *store = store_of_people();
+    expect_responsible(store, ask(1, "user:req1", 0, "db/x", ""), "", RESPONSIBLE_BY_NOBODY);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+    raise_level(store, LEVEL_RESPONSIBLE);
+    fixture_must(store, lock_of("user:req1"), T0);
+    expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
+    points_finish(store);
+}
