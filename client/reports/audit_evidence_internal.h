@@ -31,11 +31,11 @@ struct evidence {
     json_t *sweeps; /* at work, by id */
     /* Ids of bulk revocations that may have ended the grant or an ancestor, for ends without a recorded barrier. */
     json_t *swept;
-    json_t *parents;  /* parents of delegated grants, by child */
-    json_t *points;   /* registered, by instance */
-    json_t *advisory; /* a point that has guarded the grant, and could be passed by; NULL: none is recorded */
-    json_t *leases;   /* of all points, by id */
-    json_t *policies; /* the newest versions by name */
+    json_t *parents;         /* parents of delegated grants, by child */
+    json_t *points;          /* registered, by instance */
+    json_t *advisory;        /* a point that has guarded the grant, and could be passed by; NULL: none is recorded */
+    json_t *leases;          /* of all points, by id */
+    json_t *policies;        /* the newest versions by name */
     struct task_story *task; /* NULL: the grant has begun no task */
 };
 

@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
+#include "client/reports/calls.h"
 
 #define DETAIL 1024
 /* Grants whose faults are told one by one. */
@@ -23,7 +24,6 @@ struct task_story {
     json_t *timeline;         /* of the task's own records */
     json_t *refused;          /* what was refused or held, in order */
     json_t *places;           /* in `grants`, by id */
-    json_t *parents, *leases; /* the first grant's: the others begin too late to know them */
     struct evidence **grants; /* all but the first one, in the order of their requests */
     size_t n, capacity;
 };
@@ -34,7 +34,7 @@ void task_story_free(struct task_story *story)
         return;
     for (size_t i = 0; i < story->n; i++)
         evidence_free(story->grants[i]);
-    json_t *const all[] = {story->task, story->timeline, story->refused, story->places, story->parents, story->leases};
+    json_t *const all[] = {story->task, story->timeline, story->refused, story->places};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     free(story->grants);
@@ -87,13 +87,17 @@ static void take_task(struct task_story *story, const struct lapse_audit_record 
     json_array_append_new(story->timeline, entry);
 }
 
-static void add_grant(struct task_story *story, const char *id)
+/* It begins too late to know parents and enforcement points, so it shares them with the first grant. */
+static void add_grant(const struct evidence *first, const char *id)
 {
+    struct task_story *story = first->task;
     struct evidence *grant = evidence_new(id, false);
-    json_decref(grant->parents);
-    json_decref(grant->leases);
-    grant->parents = json_incref(story->parents);
-    grant->leases = json_incref(story->leases);
+    json_t **const own[] = {&grant->parents, &grant->points, &grant->leases};
+    json_t *const shared[] = {first->parents, first->points, first->leases};
+    for (size_t i = 0; i < ARRAY_LEN(own); i++) {
+        json_decref(*own[i]);
+        *own[i] = json_incref(shared[i]);
+    }
     json_object_set_new(story->places, id, json_integer((json_int_t)story->n));
     ARRAY_GROW(story->grants, story->n, story->capacity);
     story->grants[story->n++] = grant;
@@ -105,15 +109,15 @@ static struct evidence *find_grant(const struct task_story *story, const char *i
     return place == NULL ? NULL : story->grants[json_integer_value(place)];
 }
 
-static void take_grant(struct task_story *story, const char *task_id, const struct lapse_audit_record *record,
-                       const json_t *event)
+static void take_grant(const struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
 {
     const json_t *grant = audit_member(event, "grant");
-    const char *id = audit_text(grant, "id");
+    const char *id = audit_text(grant, "id"), *task_id = first->id;
+    struct task_story *story = first->task;
     if (strcmp(audit_text(event, "type"), "EVENT_REQUESTED") == 0 &&
         strcmp(audit_text(grant, "task_id"), task_id) == 0) {
         if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
-            add_grant(story, id);
+            add_grant(first, id);
         if (json_is_true(audit_member(grant, "held")))
             note_refused(story, event, grant, "held",
                          *audit_text(grant, "held_reason") != '\0' ? audit_text(grant, "held_reason")
@@ -123,7 +127,7 @@ static void take_grant(struct task_story *story, const char *task_id, const stru
     if (own != NULL)
         evidence_add(own, record, event);
     for (size_t i = 0; audit_member(event, "barrier_id") != NULL && i < story->n; i++)
-        if (story->grants[i]->end == NULL && json_object_get(story->parents, story->grants[i]->id) != NULL)
+        if (story->grants[i]->end == NULL && json_object_get(first->parents, story->grants[i]->id) != NULL)
             evidence_take_family(story->grants[i], event);
 }
 
@@ -134,11 +138,7 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
     const bool is_own = strcmp(audit_text(event, "task.id"), id) == 0;
     if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_BEGAN") == 0) {
         first->task = mem_calloc(1, sizeof *first->task);
-        *first->task = (struct task_story){.timeline = json_array(),
-                                           .refused = json_array(),
-                                           .places = json_object(),
-                                           .parents = json_incref(first->parents),
-                                           .leases = json_incref(first->leases)};
+        *first->task = (struct task_story){.timeline = json_array(), .refused = json_array(), .places = json_object()};
     }
     struct task_story *story = first->task;
     if (story == NULL)
@@ -146,7 +146,7 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
     if (is_own)
         take_task(story, record, event);
     if (audit_member(event, "grant") != NULL)
-        take_grant(story, id, record, event);
+        take_grant(first, record, event);
     for (size_t i = 0; i < ARRAY_LEN(of_grant); i++)
         if (find_grant(story, audit_text(event, of_grant[i])) != NULL)
             evidence_add(find_grant(story, audit_text(event, of_grant[i])), record, event);
@@ -162,7 +162,7 @@ void task_story_add(struct evidence *first, const struct lapse_audit_record *rec
 struct joining {
     json_t *document;
     json_t *grants, *timeline, *sessions;
-    json_t *told; /* the enforcement's entries, which many grants have in common */
+    json_t *told; /* entries about enforcement, and findings, which many grants have in common */
     size_t faults;
     bool complete, not_ended;
 };
@@ -221,6 +221,14 @@ static void join_grant(struct joining *joining, const json_t *of_grant)
     join_timeline(joining, of_grant);
 }
 
+/* Whether the same has been found of another grant. */
+static bool is_told(struct joining *joining, const json_t *check)
+{
+    const bool told = json_object_get(joining->told, audit_text(check, "detail")) != NULL;
+    json_object_set_new(joining->told, audit_text(check, "detail"), json_true());
+    return told;
+}
+
 static void join_checks(struct joining *joining, const json_t *of_grant)
 {
     char detail[DETAIL];
@@ -232,11 +240,24 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
     json_array_foreach(audit_member(of_grant, "checks"), i, check)
     {
         const char *standing = audit_text(check, "standing"), *what = audit_text(check, "what");
-        if (strcmp(standing, "PRESENT") == 0 || strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Chain") == 0 ||
-            (goes_on && strcmp(standing, "OPEN") == 0) || ++joining->faults > FAULTS_SHOWN)
+        if (strcmp(standing, "PRESENT") == 0 || strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
+            (goes_on && strcmp(standing, "OPEN") == 0) || is_told(joining, check) || ++joining->faults > FAULTS_SHOWN)
             continue;
         snprintf(detail, sizeof detail, "grant %s: %s", audit_text(of_grant, "evidence"), audit_text(check, "detail"));
         add_check(joining, what, standing, detail);
+    }
+}
+
+/* Keeps the first grant's checks that say something of the task, and notes that they are told. */
+static void begin_checks(struct joining *joining)
+{
+    json_t *checks = audit_member(joining->document, "checks");
+    for (size_t i = json_array_size(checks); i-- > 0;) {
+        const json_t *check = json_array_get(checks, i);
+        if (strcmp(audit_text(check, "standing"), "NOT_NEEDED") == 0 || strcmp(audit_text(check, "what"), "Calls") == 0)
+            json_array_remove(checks, i);
+        else
+            (void)is_told(joining, check);
     }
 }
 
@@ -247,8 +268,12 @@ static void check_task(struct joining *joining, const struct task_story *story)
     const bool ended = audit_number(story->task, "ended_ms") != 0;
     char detail[DETAIL];
     size_t i, live = 0;
-    json_t *grant;
+    json_t *grant, *session;
     json_array_foreach(joining->grants, i, grant) live += audit_number(grant, "ended_ms") == 0;
+    struct call_sum calls = {0};
+    json_array_foreach(joining->sessions, i, session) call_sum_add(&calls, session);
+    if (calls.ended + calls.asked > 0)
+        add_check(joining, "Calls", calls.asked == 0 ? "PRESENT" : "NOT_ENDED", call_sum_text(&calls, detail));
     if (joining->faults > FAULTS_SHOWN) {
         snprintf(detail, sizeof detail, "%zu more findings; `lapse evidence` tells each grant's by its id",
                  joining->faults - FAULTS_SHOWN);
@@ -280,6 +305,7 @@ void task_story_extend(const struct task_story *story, const struct evidence_pro
                               .told = json_object(),
                               .complete = json_is_true(audit_member(document, "complete")),
                               .not_ended = json_is_true(audit_member(document, "not_ended"))};
+    begin_checks(&joining);
     join_grant(&joining, document);
     for (size_t i = 0; i < story->n; i++) {
         json_t *of_grant = evidence_document(story->grants[i], proof, audit_number(document, "made_ms"));

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
+#include "client/reports/calls.h"
 #include "client/reports/html_page.h"
 #include "client/reports/task_story.h"
 #include "client/text/output_table.h"
@@ -153,8 +154,8 @@ static void print_refused(struct form *form, const json_t *task)
 
 static void print_calls(struct form *form, const json_t *document)
 {
-    static const char *const titles[] = {"Began", "Who", "What", "Where", "Took", "End"};
-    char clock[AUDIT_CLOCK_SIZE], took[AUDIT_CLOCK_SIZE];
+    static const char *const titles[] = {"Began", "Who", "What", "Where", "Took", "End", "After revocation", "Note"};
+    char clock[AUDIT_CLOCK_SIZE], took[AUDIT_CLOCK_SIZE], after[AUDIT_CLOCK_SIZE];
     size_t i;
     json_t *session;
     if (json_array_size(audit_member(document, "sessions")) == 0)
@@ -163,12 +164,17 @@ static void print_calls(struct form *form, const json_t *document)
     json_array_foreach(audit_member(document, "sessions"), i, session)
     {
         const int64_t began_ms = audit_number(session, "began_ms"), ended_ms = audit_number(session, "ended_ms");
-        const char *cells[] = {audit_clock(began_ms, clock),
-                               audit_text(session, "subject"),
-                               audit_text(session, "description"),
-                               audit_text(session, "point"),
-                               ended_ms == 0 ? "" : audit_duration(ended_ms - began_ms, took),
-                               ended_ms == 0 ? "no end recorded" : audit_word(session, "call_end")};
+        const char *cells[] = {
+            audit_clock(began_ms, clock),
+            audit_text(session, "subject"),
+            audit_text(session, "description"),
+            audit_text(session, "point"),
+            ended_ms == 0 ? "" : audit_duration(ended_ms - began_ms, took),
+            ended_ms == 0                    ? "no end recorded"
+            : *call_verdict(session) != '\0' ? call_verdict(session)
+                                             : "ended",
+            audit_member(session, "after_ms") == NULL ? "" : audit_duration(audit_number(session, "after_ms"), after),
+            call_detail(session)};
         table_row(form, ARRAY_LEN(cells), cells);
     }
     table_end(form);

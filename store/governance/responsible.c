@@ -1,6 +1,6 @@
 /* The first of these that names somebody decides who is responsible:
  *
- *   its task, its parent, the grant that it extends     the cluster's own record
+ *   its task, its parent, what it extends, its token    the cluster's own record
  *   the requester's login                               an operator's document, and the issuer's token
  *   the request                                         the requester's choice, so the rule must list them
  *   the requester, if that is a person
@@ -24,7 +24,8 @@ static struct slice passed_on(struct slice responsible, struct slice holder, con
 static struct slice inherited(const struct apply *apply, const struct grant *terms, uint32_t parent)
 {
     const struct store *store = apply->store;
-    const uint32_t sources[] = {parent, grant_id_is_zero(terms->extends) ? 0 : slot_find(store, terms->extends)};
+    const uint32_t sources[] = {parent, grant_id_is_zero(terms->extends) ? 0 : slot_find(store, terms->extends),
+                                apply->token_slot};
     struct slice person = {0};
     struct task task;
     if (tasks_find(store, terms->task_id, &task))
@@ -56,6 +57,11 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
         memcpy(terms->claims, login.claims, sizeof terms->claims);
         terms->n_claims = login.n_claims;
         by_login = login.responsible;
+    } else if (apply->token_slot != 0) { /* the requester has requested that grant, too: presenters.c */
+        struct grant shown;
+        slot_read_shared(store, apply->token_slot, &shown);
+        memcpy(terms->claims, shown.claims, shown.n_claims * sizeof shown.claims[0]);
+        terms->n_claims = shown.n_claims;
     }
 
     policy_propose_responsible(terms, requester, inherited(apply, terms, parent), by_login);

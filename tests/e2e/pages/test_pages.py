@@ -82,6 +82,36 @@ class Pages(Accessible):
         dev.sees("My access", "Waiting for approval", resource)
 
 
+class Agents(Pages):
+    def test_the_responsible_person_stops_a_task_with_one_click(self):
+        cluster = self.cluster_of(1, settings=LONG_LEASES)
+        gateway = self.enterContext(Point(cluster, "gateway", scope=["mcp/*"], lease_ms=60000))
+        rule = {"requesters": ["*"], "responsible": ["user:dev1"], "approval": {"automatic": True}}
+        cluster.said("operator", "cluster", "roles", "set", principal("proxy1"), "enforcer", "requester", "--yes")
+        cluster.said("operator", "policy", "apply", write_policy(cluster, {"policy": "agents", "rules": [
+            {"name": "task", "resources": ["mcp/db/*"], "budget": {"time": "1h", "requests": 10}} | rule,
+            {"name": "plain", "resources": ["mcp/mail/*"], "subjects": ["*"]} | rule]}))
+        dev = self.visitor(cluster, "dev1")
+        ask = functools.partial(cluster.grants, method="Request", actions=["call"], duration_ms=600_000, justification="tidy the orders")
+        other = ask("dev2", subject="spiffe://example.org/mailer", resource="mcp/mail/send").grant.id
+        grants = {ask("proxy1", subject=principal("proxy1"), resource=f"mcp/db/{tool}").grant.id for tool in ("query", "echo")}
+        eventually("the gateway has them", lambda: grants | {other} <= gateway.grants.keys())
+        dev.press("Agents")
+        dev.sees("tidy the orders", "1 of 10", "mailer")
+        self.nothing_serious(dev, "agents")
+        dev.go(f"agents/{min(grants)}")
+        dev.sees("mcp/db/echo")
+        dev.press("Stop")
+        dev.sees("Access has ended everywhere", "gateway")
+        self.assertEqual(gateway.grants.keys(), {other})
+        dev.press("The whole story")
+        eventually("the story is there", lambda: "Evidence of task" in dev.browser.execute_script("return document.querySelector('iframe')?.srcdoc ?? ''"))
+        dev.go("agents")
+        dev.press("Stop", beside="mailer")
+        dev.sees("Access has ended everywhere")
+        self.assertEqual(gateway.grants, {})
+
+
 class Access(Pages):
     def test_request_approve_and_revoke_while_the_leader_is_killed(self):
         """All pages stay open: what one does the others see by themselves."""

@@ -22,7 +22,7 @@
 static struct command policy_for_branch(const char *branch)
 {
     struct policy_rule rules[] = {
-        {.name = S("db"), .resources = PATTERNS(S("db/*"))},
+        {.name = S("db"), .resources = PATTERNS(S("db/*"), S("mcp/*"))},
         {.name = S("own"), .resources = PATTERNS(S("own/*")), .responsible = PATTERNS(S(P2), S("group:dba"))},
         {.name = S("dba"), .resources = PATTERNS(S("dba/*")), .responsible = PATTERNS(S("group:dba"))},
         {.name = S("any"), .resources = PATTERNS(S("any/*")), .responsible = PATTERNS(S("user:*"))},
@@ -269,6 +269,20 @@ Test(store_responsible, a_rule_asks_for_what_the_login_said_and_the_grant_keeps_
     expect_eq(fixture_state(store, 2), GRANT_ACTIVE);
     const struct grant grant = fixture_get(store, 1);
     expect(grant.n_claims == 3 && slice_equal(grant.claims[2], S("pod=a-7")));
+    points_finish(store);
+}
+
+Test(store_responsible, a_token_at_a_door_brings_the_person_and_the_claims_of_its_grant)
+{
+    struct store *store = store_with_agents();
+    struct command token = fixture_about(COMMAND_SET_TOKEN, 1, AGENT), by_door = ask(2, "user:ep", 0, "mcp/x", "");
+    agent_logs_in(store, 50, P0, "ref=main");
+    fixture_must(store, ask(1, AGENT, 50, "mcp/y", ""), T0);
+    token.value = by_door.shown_token = key(99);
+    by_door.terms.through = S("user:ep");
+    fixture_must(store, token, T0);
+    expect_responsible(store, by_door, P0, RESPONSIBLE_BY_INHERITANCE);
+    expect_eq(fixture_get(store, 2).n_claims, 1);
     points_finish(store);
 }
 
