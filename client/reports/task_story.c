@@ -240,7 +240,8 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
     json_array_foreach(audit_member(of_grant, "checks"), i, check)
     {
         const char *standing = audit_text(check, "standing"), *what = audit_text(check, "what");
-        if (strcmp(standing, "PRESENT") == 0 || strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
+        if ((strcmp(standing, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) ||
+            strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
             (goes_on && strcmp(standing, "OPEN") == 0) || is_told(joining, check) || ++joining->faults > FAULTS_SHOWN)
             continue;
         snprintf(detail, sizeof detail, "grant %s: %s", audit_text(of_grant, "evidence"), audit_text(check, "detail"));
@@ -277,7 +278,11 @@ static void check_task(struct joining *joining, const struct task_story *story)
     if (joining->faults > FAULTS_SHOWN) {
         snprintf(detail, sizeof detail, "%zu more findings; `lapse evidence` tells each grant's by its id",
                  joining->faults - FAULTS_SHOWN);
-        add_check(joining, "Other grants", joining->complete ? "NOT_ENDED" : "MISSING", detail);
+        add_check(joining, "Other grants",
+                  !joining->complete   ? "MISSING"
+                  : joining->not_ended ? "NOT_ENDED"
+                                       : "PRESENT",
+                  detail);
     }
     if (found < counted)
         snprintf(detail, sizeof detail, "it has %zu grants, and only %zu of them are among the records at hand",

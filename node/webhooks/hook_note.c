@@ -300,7 +300,6 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
     bool by_somebody = *hook_text(event->value, "actor") != '\0';
     add_fact(note, "Comment", event->type == STORE_EVENT_APPROVED && by_somebody ? last_comment(grant) : "");
     add_fact(note, "Ticket", hook_text(grant, "ticket"));
-    add_fact(note, "Held", asks ? hook_text(grant, "held_reason") : "");
     add_name(note, "Responsible", hook_text(grant, "responsible"));
     add_fact(note, "Held", asks ? hook_text(grant, "held_reason") : "");
     if (asks)

@@ -108,15 +108,15 @@ class Responsible(unittest.TestCase):
         self.assertIn("it has 3 grants, and only 2", [check["detail"][:27] for check in partly["checks"] if check["standing"] == "MISSING"])
 
     def test_G5_offboarding_the_person_ends_the_access_of_their_agents_before_it_returns(self):
-        agent = self.agent("two", actor="dev2")
+        self.cluster.said("operator", "cluster", "roles", "set", "user:dev3", "requester", "--yes")
+        agent = self.agent("two", actor="dev3")
         task, other = self.ask(agent, "query"), self.ask(self.agent("three"), "query")
-        self.addCleanup(self.cluster.said, "operator", "unlock", "subject:user:dev2", "--reason", "back")
         echo = self.ask(agent, "echo")
         self.addCleanup(self.cluster.said, "dev1", "revoke", other, "--reason", "done")
         eventually("the gateway has them", lambda: {task, echo, other} <= self.gateway.grants.keys())
-        self.cluster.said("operator", "offboard", "user:dev2", "--reason", "left the company", "--timeout", "60s")
+        self.cluster.said("operator", "offboard", "user:dev3", "--reason", "left the company", "--timeout", "60s")
         self.assertEqual(self.gateway.grants.keys() & {task, echo, other}, {other})
-        self.assertIn("was revoked", self.ask(agent, "echo", code=5))
+        self.assertIn("has left", self.ask(agent, "echo", code=5))
         story = eventually("the task has ended", lambda: (told := self.story(task, code=None))["complete"] and told)
         self.assertEqual([each["reason"] for each in story["task"]["grants"]], ["left the company"] * 2)
 
