@@ -81,7 +81,7 @@ EXAMPLES(lock_subject_examples) = {
     {"for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --for 1h --until committed", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_lock_subject = {
     "lock subject", "PRINCIPAL", 1, 1, "deny a person or workload everything, at once, until you lift the lock",
-    "The lock holds for all its names: \"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same person. Grants stay, and work again when the lock is lifted or expires; to end them use offboard or revoke-matching --person. Locking again replaces the lock. You can't lock yourself. Needs the role operator. The exit codes are those of revoke.",
+    "The lock holds for all its names: \"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same person. Grants stay, and work again when the lock is lifted or expires; to end them use offboard or revoke-matching --person. But the grants of workloads for which the person is responsible are revoked. Locking again replaces the lock. You can't lock yourself. Needs the role operator. The exit codes are those of revoke.",
     lock_flags, lock_subject_examples, cmd_lock, true};
 
 EXAMPLES(lock_resource_examples) = {

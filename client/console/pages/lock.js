@@ -41,7 +41,7 @@ export function Lock() {
   });
   return html`
     <form class="card" onSubmit=${run}>
-      <p>A lock denies at once, until it is lifted. Grants stay, and allow again afterwards.</p>
+      <p>A lock denies at once, until it is lifted. Grants stay, and allow again afterwards. Those of a person's agents are revoked.</p>
       <${Choice} label="Lock" options=${KIND_NAMES} isChosen=${value => value === kind} onValue=${setKind} />
       <${Field} label=${label} required placeholder=${example} hint=${effect} spellcheck="false" value=${target} onValue=${setTarget} />
       <${Preview} target=${named} ...${named.found && of(named.found.name)} />

@@ -3,13 +3,14 @@
 
 import json
 import pathlib
+import re
 import sys
 import unittest
 import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "records"))
-from harness import LAPSE, eventually, messages, run
+from harness import LAPSE, ROOT, eventually, messages, run
 from login_cluster import Issuer, LoginCluster, Person
 from point import Point
 from test_webhooks import Receiver
@@ -124,6 +125,29 @@ class Responsible(unittest.TestCase):
         refusal = self.agent("four", ref="try-this").lapse("request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--justification", "x", code=5)
         self.assertIn("only within a task", refusal)
         self.assertIn("says who is responsible", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
+
+    def test_the_guides_policies_decide_as_it_says_and_a_change_shows_whom_it_would_hit(self):
+        guide = (ROOT / "docs/agents.md").read_text().split("## Who answers for it")[1]
+        files = [self.cluster.dir / f"guide-{i}.yaml" for i in range(4)]
+        orders, deploy = {"resource": "mcp/db/query"}, {"resource": "mcp/deploy/web"}
+        said = lambda *claims: deploy | {"login": {"claims": ["repository=shop/web", *claims]}}
+        cases = [("automatic", orders), ("automatic", orders | {"responsible": "user:dev1", "responsible_groups": ["group:data"]}),
+                 ("deny", orders | {"responsible": "user:dev1"}), ("deny", orders | {"login": {"responsible": "user:dev1"}}),
+                 ("approval", said("ref=refs/tags/v2")), ("deny", said("ref=refs/heads/try")), ("deny", said())]
+        tests = {"request": {"requester": AGENTS + "7", "actions": ["call"], "duration": "1m", "justification": "x"},
+                 "tests": [{"name": f"case {i}", "request": request, "expect": expect} for i, (expect, request) in enumerate(cases)]}
+        for file, text in zip(files, [*re.findall(r"```yaml\n(.*?)```", guide, re.S), json.dumps(tests)], strict=True):
+            file.write_text(text)
+        self.cluster.said("operator", "policy", "test", files[0], files[2], "--tests", files[3])
+        self.cluster.said("operator", "issuer", "test", files[1], "--claims", "-", code=None)
+
+        old, new = (self.ask(self.agent(name, image=name), "query") for name in ("old", "new"))
+        for task in old, new:
+            self.addCleanup(self.cluster.said, "dev1", "revoke", task, "--reason", "done")
+        files[0].write_text(json.dumps(POLICY | {"rules": [POLICY["rules"][1] | {"login": {"claims": ["image=new"]}}]}))
+        diff = self.cluster.lapse("operator", "policy", "diff", files[0], code=None).stdout
+        self.assertRegex(diff, rf"{old}.*not allowed any more")
+        self.assertNotRegex(diff, rf"{new}.*not allowed any more")
 
 
 if __name__ == "__main__":

@@ -486,7 +486,9 @@ void points_model_applied(struct points_model *model, const struct command *comm
             ended(model, command, outcome);
         }
     } else if (command->type == COMMAND_LOCK && works) {
-        locked(model, command, outcome);
+        if (find_barrier(model, outcome->revision) == NULL) { /* else its sweep of a person's agents has opened one */
+            locked(model, command, outcome);
+        }
     } else if ((command->type == COMMAND_LOG_OUT ||
                 (command->type == COMMAND_REMOVE_ACCOUNT && outcome->n_events > 1)) &&
                works) {
