@@ -138,8 +138,10 @@ class Responsible(unittest.TestCase):
                  "tests": [{"name": f"case {i}", "request": request, "expect": expect} for i, (expect, request) in enumerate(cases)]}
         for file, text in zip(files, [*re.findall(r"```yaml\n(.*?)```", guide, re.S), json.dumps(tests)], strict=True):
             file.write_text(text)
-        self.cluster.said("operator", "policy", "test", files[0], files[2], "--tests", files[3])
-        self.cluster.said("operator", "issuer", "test", files[1], "--claims", "-", code=None)
+        self.cluster.said("operator", "policy", "test", files[3], files[0], files[2])
+        files[3].write_text(json.dumps({"sub": "s", "repository_owner": "shop", "run_id": "7", "ref": "refs/heads/main", "actor": "dev1"}))
+        self.assertEqual(self.cluster.said("operator", "issuer", "test", files[1], files[3]).split(),
+                         [AGENTS + "7", "keeps", "ref=refs/heads/main", "responsible:", "user:dev1"])
 
         old, new = (self.ask(self.agent(name, image=name), "query") for name in ("old", "new"))
         for task in old, new:
