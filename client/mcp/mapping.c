@@ -174,7 +174,7 @@ static lapse_result append_argument(struct mcp_target *target, json_t *arguments
     struct slice text = text_of(value);
     if (json_is_integer(value))
         text = slice_of(number, (size_t)snprintf(number, sizeof number, "%lld", (long long)json_integer_value(value)));
-    if (segment->is_path ? append_path(target, text) : append(target, text, false))
+    if (segment->is_path ? text.len > 1 && append_path(target, text) : append(target, text, false))
         return lapse_ok();
     return lapse_fail(
         error, LAPSE_INVALID_ARGUMENT,
@@ -263,8 +263,9 @@ bool mcp_target_of_entry(const struct mcp_mappings *mappings, const char *server
     const uint8_t *variable = template == NULL || name.len == 0 ? NULL : memchr(name.data, '{', name.len);
     /* What stands before the first variable, up to its last slash. */
     const uint8_t *slash = variable == NULL ? NULL : memrchr(name.data, '/', (size_t)(variable - name.data));
+    const uint8_t *last = slash != NULL || variable == NULL ? slash : memchr(name.data, ':', (size_t)(variable - name.data));
     if (variable != NULL)
-        name.len = slash == NULL ? strcspn((const char *)name.data, ":") + 1 : (size_t)(slash + 1 - name.data);
+        name.len = last == NULL ? 0 : (size_t)(last + 1 - name.data);
     if (!lapse_is_ok(begin(mappings, server, kind, name, target, &mapping, NULL)))
         return false;
     size_t len = strlen(target->resource);

@@ -247,10 +247,14 @@ static uint32_t preview(struct apply *apply, const struct grant_query *shown, st
     const struct slice resource = command->terms.resource;
     struct holdings found;
     struct grant grant;
+    /* A lock on a part of a subtree leaves the other parts: so it is asked about a path in it that nobody has. */
+    char path[LIMIT_PATH];
+    memcpy(path, resource.data, resource.len);
+    if (path[resource.len - 1] == '*')
+        path[resource.len - 1] = '?';
+    const struct grant_query whole = {.subject = command->principal, .resource = slice_of(path, resource.len), .key = command->login};
     const uint32_t looked = find_holdings(apply, shown, &found);
     const uint32_t own = found.has != 0 ? found.has : found.waits;
-    /* A lock on a part of a subtree leaves the other parts. */
-    const struct grant_query whole = {.subject = command->principal, .resource = resource, .key = command->login};
     const bool is_locked = locks_deny(apply->store, &whole, apply->now_ms);
     *prospect = (struct prospect){.outlook = OUTLOOK_REFUSED};
     if (own != 0 && !is_locked) {

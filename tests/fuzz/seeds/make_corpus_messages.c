@@ -44,6 +44,8 @@ static void seed_requests(void)
     SEED(DecisionRequest, "decision", .request_id = "r-2", .grant_id = GRANT_ID, .comment = "go ahead");
     SEED(EndRequest, "end", .request_id = "r-3", .grant_id = GRANT_ID, .reason = "done");
     SEED(UseRequest, "use", .request_id = "r-4", .grant_id = GRANT_ID, .count = 2);
+    SEED(PreviewRequest, "preview", .has_presenter = true, .presenter = {.subject = PRINCIPAL, .address = "10.2.3.4"},
+         .items_count = 2, .items = {{"mcp/files/read", "call"}, {"mcp/files/query/*", "call"}});
     SEED(GetRequest, "get", .grant_id = GRANT_ID);
     SEED(CheckRequest, "check", .subject = PRINCIPAL, .resource = "db/prod/orders", .action = "read",
          .spiffe_id = PRINCIPAL, .certificate_sha256 = {32, "0123456789abcdef0123456789abcdef"}, .address = "10.2.3.4");

@@ -251,6 +251,8 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
     case COMMAND_USE:
         act_as(op, "user:ep", 1);
         op->command.count = 1 + (uint32_t)sim_below(sim, 2);
+        op->command.lasts = op->command.key.bytes[0] % 4 == 0;
+        op->command.count -= op->command.lasts;
         break;
     case COMMAND_RECORD_USE:
         record_use(workload, op, known->id);

@@ -131,6 +131,13 @@ static void request(struct random_commands *world, struct command *command)
         terms->subject = parent.subject;
         terms->resource = parent.resource;
         terms->binding.spiffe_id = parent.binding.spiffe_id;
+    } else if (store_level(world->store) >= LEVEL_DOORS_ASK && !terms->break_glass && random_chance(world, 15)) {
+        command->principal = terms->through = slice_str("user:ep");
+        terms->resource = slice_str(random_chance(world, 50) ? "mcp/files/read" : "mcp/files/*");
+        if (store_get(world->store, some_grant(world), &parent) && parent.token_sha256.len > 0) {
+            terms->subject = random_keep(world, parent.subject);
+            command->shown_token = random_keep(world, parent.token_sha256);
+        }
     }
 }
 
@@ -143,6 +150,10 @@ static void about_grant(struct random_commands *world, struct command *command)
     command->count = 1;
     if (command->type == COMMAND_USE)
         command->principal = slice_str("user:ep");
+    if (command->type == COMMAND_USE && store_level(world->store) >= LEVEL_DOORS_ASK && random_chance(world, 50)) {
+        command->lasts = true;
+        command->count = random_pick(world, 2);
+    }
 }
 
 static void set_roles(struct random_commands *world, struct command *command)

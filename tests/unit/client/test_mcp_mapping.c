@@ -1,0 +1,111 @@
+/* From a call to its resource: each thing has one, however it is written. */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "client/mcp/mapping.h"
+#include "tests/unit/unit.h"
+
+static const struct mcp_mappings mappings = {
+    2, {{"query", "${database}/tables/${table_name}", "read"}, {"open", "${path:path}", "call"}}};
+
+/* Single quotes stand for double ones. */
+static json_t *parse(const char *text)
+{
+    char copy[4096];
+    (void)snprintf(copy, sizeof copy, "%s", text);
+    for (char *at = copy; (at = strchr(at, '\'')) != NULL;)
+        *at = '"';
+    json_t *value = json_loads(copy, JSON_ALLOW_NUL, NULL);
+    expect_not_null(value, "%s", text);
+    return value;
+}
+
+struct example {
+    const char *json, *below; /* what follows "mcp/s/"; NULL: refused */
+};
+
+static void expect_all(enum mcp_kind kind, bool is_entry, const struct example *examples, size_t n)
+{
+    for (const struct example *example = examples; example < examples + n; example++) {
+        struct mcp_target target;
+        json_t *value = parse(example->json);
+        bool has_one = is_entry ? mcp_target_of_entry(&mappings, "mcp/s", kind, value, &target)
+                                : lapse_is_ok(mcp_target_of_call(&mappings, "mcp/s", kind, value, &target, NULL));
+        expect_eq(has_one, example->below != NULL, "%s", example->json);
+        if (has_one)
+            expect_str_eq(target.resource + strlen("mcp/s/"), example->below, "%s", target.resource);
+        json_decref(value);
+    }
+}
+
+Test(mcp_mapping, a_name_is_one_plain_segment_or_is_refused)
+{
+    static const struct example tools[] = {
+        {"{'name':'drop_db'}", "drop_db"}, {"{'name':'drop\\u005fdb'}", "drop_db"}, {"{'name':'=?base64?ZHJvcF9kYg==?='}"},
+        {"{'name':'drop%5Fdb'}"}, {"{'name':'a/drop_db'}"}, {"{'name':'drop_db '}"}, {"{'name':'drop_db\\u0000x'}"},
+        {"{'name':'..'}"}, {"{'name':'*'}"}, {"{'name':'@prompts'}"}, {"{'name':''}"}, {"{'name':7}"}, {"{}"},
+        {"{'name':'Query','arguments':{'database':'a','table_name':'b'}}"}};
+    static const struct example prompts[] = {{"{'name':'query'}", "@prompts/query"}};
+    expect_all(MCP_TOOL, false, tools, ARRAY_LEN(tools));
+    expect_all(MCP_PROMPT, false, prompts, ARRAY_LEN(prompts));
+}
+
+Test(mcp_mapping, arguments_take_part_and_cannot_reach_another_resource)
+{
+#define QUERY(more) "{'name':'query','arguments':{'database':'shop'," more "}}"
+#define OPEN(path) "{'name':'open','arguments':{'path':'" path "'}}"
+    static const struct example examples[] = {
+        {QUERY("'table_name':'My orders','sql':'x/y'"), "query/shop/tables/My%20orders"},
+        {QUERY("'table_name':12"), "query/shop/tables/12"},
+        {QUERY("'table_name':'*'"), "query/shop/tables/%2A"},
+        {QUERY("'table_name':'a/b'")}, {QUERY("'table_name':'..'")}, {QUERY("'table_name':''")},
+        {QUERY("'table_name':'a\\u0000b'")}, {QUERY("'table_name':['a']")}, {QUERY("'table_name':1.5")}, {QUERY("'x':1")},
+        {QUERY("'table_name':'a','Database':'hr'")}, {QUERY("'table_name':'a','tableName':'b'")},
+        {QUERY("'table_name':'a','databa\\u017fe':'hr'")}, {"{'name':'query'}"}, {"{'name':'query','arguments':[]}"},
+        {OPEN("/srv/a.txt"), "open/srv/a.txt"}, {OPEN("/srv/"), "open/srv"},
+        {OPEN("/")}, {OPEN("srv/a")}, {OPEN("~/a")}, {OPEN("/srv/../etc")}, {OPEN("/srv//a")}, {OPEN("/srv/./a")},
+        {OPEN("/srv\\\\..\\\\etc")}};
+    expect_all(MCP_TOOL, false, examples, ARRAY_LEN(examples));
+}
+
+Test(mcp_mapping, all_spellings_of_a_uri_are_one_resource)
+{
+#define SECRET "@resources/file/-/etc/secret"
+    static const struct example examples[] = {
+        {"{'uri':'file:///etc/secret'}", SECRET}, {"{'uri':'FILE://LocalHost/etc/secret/'}", SECRET},
+        {"{'uri':'file:/etc/s%65cret'}", SECRET}, {"{'uri':'file:///etc/secret?x#y'}", SECRET},
+        {"{'uri':'db://Shop/a%20b'}", "@resources/db/shop/a%20b"}, {"{'uri':'db://shop'}", "@resources/db/shop"},
+        {"{'uri':'urn:isbn:1'}", "@resources/urn/-/isbn:1"},
+        {"{'uri':'file:///etc/x/../secret'}"}, {"{'uri':'file:///etc/x/%2e%2E/secret'}"}, {"{'uri':'file:///etc%2Fsecret'}"},
+        {"{'uri':'file:///etc/s%2565cret'}"}, {"{'uri':'file:////etc/secret'}"}, {"{'uri':'file:///etc/sec\\tret'}"},
+        {"{'uri':'file://-/etc/secret'}"}, {"{'uri':'db://sh%6Fp'}"}, {"{'uri':' file:///etc/secret'}"},
+        {"{'uri':'/etc/secret'}"}, {"{'uri':':x'}"}, {"{}"}};
+    expect_all(MCP_RESOURCE, false, examples, ARRAY_LEN(examples));
+}
+
+Test(mcp_mapping, an_entry_of_a_list_stands_for_all_that_it_can_become)
+{
+    static const struct example tools[] = {{"{'name':'echo'}", "echo"}, {"{'name':'query'}", "query/*"}, {"{'name':'a b'}"}, {"[]"}};
+    static const struct example resources[] = {{"{'uri':'db://shop/a','name':'n'}", "@resources/db/shop/a"},
+                                               {"{'uriTemplate':'db://shop/t{id}'}", "@resources/db/shop/*"},
+                                               {"{'uriTemplate':'db://{name}/x'}", "@resources/db/*"},
+                                               {"{'uriTemplate':'file:///{path}'}", "@resources/file/-/*"},
+                                               {"{'uriTemplate':'urn:{id}'}", "@resources/urn/-/*"},
+                                               {"{'uriTemplate':'{all}'}"}, {"{'uriTemplate':7}"}};
+    expect_all(MCP_TOOL, true, tools, ARRAY_LEN(tools));
+    expect_all(MCP_RESOURCE, true, resources, ARRAY_LEN(resources));
+}
+
+Test(mcp_mapping, a_template_that_is_not_understood_is_refused)
+{
+    static const char *const wrong[] = {"${a", "x${a}", "${}", "${a b}", "${a:path}/b", "a//b", "..", "*", "${a:other}"};
+    static struct mcp_mappings made;
+    const struct settings_part part = mcp_mappings_part(&made);
+    struct lapse_error error;
+    void *item, *other;
+    expect(lapse_is_ok(part.get(&made, "query", 1, &item, &error)));
+    expect_not(lapse_is_ok(part.get(&made, "Query", 1, &other, &error)));
+    for (size_t i = 0; i < ARRAY_LEN(wrong); i++)
+        expect_not(lapse_is_ok(settings_set(part.table, NULL, "below", wrong[i], item, &error)), "%s", wrong[i]);
+    expect(lapse_is_ok(settings_set(part.table, NULL, "below", "${a}/b/${c:path}", item, &error)));
+}

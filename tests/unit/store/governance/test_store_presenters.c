@@ -1,0 +1,306 @@
+/* A door asks for whom it has seen; previews; uses that last. */
+#include "base/check.h"
+#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/unit.h"
+
+#define AGENT "spiffe://a/agent/1"
+#define DOOR "user:door"
+
+/* The door guards mcp/files and db. Everybody gets "read" and all below "query/orders" at once, "drop" after one of two
+ * approvers, and "deploy" only in the group ci, to which "read" is denied. */
+static struct store *store_with_door(void)
+{
+    struct slice ci = slice_str("group:ci");
+    struct policy_rule rules[] = {governed_rule("not-ci", "mcp/files/read"),
+                                  governed_rule("read", "db/* mcp/files/query/orders/* mcp/files/read mcp/other/*"),
+                                  governed_rule("drop", "mcp/files/drop"), governed_rule("ci", "mcp/files/deploy"),
+                                  governed_rule("token", "mcp/files/*")};
+    rules[0].deny = rules[1].automatic = rules[3].automatic = rules[4].automatic = true;
+    rules[0].requesters = rules[3].requesters = (struct policy_patterns){&ci, 1};
+    rules[1].max_duration_ms = 60000;
+    rules[2].max_uses = 2;
+    rules[2].ticket.required = rules[2].bind_network = true;
+    governed_step(&rules[2], 1, "user:app1 user:app2");
+    rules[4].actions = (struct policy_patterns){(struct slice[]){slice_str("connect")}, 1};
+    struct store *store = power_store();
+    struct command door = give_roles(DOOR, ROLE_ENFORCER);
+    door.scope = slice_str("db/* mcp/files/*");
+    fixture_must(store, door, T0);
+    fixture_must(store, give_roles("spiffe://a/agent/*", ROLE_REQUESTER), T0);
+    fixture_must(store, give_roles("user:dev*", ROLE_REQUESTER), T0);
+    fixture_must(store, governed_policy(rules, ARRAY_LEN(rules)), T0);
+    return store;
+}
+
+static struct command through(const char *door, uint64_t number, const char *subject, const char *resource)
+{
+    struct command command = sent_by(door, fixture_request(number));
+    command.terms.through = command.principal;
+    command.terms.subject = slice_str(subject);
+    command.terms.resource = slice_str(resource);
+    command.terms.actions[0] = slice_str("call");
+    return command;
+}
+
+static struct command drop(uint64_t number)
+{
+    struct command command = through(DOOR, number, AGENT, "mcp/files/drop");
+    command.terms.max_uses = 2;
+    command.terms.ticket = slice_str("T-1");
+    command.terms.binding = (struct grant_binding){.networks = {slice_str("10.0.0.1/32")}, .n_networks = 1};
+    return command;
+}
+
+/* Grant `number`, whose token is key(number). */
+static void give_token(struct store *store, uint8_t number, const char *requester, const char *subject)
+{
+    struct command command = through(requester, number, subject, "mcp/files/*");
+    command.terms.through = (struct slice){0};
+    command.terms.actions[0] = slice_str("connect");
+    fixture_must(store, command, T0);
+    command = fixture_about(COMMAND_SET_TOKEN, number, requester);
+    command.value = key(number);
+    fixture_must(store, command, T0);
+}
+
+static struct grant grant_of(const struct store *store, uint64_t number)
+{
+    struct grant grant;
+    expect(store_get(store, fixture_id(number), &grant));
+    return grant;
+}
+
+static bool is(struct grant_id id, uint64_t number)
+{
+    return grant_id_compare(id, fixture_id(number)) == 0;
+}
+
+/* Its outlook is 0 if the caller is told nothing. */
+static struct prospect preview_by(const struct store *store, struct store_previewer who, const char *resource)
+{
+    static struct lapse_error error;
+    const struct store_digest before = store_digest(store);
+    struct prospect prospect = {0};
+    uint32_t looked = 0;
+    lapse_result result = store_preview(store, &who, slice_str(resource), slice_str("call"), T0, &prospect, &looked, &error);
+    const struct store_digest after = store_digest(store);
+    expect_arr_eq(&before, &after, sizeof before);
+    expect_eq(lapse_is_ok(result), prospect.outlook != 0);
+    return prospect;
+}
+
+static struct store_previewer door_sees(const char *subject)
+{
+    return (struct store_previewer){.caller = slice_str(DOOR),
+                                    .presenter = {.subject = slice_str(subject), .address = slice_str("10.0.0.1")}};
+}
+
+static struct prospect preview(const struct store *store, const char *resource)
+{
+    return preview_by(store, door_sees(AGENT), resource);
+}
+
+Test(presenters, the_agent_is_the_requester_and_the_record_names_the_door)
+{
+    struct store *store = store_with_door();
+    fixture_must(store, through(DOOR, 1, AGENT, "mcp/files/read"), T0);
+    struct store *copy = restored_from(store);
+    const struct grant grant = grant_of(copy, 1);
+    expect_eq(grant.state, GRANT_ACTIVE);
+    expect(slice_equal(grant.requester, slice_str(AGENT)) && slice_equal(grant.through, slice_str(DOOR)));
+    expect_refused(store, fixture_about(COMMAND_REVOKE, 1, DOOR), LAPSE_PERMISSION_DENIED, "REVOKE");
+    store_free(copy);
+    store_free(store);
+}
+
+Test(presenters, only_a_door_asks_and_only_for_tools_that_it_guards)
+{
+    struct store *store = store_with_door();
+    expect_refused(store, through(DOOR, 1, AGENT, "mcp/other/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, through(DOOR, 1, AGENT, "mcp/*"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, through(DOOR, 1, AGENT, "db/orders"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, through("user:req1", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, through("user:ops", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, through(DOOR, 1, "spiffe://a/other", "mcp/files/read"), LAPSE_PERMISSION_DENIED, "requester");
+    expect_refused(store, sent_by("user:ep", through(DOOR, 1, AGENT, "mcp/files/read")), LAPSE_INVALID_ARGUMENT, "presenter");
+    struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
+    command.terms.break_glass = true;
+    expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "plain grant");
+    expect_eq(preview(store, "mcp/other/read").outlook, 0);
+    expect_eq(preview(store, "db/orders").outlook, 0);
+    struct store_previewer nosy = door_sees(AGENT);
+    nosy.caller = slice_str("user:req1");
+    expect_eq(preview_by(store, nosy, "mcp/files/read").outlook, 0);
+    fixture_must(store, lock_on(LOCK_SUBJECT, DOOR, 0), T0);
+    expect_refused(store, through(DOOR, 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    store_free(store);
+}
+
+Test(presenters, below_its_level_no_door_asks)
+{
+    struct store *store = store_of_people();
+    struct command use = fixture_about(COMMAND_USE, 1, "user:ep");
+    struct buf bytes;
+    expect_refused(store, through("user:ep", 1, "user:req1", "mcp/files/read"), LAPSE_FAILED_PRECONDITION, "level 4");
+    use.lasts = true;
+    buf_init(&bytes, LIMIT_COMMAND_BYTES);
+    expect(lapse_is_ok(command_encode(&use, &bytes)));
+    expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_DOORS_ASK);
+    buf_free(&bytes);
+    store_free(store);
+}
+
+Test(presenters, the_groups_of_the_login_that_was_shown_count_while_it_lives)
+{
+    struct store *store = store_with_door();
+    fixture_must(store, log_in("user:dev1", 1, "group:ci"), T0);
+    fixture_must(store, log_in("user:dev2", 2, NULL), T0);
+    struct command command = through(DOOR, 1, "user:dev1", "mcp/files/deploy");
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "no rule");
+    command.shown_login = key(2);
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "login has ended");
+    command.shown_login = key(1);
+    fixture_must(store, command, T0);
+    expect(slice_equal(grant_of(store, 1).basis.group, slice_str("group:ci")));
+    fixture_must(store, log_out("user:ops", "user:dev1"), T0);
+    command.shown_login = key(1);
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "login has ended");
+    store_free(store);
+}
+
+Test(presenters, a_token_does_not_get_past_what_is_denied_to_a_group)
+{
+    struct store *store = store_with_door();
+    give_token(store, 9, AGENT, AGENT);
+    fixture_must(store, log_in(AGENT, 1, "group:ci"), T0);
+    struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
+    command.shown_token = key(9);
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "denies");
+    command.terms.resource = slice_str("mcp/files/deploy");
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "no rule");
+    store_free(store);
+}
+
+Test(presenters, a_token_speaks_for_who_has_requested_it_for_themselves_while_it_is_active)
+{
+    struct store *store = store_with_door();
+    give_token(store, 8, "user:req1", AGENT);
+    give_token(store, 9, AGENT, AGENT);
+    struct command command = through(DOOR, 1, "spiffe://a/agent/2", "mcp/files/read");
+    command.shown_token = key(9);
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "not that of an active grant");
+    command.terms.subject = slice_str(AGENT);
+    fixture_must(store, command, T0);
+
+    /* req1 has the other token, and must not become the agent by it. */
+    struct store_previewer who = door_sees(AGENT);
+    who.presenter.token_sha256 = command.shown_token = key(8);
+    expect_eq(preview_by(store, who, "mcp/files/read").outlook, OUTLOOK_REFUSED);
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "somebody else has requested");
+    who.presenter.token_sha256 = command.shown_token = key(9);
+    expect_eq(preview_by(store, who, "mcp/files/read").outlook, OUTLOOK_HAS);
+
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 9, "user:ops"), T0);
+    expect_eq(preview_by(store, who, "mcp/files/read").outlook, 0);
+    expect_refused(store, command, LAPSE_PERMISSION_DENIED, "not that of an active grant");
+    store_free(store);
+}
+
+Test(presenters, there_is_one_request_however_often_doors_ask)
+{
+    struct store *store = store_with_door();
+    fixture_must(store, drop(1), T0);
+    for (int approved = 0; approved < 2; approved++) {
+        struct command again = drop(2);
+        again.principal = again.terms.through = slice_str("user:ep");
+        again.terms.justification = slice_str("in other words");
+        const struct store_outcome outcome = fixture_apply(store, again, T0);
+        expect(outcome.repeated && outcome.n_events == 0 && is(outcome.grant, 1));
+        if (!approved)
+            fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+    }
+    struct command elsewhere = drop(3);
+    elsewhere.terms.binding.networks[0] = slice_str("10.0.0.2/32");
+    expect(is(fixture_must(store, elsewhere, T0).grant, 3), "the first one is of no use at another address");
+    store_free(store);
+}
+
+Test(presenters, what_somebody_has_revoked_comes_back_only_by_an_approver)
+{
+    struct store *store = store_with_door();
+    fixture_must(store, through(DOOR, 1, AGENT, "mcp/files/read"), T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, AGENT), T0);
+    fixture_must(store, through(DOOR, 2, AGENT, "mcp/files/read"), T0);
+    expect_eq(fixture_state(store, 2), GRANT_ACTIVE, "the agent has given it back itself");
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0);
+    const struct prospect prospect = preview(store, "mcp/files/read");
+    expect(prospect.outlook == OUTLOOK_NEEDS_APPROVAL && prospect.held && is(prospect.grant_id, 2));
+    for (uint64_t n = 3; n < 5; n++) {
+        fixture_must(store, through(DOOR, n, AGENT, "mcp/files/read"), T0);
+        expect(fixture_state(store, n) == GRANT_PENDING && grant_of(store, n).held);
+        fixture_must(store, fixture_about(n == 3 ? COMMAND_CANCEL : COMMAND_APPROVE, n, n == 3 ? AGENT : "user:app1"), T0);
+    }
+    store_free(restored_from(store));
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 4, AGENT), T0);
+    fixture_must(store, through(DOOR, 5, AGENT, "mcp/files/read"), T0);
+    expect_eq(fixture_state(store, 5), GRANT_ACTIVE);
+    store_free(store);
+}
+
+Test(presenters, a_preview_says_what_a_request_would_come_to)
+{
+    struct store *store = store_with_door();
+    struct prospect prospect = preview(store, "mcp/files/read");
+    expect(prospect.outlook == OUTLOOK_AT_ONCE && prospect.max_duration_ms == 60000 && !prospect.needs_ticket);
+    prospect = preview(store, "mcp/files/deploy");
+    expect(prospect.outlook == OUTLOOK_REFUSED && slice_starts_with(prospect.refusal, slice_str("no rule")));
+    expect_eq(preview(store, "mcp/files/query/*").outlook, OUTLOOK_PARTLY);
+    expect_eq(preview(store, "mcp/files/deploy/*").outlook, OUTLOOK_REFUSED);
+    prospect = preview(store, "mcp/files/drop");
+    expect(prospect.outlook == OUTLOOK_NEEDS_APPROVAL && prospect.max_uses == 2 && prospect.needs_ticket);
+    expect(prospect.binds_network && slice_equal(prospect.steps[0].approvers, slice_str("user:app1 user:app2")));
+
+    fixture_must(store, drop(1), T0);
+    expect_eq(preview(store, "mcp/files/drop").outlook, OUTLOOK_WAITS);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+    prospect = preview(store, "mcp/files/drop");
+    expect(prospect.outlook == OUTLOOK_HAS && is(prospect.grant_id, 1));
+    struct store_previewer who = door_sees(AGENT);
+    who.presenter.address = slice_str("10.0.0.2");
+    expect_eq(preview_by(store, who, "mcp/files/drop").outlook, OUTLOOK_NEEDS_APPROVAL);
+
+    const struct store_previewer itself = {.caller = slice_str(AGENT)};
+    expect_eq(preview_by(store, itself, "mcp/files/drop").outlook, OUTLOOK_HAS);
+    expect_eq(preview_by(store, itself, "db/orders").outlook, OUTLOOK_AT_ONCE);
+    fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/drop", 0), T0);
+    expect_eq(preview(store, "mcp/files/drop").outlook, OUTLOOK_REFUSED);
+    fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/query/secrets", 0), T0);
+    expect_eq(preview(store, "mcp/files/query/*").outlook, OUTLOOK_PARTLY);
+    fixture_must(store, lock_on(LOCK_RESOURCE, "mcp/files/query/*", 0), T0);
+    expect_eq(preview(store, "mcp/files/query/*").outlook, OUTLOOK_REFUSED);
+    store_free(store);
+}
+
+Test(presenters, a_last_use_that_lasts_leaves_the_grant_to_be_revoked_until_it_is_over)
+{
+    for (int revoked = 0; revoked < 2; revoked++) {
+        struct store *store = store_with_door();
+        struct command use = fixture_about(COMMAND_USE, 1, DOOR);
+        use.lasts = true;
+        struct command over = use;
+        over.count = 0;
+        fixture_must(store, drop(1), T0);
+        fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+        fixture_must(store, use, T0);
+        expect_refused(store, over, LAPSE_FAILED_PRECONDITION, "not used up");
+        fixture_must(store, use, T0);
+        expect_refused(store, use, LAPSE_RESOURCE_EXHAUSTED, "0 of 2 left");
+        expect_eq(preview(store, "mcp/files/drop").outlook, OUTLOOK_NEEDS_APPROVAL);
+        struct store *copy = restored_from(store);
+        expect_eq(fixture_state(copy, 1), GRANT_ACTIVE);
+        fixture_must(copy, revoked ? fixture_about(COMMAND_REVOKE, 1, "user:ops") : over, T0);
+        expect_eq(fixture_state(copy, 1), revoked ? GRANT_REVOKED : GRANT_EXHAUSTED);
+        store_free(copy);
+        store_free(store);
+    }
+}
