@@ -156,6 +156,14 @@ void seed_commands(void)
     struct command command = sample_command(COMMAND_REQUEST);
     command.terms.parent.bytes[0] = 1;
     seed_command("request-below-another", &command);
+    command = sample_command(COMMAND_REQUEST);
+    command.terms.through = command.principal;
+    command.terms.resource = slice_str("mcp/files/read");
+    command.shown_login = command.shown_token = slice_str("0123456789abcdef0123456789abcdef");
+    seed_command("request-through-a-door", &command);
+    command = about_grant(COMMAND_USE);
+    command.lasts = true;
+    seed_command("use-that-lasts", &command);
     command = widest_request();
     seed_command("request-widest", &command);
     command = sample_command(COMMAND_SET_ROLES);
