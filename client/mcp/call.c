@@ -93,6 +93,8 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_call_verdict verdict)
     if (call->access != NULL) {
         const struct lapse_guard_session_end end = {.call_end = verdict, .twin = call->twin};
         lapse_guard_session_ended(call->access, &end);
+        if (verdict == LAPSE_CALL_ASKED)
+            mcp_ask_may_go_on(call->ask);
         session->haunted |= call->access_ended && verdict == LAPSE_CALL_ASKED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {

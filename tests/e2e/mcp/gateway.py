@@ -73,8 +73,8 @@ class Gateway:
         self.catch_up(grant)
         return grant, token
 
-    def catch_up(self, grant):
-        revision = self.cluster.grants("dev1", "Get", grant_id=grant).grant.revision
+    def catch_up(self, grant, user="dev1"):
+        revision = self.cluster.grants(user, "Get", grant_id=grant).grant.revision
         eventually("the gateway has heard all", lambda: self.metric("lapse_agent_revision") >= revision)
 
 

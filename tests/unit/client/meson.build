@@ -5,7 +5,7 @@ unit_programs += {
     'test_guard_batches.c', 'test_guard_cache.c', 'test_guard_fork.c', 'test_guard_history.c', 'test_guard_locks.c', 'test_guard_moves.c', 'test_guard_refusals.c',
     'test_guard_sessions.c', 'test_guard_state.c', 'test_guard_tally.c', 'test_issuer_yaml.c', 'test_policy_yaml.c', 'test_profile.c', 'test_review_analysis.c'), [client_dep, cli_dep]],
   # What agents and servers say to the MCP gateway.
-  'mcp-message': [files('test_mcp_message.c'), [mcp_dep]],
+  'mcp-message': [files('test_mcp_mapping.c', 'test_mcp_message.c'), [mcp_dep]],
   # The test is the name server.
   'login-nodes': [files('test_login_nodes.c', '../../../client/login/login_call.c'), [http_client_dep, jansson_dep]],
   # Records offline: verified, told, counted. Their events are a real store's. Of single records that a node signs the test is the node.
