@@ -56,6 +56,7 @@ static void print_terms(FILE *out, const json_t *document)
     free(claims);
     html_fact(out, "In task", audit_text(grant, "task_id"));
     html_fact(out, "Held", audit_text(grant, "held_reason"));
+    html_fact(out, "Through", audit_text(grant, "through"));
     if (audit_number(grant, "duration_ms") != 0)
         html_fact(out, "Duration", audit_duration(audit_number(grant, "duration_ms"), duration));
     html_fact(out, "Bound to", audit_text(grant, "binding.spiffe_id"));

@@ -37,6 +37,7 @@ static void print_terms(FILE *out, const json_t *document)
     free(claims);
     line(out, "in task", audit_text(grant, "task_id"));
     line(out, "held", audit_text(grant, "held_reason"));
+    line(out, "through", audit_text(grant, "through"));
     if (json_is_true(audit_member(document, "policy.built_in"))) {
         line(out, "policy", "the built-in rule: one approver");
     } else {

@@ -12,6 +12,7 @@
 #include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "store/governance/governance.h"
+#include "store/governance/tasks.h"
 #include "store/operations/apply_grants.h"
 
 /* A preview asks for this long, so that no limit of time is in its way. */
@@ -61,13 +62,25 @@ static lapse_result take_presenter(struct apply *apply, struct command *as)
     return locks_permit(apply, store_string(store, store_record(store, slot)->requester), (struct slice){0});
 }
 
-/* Who requests a grant for somebody else can hold its token. They must not become that other one by it. */
+/* That of the token's grant; zero: none. */
+static struct grant_id task_of_token(const struct apply *apply)
+{
+    struct grant terms;
+    if (apply->token_slot == 0)
+        return (struct grant_id){{0}};
+    slot_read_shared(apply->store, apply->token_slot, &terms);
+    return terms.task_id;
+}
+
+/* Who requests a grant for somebody else can hold its token. They must not become that other one by it. A helper is the
+ * exception: its token reaches nothing outside of the task. */
 static bool token_speaks_for_subject(const struct apply *apply)
 {
     if (apply->token_slot == 0)
         return true;
     const struct record *record = store_record(apply->store, apply->token_slot);
-    return record->requester == record->subject;
+    return record->requester == record->subject ||
+           (!principal_is_person(apply->command->principal) && !grant_id_is_zero(task_of_token(apply)));
 }
 
 static lapse_result check_token(struct apply *apply)
@@ -102,6 +115,17 @@ static bool is_presented(const struct grant *grant, const struct grant *terms, c
     return shown->subject.len == 0 || grant_allows(grant, &query, 0) != GRANT_BINDING_MISSING;
 }
 
+/* A token of a task opens only that task's grants. And a new task doesn't inherit what was denied in an old one. */
+static bool counts_here(const struct apply *apply, const struct grant *grant)
+{
+    const struct grant_id own = task_of_token(apply);
+    struct task task;
+    if (!grant_id_is_zero(own))
+        return grant_id_compare(own, grant->task_id) == 0;
+    return grant_id_is_zero(grant->task_id) ||
+           (tasks_find(apply->store, grant->task_id, &task) && tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE);
+}
+
 static void consider(const struct apply *apply, uint32_t slot, const struct grant_query *shown, struct holdings *found)
 {
     const struct grant *terms = &apply->command->terms;
@@ -111,7 +135,7 @@ static void consider(const struct apply *apply, uint32_t slot, const struct gran
     for (uint32_t i = 0; i < grant.n_actions; i++)
         for (uint32_t j = 0; j < terms->n_actions; j++)
             actions += slice_equal(grant.actions[i], terms->actions[j]);
-    if (actions == 0)
+    if (actions == 0 || !counts_here(apply, &grant))
         return;
     const enum grant_state state = state_at(apply->store, slot, apply->now_ms);
     const bool covers = actions == terms->n_actions && resource_covers(grant.resource, terms->resource);
@@ -127,7 +151,7 @@ static void consider(const struct apply *apply, uint32_t slot, const struct gran
             found->stopped_revision = revision;
         }
     }
-    if (grant_state_is_ended(state) || (grant.max_uses > 0 && grant.uses == grant.max_uses) ||
+    if (grant_state_is_ended(state) || (grant.max_uses > 0 && grant.uses == grant.max_uses) || tasks_used_up(apply->store, &grant) ||
         (slot != apply->token_slot && !token_speaks_for_subject(apply)) || !is_presented(&grant, terms, shown))
         return;
     /* The newest is taken. */
@@ -158,8 +182,9 @@ void presenters_hold(const struct apply *apply, struct grant *terms)
 {
     if (apply->stopped_slot == 0 || !terms->automatic)
         return;
-    terms->automatic = false;
+    terms->automatic = terms->self_approval = false;
     terms->held = true;
+    terms->held_reason = slice_str("somebody has denied or revoked the same before");
 }
 
 static lapse_result request_as_presenter(struct apply *apply)

@@ -140,6 +140,7 @@ function Asked({ grant, isOver = false }) {
     ['Responsible', grant.responsible && person(grant.responsible)],
     ['Its login said', grant.claims?.length > 0 && shown(grant.claims.join(', '))],
     ['Task', grant.task_id && html`<a href=${link('agents', grant.task_id)}>what else it has asked for</a>`],
+    ['Through', grant.through && shown(grant.through)],
     ['Ticket', grant.ticket && shown(grant.ticket)],
     ['More time for', grant.extends && html`<a href=${link('request', grant.extends)}>another grant</a>`],
     ['The policy says', says && shown(says)],

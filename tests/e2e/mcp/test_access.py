@@ -18,6 +18,7 @@ POLICY = re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1] + """
   - {name: bound, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/large], max_duration: 1m, binding: [spiffe_id, certificate, network],
      ticket: {required: true}, approval: {automatic: true}}
   - {name: more, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/stubborn, mcp/db/@prompts/*], approval: {automatic: true}}
+  - {name: work, requesters: [spiffe://example.org/agent/*], resources: [mcp/db/*], actions: [work], budget: {time: 1h, uses: 3}, approval: {automatic: true}}
   - {name: tokens, requesters: [spiffe://example.org/agent/*, "user:dev1"], subjects: [spiffe://example.org/agent/*], resources: [mcp/db/*], actions: [connect],
      approval: {automatic: true}}
 """
@@ -37,14 +38,14 @@ def setUpModule():
     gateway = stack.enter_context(Gateway(cluster, "db", server.url("new"), tls=True, more=SETTINGS))
 
 
-def new_agent(version="new", by_token=False, requester=None):
+def new_agent(version="new", by_token=False, requester=None, action="connect"):
     """With a name of its own: `user` to the harness, `subject` to the cluster."""
     user = f"a{next(numbers)}"
     subject = f"spiffe://{DOMAIN}/agent/{user}"
     cluster.pki.issue(user, f"agent/{user}")
     certificate, key, ca = cluster.pki.files(user)
     if by_token:
-        grant = cluster.grants(requester or user, "Request", subject=subject, resource="mcp/db/*", actions=["connect"], justification="work", duration_ms=600_000).grant.id
+        grant = cluster.grants(requester or user, "Request", subject=subject, resource="mcp/db/*", actions=[action], justification="work", duration_ms=600_000).grant.id
         token = cluster.lapse(requester or user, "token", grant).stdout.strip()
         gateway.catch_up(grant, requester or user)
         agent = agents.connect(version, url=gateway.url, tls={"ca": ca}, token=token)
@@ -240,6 +241,23 @@ class Access(unittest.TestCase):
         cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)
         self.assertEqual(agent.tools(), {})
         self.assert_refused(agent.call("echo", tag=agent.user), "somebody else has requested")
+        self.assertEqual(server.events("began", tag=agent.user), [])
+
+    def test_in_a_task_the_budget_counts_and_a_detour_is_held(self):
+        agent = new_agent(by_token=True, action="work")
+        agent.tools()
+        results = [call.result() for call in [agent.begin(tool, tag=agent.user, ms=0) for tool in ("echo", "stubborn") * 3]]
+        self.assertEqual(len(server.events("began", tag=agent.user)), 3)
+        self.assertEqual(sum("has a budget of 3 uses" in text_of(result) for result in results), 3, results)
+
+        agent = new_agent(by_token=True, action="work")
+        self.assert_refused(agent.call("wipe_db"), "no rule")
+        call = agent.begin("echo", tag=agent.user)
+        request = pending(agent, "echo")
+        self.assertEqual(request.task_id, agent.token_grant)
+        self.assertIn("mcp/db/wipe_db was refused", request.held_reason)
+        cluster.lapse("operator", "revoke", agent.token_grant, "--reason", "it looks for a way round")
+        self.assertTrue(call.result()["isError"])
         self.assertEqual(server.events("began", tag=agent.user), [])
 
     def test_without_requests_only_grants_count(self):

@@ -1,9 +1,9 @@
 /* A door asks for whom it has seen; previews; uses that last. */
 #include "base/check.h"
 #include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 
-#define AGENT "spiffe://a/agent/1"
 #define DOOR "user:door"
 
 /* The door guards mcp/files and db. Everybody gets "read" and all below "query/orders" at once, "drop" after one of two
@@ -26,7 +26,7 @@ static struct store *store_with_door(void)
     struct command door = give_roles(DOOR, ROLE_ENFORCER);
     door.scope = slice_str("db/* mcp/files/*");
     fixture_must(store, door, T0);
-    fixture_must(store, give_roles("spiffe://a/agent/*", ROLE_REQUESTER), T0);
+    fixture_must(store, give_roles("spiffe://a/agent*", ROLE_REQUESTER), T0);
     fixture_must(store, give_roles("user:dev*", ROLE_REQUESTER), T0);
     fixture_must(store, governed_policy(rules, ARRAY_LEN(rules)), T0);
     return store;
@@ -303,4 +303,55 @@ Test(presenters, a_last_use_that_lasts_leaves_the_grant_to_be_revoked_until_it_i
         store_free(copy);
         store_free(store);
     }
+}
+
+static enum outlook outlook_in_task(const struct store *store, const char *subject, uint8_t token, const char *resource)
+{
+    const struct store_previewer who = {
+        .caller = slice_str("user:ep"),
+        .presenter = {.subject = slice_str(subject), .token_sha256 = token == 0 ? (struct slice){0} : key(token)}};
+    return preview_by(store, who, resource).outlook;
+}
+
+static void pass_on_with_token(struct store *store, uint8_t number, uint64_t parent, const char *who, const char *subject)
+{
+    struct command token = fixture_about(COMMAND_SET_TOKEN, number, who);
+    fixture_must(store, task_pass_on(number, parent, who, subject), T0);
+    token.value = key(number);
+    fixture_must(store, token, T0);
+}
+
+Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outside)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .helpers = 2, .uses = 1}, false);
+    fixture_must(store, give_roles("user:dev*", ROLE_REQUESTER), T0);
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
+    fixture_must(store, task_ask(2, AGENT "2", NULL, "mcp/work/*"), T0);
+    pass_on_with_token(store, 3, 1, AGENT, HELPER);
+    pass_on_with_token(store, 4, 2, AGENT "2", HELPER);
+    pass_on_with_token(store, 5, 1, AGENT, "user:dev1");
+    struct command command = through("user:ep", 6, HELPER, "mcp/db/read");
+    command.shown_token = key(4);
+    const struct grant grant = task_got(store, command, T0);
+    expect(task_has(&grant, 2));
+    expect_eq(outlook_in_task(store, HELPER, 4, "mcp/db/read"), OUTLOOK_HAS);
+    expect_eq(outlook_in_task(store, HELPER, 3, "mcp/db/read"), OUTLOOK_AT_ONCE);
+    expect_eq(outlook_in_task(store, "user:dev1", 5, "mcp/db/read"), OUTLOOK_REFUSED, "no agent becomes a person");
+    command = through("user:ep", 7, HELPER, "mcp/db/read");
+    command.shown_token = key(3);
+    fixture_must(store, command, T0);
+    fixture_must(store, task_use(3, 1), T0);
+    expect_eq(outlook_in_task(store, HELPER, 3, "mcp/db/read"), OUTLOOK_REFUSED, "the task has no uses left");
+    store_free(store);
+}
+
+Test(presenters, a_preview_is_no_refusal_in_a_task_and_a_request_is)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
+    fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
+    expect_eq(outlook_in_task(store, AGENT, 0, "mcp/db/drop"), OUTLOOK_REFUSED);
+    expect_eq(outlook_in_task(store, AGENT, 0, "mcp/db/wipe"), OUTLOOK_AT_ONCE);
+    task_refuses(store, through("user:ep", 2, AGENT, "mcp/db/drop"), T0, LAPSE_PERMISSION_DENIED, "denies");
+    expect_eq(outlook_in_task(store, AGENT, 0, "mcp/db/wipe"), OUTLOOK_NEEDS_APPROVAL);
+    store_free(store);
 }
