@@ -263,7 +263,8 @@ bool mcp_target_of_entry(const struct mcp_mappings *mappings, const char *server
     const uint8_t *variable = template == NULL || name.len == 0 ? NULL : memchr(name.data, '{', name.len);
     /* What stands before the first variable, up to its last slash. */
     const uint8_t *slash = variable == NULL ? NULL : memrchr(name.data, '/', (size_t)(variable - name.data));
-    const uint8_t *last = slash != NULL || variable == NULL ? slash : memchr(name.data, ':', (size_t)(variable - name.data));
+    const uint8_t *last =
+        slash != NULL || variable == NULL ? slash : memchr(name.data, ':', (size_t)(variable - name.data));
     if (variable != NULL)
         name.len = last == NULL ? 0 : (size_t)(last + 1 - name.data);
     if (!lapse_is_ok(begin(mappings, server, kind, name, target, &mapping, NULL)))

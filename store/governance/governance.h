@@ -153,6 +153,8 @@ bool logins_last_by(const struct store *store, const struct name_owner *owner, s
 struct principal groups_of_caller(const struct store *store, struct slice name, struct slice key, struct login *room);
 /* The groups of somebody whom a command is about. */
 struct groups groups_of(const struct store *store, struct slice name, struct login *room);
+/* Those of somebody who shows a token and no login. They allow nothing, and what is denied to them stays denied. */
+struct groups groups_of_token_holder(const struct store *store, struct slice name, struct login *room);
 /* Takes a group out of a list; false: it is not there. */
 bool groups_take(struct slice *groups, uint32_t *n, struct slice group);
 /* False for a person who has never logged in, in a cluster where people log in. */

@@ -136,6 +136,35 @@ struct groups groups_not_left(const struct store *store, struct slice name, stru
     return known_groups(store, name, false, room);
 }
 
+/* With more logins than these a workload may be in any group. */
+#define LOGINS_LOOKED_AT 256u
+
+struct groups groups_of_token_holder(const struct store *store, struct slice name, struct login *room)
+{
+    struct groups groups =
+        principal_is_person(name) ? groups_of(store, name, room) : (struct groups){.names = room->groups};
+    char start[LOGIN_NAME_SIZE];
+    const uint8_t no_key[LOGIN_KEY_BYTES] = {0};
+    /* A workload's groups are those of all its logins that are remembered, ended ones too. */
+    const uint32_t first =
+        store_object_from(store, OBJECT_LOGIN, login_name(name, slice_of(no_key, sizeof no_key), start));
+    const uint32_t n =
+        principal_is_person(name) ? 0 : store_objects_count(store, OBJECT_LOGIN, slice_of(start, name.len + 1));
+    groups.unknown = groups.unknown || n > LOGINS_LOOKED_AT;
+    for (uint32_t i = 0; i < n && !groups.unknown; i++) {
+        const struct login login = logins_read(store_object_at(store, OBJECT_LOGIN, first + i));
+        for (uint32_t g = 0; g < login.n_groups; g++)
+            if (is_among(&groups, login.groups[g]))
+                continue;
+            else if (groups.n < LIMIT_LOGIN_GROUPS)
+                room->groups[groups.n++] = login.groups[g];
+            else
+                groups.unknown = true;
+    }
+    groups.past = groups.n;
+    return groups;
+}
+
 /* --- which matter ------------------------------------------------------------------------------------------------- */
 
 struct naming {

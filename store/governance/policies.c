@@ -534,16 +534,13 @@ static bool passes_on(const struct apply *apply, const struct grant *terms)
                                       apply->command->principal);
 }
 
-/* Who shows a token and no login must not get past what is denied to their groups: these count, but allow nothing. They
- * lie in `room` then. */
+/* The groups of somebody who has shown a token and no login lie in `room`. */
 static struct principal requester_of(const struct apply *apply, struct login *login, struct login *room)
 {
     const struct command *command = apply->command;
     struct principal caller = groups_of_caller(apply->store, command->principal, command->login, login);
-    if (apply->token_slot != 0 && command->login.len == 0) {
-        caller.groups = groups_of(apply->store, command->principal, room);
-        caller.groups.past = caller.groups.n;
-    }
+    if (apply->token_slot != 0 && command->login.len == 0)
+        caller.groups = groups_of_token_holder(apply->store, command->principal, room);
     return caller;
 }
 

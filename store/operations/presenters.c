@@ -122,8 +122,8 @@ static bool counts_here(const struct apply *apply, const struct grant *grant)
     struct task task;
     if (!grant_id_is_zero(own))
         return grant_id_compare(own, grant->task_id) == 0;
-    return grant_id_is_zero(grant->task_id) ||
-           (tasks_find(apply->store, grant->task_id, &task) && tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE);
+    return grant_id_is_zero(grant->task_id) || (tasks_find(apply->store, grant->task_id, &task) &&
+                                                tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE);
 }
 
 static void consider(const struct apply *apply, uint32_t slot, const struct grant_query *shown, struct holdings *found)
@@ -151,8 +151,9 @@ static void consider(const struct apply *apply, uint32_t slot, const struct gran
             found->stopped_revision = revision;
         }
     }
-    if (grant_state_is_ended(state) || (grant.max_uses > 0 && grant.uses == grant.max_uses) || tasks_used_up(apply->store, &grant) ||
-        (slot != apply->token_slot && !token_speaks_for_subject(apply)) || !is_presented(&grant, terms, shown))
+    if (grant_state_is_ended(state) || (grant.max_uses > 0 && grant.uses == grant.max_uses) ||
+        tasks_used_up(apply->store, &grant) || (slot != apply->token_slot && !token_speaks_for_subject(apply)) ||
+        !is_presented(&grant, terms, shown))
         return;
     /* The newest is taken. */
     *(!covers ? &found->part : state == GRANT_ACTIVE ? &found->has : &found->waits) = slot;
@@ -277,7 +278,8 @@ static uint32_t preview(struct apply *apply, const struct grant_query *shown, st
     memcpy(path, resource.data, resource.len);
     if (path[resource.len - 1] == '*')
         path[resource.len - 1] = '?';
-    const struct grant_query whole = {.subject = command->principal, .resource = slice_of(path, resource.len), .key = command->login};
+    const struct grant_query whole = {
+        .subject = command->principal, .resource = slice_of(path, resource.len), .key = command->login};
     const uint32_t looked = find_holdings(apply, shown, &found);
     const uint32_t own = found.has != 0 ? found.has : found.waits;
     const bool is_locked = locks_deny(apply->store, &whole, apply->now_ms);

@@ -34,7 +34,7 @@
     X(SubscribeResponse)                                                                                               \
     X(FindPointsRequest)                                                                                               \
     X(ListSessionsRequest)                                                                                             \
-    X(EndSessionRequest) \
+    X(EndSessionRequest)                                                                                               \
     X(PreviewRequest)
 
 /* The decoders that have callbacks or are written by hand come first: they share number 0. */

@@ -7,8 +7,10 @@ import re
 import signal
 import unittest
 
+import grpc
+
 from peers import CLIENTS, Agents, McpError, Server, text_of
-from gateway import Gateway, Raw
+from gateway import Gateway
 from harness import DOMAIN, LONG_LEASES, ROOT, Cluster, eventually, messages, principal, refused
 
 GUIDE = (ROOT / "docs/agents.md").read_text().partition("## What an agent may call")[2]
@@ -33,7 +35,7 @@ def setUpModule():
     cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
     server, agents = stack.enter_context(Server(cluster.dir)), stack.enter_context(Agents())
     (cluster.dir / "tools.yaml").write_text(POLICY)
-    cluster.lapse("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/agent/*", "requester")
+    cluster.lapse("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/agent/*", "requester", "--yes")
     cluster.lapse("operator", "policy", "apply", cluster.dir / "tools.yaml")
     gateway = stack.enter_context(Gateway(cluster, "db", server.url("new"), tls=True, more=SETTINGS))
 
@@ -104,7 +106,7 @@ class Access(unittest.TestCase):
                 self.assertEqual(required, {"echo": [], "drop_db": ["lapse_reason"], "large": ["lapse_ticket"]})
                 self.assert_refused(agent.call("wipe_db", lapse_reason="why not"), "mcp/db/wipe_db", "no rule")
         self.assertEqual(server.events("began", tool="wipe_db"), [])
-        self.assertEqual(cluster.grants("operator", "List", filter={"subject": agent.subject}).grants, [], "a list requests nothing")
+        self.assertEqual(grants_of(agent, "*"), [], "a list requests nothing")
         self.assertIn("mcp/db/wipe_db", cluster.lapse(agent.user, "why", code=None).stdout)
         self.assertEqual([prompt["name"] for prompt in agent.invoke("listPrompts").result()["prompts"]], ["greeting"])
         self.assertEqual(agent.invoke("listResources").result()["resources"], [])
@@ -276,10 +278,10 @@ class Access(unittest.TestCase):
         for user, more in (agent.user, {}), ("proxy1", {"presenter": {"subject": agent.subject}}):
             self.assertEqual([names(prospect.outlook) for prospect in cluster.grants(user, "Preview", items=items, **more).prospects],
                              ["OUTLOOK_AT_ONCE", "OUTLOOK_NEEDS_APPROVAL", "OUTLOOK_REFUSED"])
-        with refused(self, "PERMISSION_DENIED", "only an enforcer"):
+        with refused(self, grpc.StatusCode.PERMISSION_DENIED, "only an enforcer"):
             cluster.grants("dev1", "Preview", items=items, presenter={"subject": agent.subject})
         for wrong in {}, {"items": items * 9}, {"items": [{"resource": "a//b", "action": "x"}]}, {"items": items, "presenter": {"token_sha256": b"x" * 32}}:
-            with refused(self, "INVALID_ARGUMENT"):
+            with refused(self, grpc.StatusCode.INVALID_ARGUMENT):
                 cluster.grants("proxy1", "Preview", **wrong)
 
 

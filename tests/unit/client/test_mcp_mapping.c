@@ -40,11 +40,20 @@ static void expect_all(enum mcp_kind kind, bool is_entry, const struct example *
 
 Test(mcp_mapping, a_name_is_one_plain_segment_or_is_refused)
 {
-    static const struct example tools[] = {
-        {"{'name':'drop_db'}", "drop_db"}, {"{'name':'drop\\u005fdb'}", "drop_db"}, {"{'name':'=?base64?ZHJvcF9kYg==?='}"},
-        {"{'name':'drop%5Fdb'}"}, {"{'name':'a/drop_db'}"}, {"{'name':'drop_db '}"}, {"{'name':'drop_db\\u0000x'}"},
-        {"{'name':'..'}"}, {"{'name':'*'}"}, {"{'name':'@prompts'}"}, {"{'name':''}"}, {"{'name':7}"}, {"{}"},
-        {"{'name':'Query','arguments':{'database':'a','table_name':'b'}}"}};
+    static const struct example tools[] = {{"{'name':'drop_db'}", "drop_db"},
+                                           {"{'name':'drop\\u005fdb'}", "drop_db"},
+                                           {"{'name':'=?base64?ZHJvcF9kYg==?='}"},
+                                           {"{'name':'drop%5Fdb'}"},
+                                           {"{'name':'a/drop_db'}"},
+                                           {"{'name':'drop_db '}"},
+                                           {"{'name':'drop_db\\u0000x'}"},
+                                           {"{'name':'..'}"},
+                                           {"{'name':'*'}"},
+                                           {"{'name':'@prompts'}"},
+                                           {"{'name':''}"},
+                                           {"{'name':7}"},
+                                           {"{}"},
+                                           {"{'name':'Query','arguments':{'database':'a','table_name':'b'}}"}};
     static const struct example prompts[] = {{"{'name':'query'}", "@prompts/query"}};
     expect_all(MCP_TOOL, false, tools, ARRAY_LEN(tools));
     expect_all(MCP_PROMPT, false, prompts, ARRAY_LEN(prompts));
@@ -58,12 +67,26 @@ Test(mcp_mapping, arguments_take_part_and_cannot_reach_another_resource)
         {QUERY("'table_name':'My orders','sql':'x/y'"), "query/shop/tables/My%20orders"},
         {QUERY("'table_name':12"), "query/shop/tables/12"},
         {QUERY("'table_name':'*'"), "query/shop/tables/%2A"},
-        {QUERY("'table_name':'a/b'")}, {QUERY("'table_name':'..'")}, {QUERY("'table_name':''")},
-        {QUERY("'table_name':'a\\u0000b'")}, {QUERY("'table_name':['a']")}, {QUERY("'table_name':1.5")}, {QUERY("'x':1")},
-        {QUERY("'table_name':'a','Database':'hr'")}, {QUERY("'table_name':'a','tableName':'b'")},
-        {QUERY("'table_name':'a','databa\\u017fe':'hr'")}, {"{'name':'query'}"}, {"{'name':'query','arguments':[]}"},
-        {OPEN("/srv/a.txt"), "open/srv/a.txt"}, {OPEN("/srv/"), "open/srv"},
-        {OPEN("/")}, {OPEN("srv/a")}, {OPEN("~/a")}, {OPEN("/srv/../etc")}, {OPEN("/srv//a")}, {OPEN("/srv/./a")},
+        {QUERY("'table_name':'a/b'")},
+        {QUERY("'table_name':'..'")},
+        {QUERY("'table_name':''")},
+        {QUERY("'table_name':'a\\u0000b'")},
+        {QUERY("'table_name':['a']")},
+        {QUERY("'table_name':1.5")},
+        {QUERY("'x':1")},
+        {QUERY("'table_name':'a','Database':'hr'")},
+        {QUERY("'table_name':'a','tableName':'b'")},
+        {QUERY("'table_name':'a','databa\\u017fe':'hr'")},
+        {"{'name':'query'}"},
+        {"{'name':'query','arguments':[]}"},
+        {OPEN("/srv/a.txt"), "open/srv/a.txt"},
+        {OPEN("/srv/"), "open/srv"},
+        {OPEN("/")},
+        {OPEN("srv/a")},
+        {OPEN("~/a")},
+        {OPEN("/srv/../etc")},
+        {OPEN("/srv//a")},
+        {OPEN("/srv/./a")},
         {OPEN("/srv\\\\..\\\\etc")}};
     expect_all(MCP_TOOL, false, examples, ARRAY_LEN(examples));
 }
@@ -71,34 +94,47 @@ Test(mcp_mapping, arguments_take_part_and_cannot_reach_another_resource)
 Test(mcp_mapping, all_spellings_of_a_uri_are_one_resource)
 {
 #define SECRET "@resources/file/-/etc/secret"
-    static const struct example examples[] = {
-        {"{'uri':'file:///etc/secret'}", SECRET}, {"{'uri':'FILE://LocalHost/etc/secret/'}", SECRET},
-        {"{'uri':'file:/etc/s%65cret'}", SECRET}, {"{'uri':'file:///etc/secret?x#y'}", SECRET},
-        {"{'uri':'db://Shop/a%20b'}", "@resources/db/shop/a%20b"}, {"{'uri':'db://shop'}", "@resources/db/shop"},
-        {"{'uri':'urn:isbn:1'}", "@resources/urn/-/isbn:1"},
-        {"{'uri':'file:///etc/x/../secret'}"}, {"{'uri':'file:///etc/x/%2e%2E/secret'}"}, {"{'uri':'file:///etc%2Fsecret'}"},
-        {"{'uri':'file:///etc/s%2565cret'}"}, {"{'uri':'file:////etc/secret'}"}, {"{'uri':'file:///etc/sec\\tret'}"},
-        {"{'uri':'file://-/etc/secret'}"}, {"{'uri':'db://sh%6Fp'}"}, {"{'uri':' file:///etc/secret'}"},
-        {"{'uri':'/etc/secret'}"}, {"{'uri':':x'}"}, {"{}"}};
+    static const struct example examples[] = {{"{'uri':'file:///etc/secret'}", SECRET},
+                                              {"{'uri':'FILE://LocalHost/etc/secret/'}", SECRET},
+                                              {"{'uri':'file:/etc/s%65cret'}", SECRET},
+                                              {"{'uri':'file:///etc/secret?x#y'}", SECRET},
+                                              {"{'uri':'db://Shop/a%20b'}", "@resources/db/shop/a%20b"},
+                                              {"{'uri':'db://shop'}", "@resources/db/shop"},
+                                              {"{'uri':'urn:isbn:1'}", "@resources/urn/-/isbn:1"},
+                                              {"{'uri':'file:///etc/x/../secret'}"},
+                                              {"{'uri':'file:///etc/x/%2e%2E/secret'}"},
+                                              {"{'uri':'file:///etc%2Fsecret'}"},
+                                              {"{'uri':'file:///etc/s%2565cret'}"},
+                                              {"{'uri':'file:////etc/secret'}"},
+                                              {"{'uri':'file:///etc/sec\\tret'}"},
+                                              {"{'uri':'file://-/etc/secret'}"},
+                                              {"{'uri':'db://sh%6Fp'}"},
+                                              {"{'uri':' file:///etc/secret'}"},
+                                              {"{'uri':'/etc/secret'}"},
+                                              {"{'uri':':x'}"},
+                                              {"{}"}};
     expect_all(MCP_RESOURCE, false, examples, ARRAY_LEN(examples));
 }
 
 Test(mcp_mapping, an_entry_of_a_list_stands_for_all_that_it_can_become)
 {
-    static const struct example tools[] = {{"{'name':'echo'}", "echo"}, {"{'name':'query'}", "query/*"}, {"{'name':'a b'}"}, {"[]"}};
+    static const struct example tools[] = {
+        {"{'name':'echo'}", "echo"}, {"{'name':'query'}", "query/*"}, {"{'name':'a b'}"}, {"[]"}};
     static const struct example resources[] = {{"{'uri':'db://shop/a','name':'n'}", "@resources/db/shop/a"},
                                                {"{'uriTemplate':'db://shop/t{id}'}", "@resources/db/shop/*"},
                                                {"{'uriTemplate':'db://{name}/x'}", "@resources/db/*"},
                                                {"{'uriTemplate':'file:///{path}'}", "@resources/file/-/*"},
                                                {"{'uriTemplate':'urn:{id}'}", "@resources/urn/-/*"},
-                                               {"{'uriTemplate':'{all}'}"}, {"{'uriTemplate':7}"}};
+                                               {"{'uriTemplate':'{all}'}"},
+                                               {"{'uriTemplate':7}"}};
     expect_all(MCP_TOOL, true, tools, ARRAY_LEN(tools));
     expect_all(MCP_RESOURCE, true, resources, ARRAY_LEN(resources));
 }
 
 Test(mcp_mapping, a_template_that_is_not_understood_is_refused)
 {
-    static const char *const wrong[] = {"${a", "x${a}", "${}", "${a b}", "${a:path}/b", "a//b", "..", "*", "${a:other}"};
+    static const char *const wrong[] = {"${a",  "x${a}", "${}", "${a b}",    "${a:path}/b",
+                                        "a//b", "..",    "*",   "${a:other}"};
     static struct mcp_mappings made;
     const struct settings_part part = mcp_mappings_part(&made);
     struct lapse_error error;

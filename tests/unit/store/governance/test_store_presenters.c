@@ -82,7 +82,8 @@ static struct prospect preview_by(const struct store *store, struct store_previe
     const struct store_digest before = store_digest(store);
     struct prospect prospect = {0};
     uint32_t looked = 0;
-    lapse_result result = store_preview(store, &who, slice_str(resource), slice_str("call"), T0, &prospect, &looked, &error);
+    lapse_result result =
+        store_preview(store, &who, slice_str(resource), slice_str("call"), T0, &prospect, &looked, &error);
     const struct store_digest after = store_digest(store);
     expect_arr_eq(&before, &after, sizeof before);
     expect_eq(lapse_is_ok(result), prospect.outlook != 0);
@@ -119,10 +120,12 @@ Test(presenters, only_a_door_asks_and_only_for_tools_that_it_guards)
     expect_refused(store, through(DOOR, 1, AGENT, "mcp/other/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
     expect_refused(store, through(DOOR, 1, AGENT, "mcp/*"), LAPSE_PERMISSION_DENIED, "only an enforcer");
     expect_refused(store, through(DOOR, 1, AGENT, "db/orders"), LAPSE_PERMISSION_DENIED, "only an enforcer");
-    expect_refused(store, through("user:req1", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
+    expect_refused(store, through("user:req1", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED,
+                   "only an enforcer");
     expect_refused(store, through("user:ops", 1, AGENT, "mcp/files/read"), LAPSE_PERMISSION_DENIED, "only an enforcer");
     expect_refused(store, through(DOOR, 1, "spiffe://a/other", "mcp/files/read"), LAPSE_PERMISSION_DENIED, "requester");
-    expect_refused(store, sent_by("user:ep", through(DOOR, 1, AGENT, "mcp/files/read")), LAPSE_INVALID_ARGUMENT, "presenter");
+    expect_refused(store, sent_by("user:ep", through(DOOR, 1, AGENT, "mcp/files/read")), LAPSE_INVALID_ARGUMENT,
+                   "presenter");
     struct command command = through(DOOR, 1, AGENT, "mcp/files/read");
     command.terms.break_glass = true;
     expect_refused(store, command, LAPSE_INVALID_ARGUMENT, "plain grant");
@@ -238,7 +241,8 @@ Test(presenters, what_somebody_has_revoked_comes_back_only_by_an_approver)
     for (uint64_t n = 3; n < 5; n++) {
         fixture_must(store, through(DOOR, n, AGENT, "mcp/files/read"), T0);
         expect(fixture_state(store, n) == GRANT_PENDING && grant_of(store, n).held);
-        fixture_must(store, fixture_about(n == 3 ? COMMAND_CANCEL : COMMAND_APPROVE, n, n == 3 ? AGENT : "user:app1"), T0);
+        fixture_must(store, fixture_about(n == 3 ? COMMAND_CANCEL : COMMAND_APPROVE, n, n == 3 ? AGENT : "user:app1"),
+                     T0);
     }
     store_free(restored_from(store));
     fixture_must(store, fixture_about(COMMAND_COMPLETE, 4, AGENT), T0);
@@ -313,7 +317,8 @@ static enum outlook outlook_in_task(const struct store *store, const char *subje
     return preview_by(store, who, resource).outlook;
 }
 
-static void pass_on_with_token(struct store *store, uint8_t number, uint64_t parent, const char *who, const char *subject)
+static void pass_on_with_token(struct store *store, uint8_t number, uint64_t parent, const char *who,
+                               const char *subject)
 {
     struct command token = fixture_about(COMMAND_SET_TOKEN, number, who);
     fixture_must(store, task_pass_on(number, parent, who, subject), T0);
@@ -325,6 +330,7 @@ Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outsid
 {
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS, .helpers = 2, .uses = 1}, false);
     fixture_must(store, give_roles("user:dev*", ROLE_REQUESTER), T0);
+    fixture_must(store, log_in("user:dev1", 9, NULL), T0);
     fixture_must(store, task_ask(1, AGENT, NULL, "mcp/work/*"), T0);
     fixture_must(store, task_ask(2, AGENT "2", NULL, "mcp/work/*"), T0);
     pass_on_with_token(store, 3, 1, AGENT, HELPER);
@@ -340,7 +346,8 @@ Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outsid
     command = through("user:ep", 7, HELPER, "mcp/db/read");
     command.shown_token = key(3);
     fixture_must(store, command, T0);
-    fixture_must(store, task_use(3, 1), T0);
+    fixture_must(store, task_ask(8, AGENT, NULL, "mcp/work/b"), T0);
+    fixture_must(store, task_use(8, 1), T0);
     expect_eq(outlook_in_task(store, HELPER, 3, "mcp/db/read"), OUTLOOK_REFUSED, "the task has no uses left");
     store_free(store);
 }
