@@ -3,9 +3,27 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/mcp/http_text.h"
+#include "client/mcp/mapping.h"
 #include "client/mcp/message.h"
+#include "proto/grant/grant.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* Whatever a call or an entry of a list says, its resource is valid and lies at this server. */
+static void try_mapping(const json_t *params)
+{
+    static const struct mcp_mappings mappings = {1, {{"query", "${table}/rows/${path:path}", "read"}}};
+    struct mcp_target target;
+    for (enum mcp_kind kind = MCP_TOOL; kind <= MCP_RESOURCE; kind++)
+        for (int is_entry = 0; is_entry < 2; is_entry++) {
+            if (is_entry ? !mcp_target_of_entry(&mappings, "mcp/s", kind, params, &target)
+                         : !lapse_is_ok(mcp_target_of_call(&mappings, "mcp/s", kind, params, &target, NULL)))
+                continue;
+            const struct slice resource = slice_str(target.resource);
+            CHECK(lapse_is_ok(resource_validate(resource, is_entry && resource.len <= LIMIT_RESOURCE, NULL)));
+            CHECK(resource_covers(slice_str("mcp/s/*"), resource));
+        }
+}
 
 static void try_agent(struct slice text)
 {
@@ -16,6 +34,7 @@ static void try_agent(struct slice text)
     CHECK(lapse_is_ok(mcp_message_write(refusal != NULL ? refusal : first.json, &line)));
     CHECK(memchr(line.data, '\n', line.len) == NULL);
     if (refusal == NULL) {
+        try_mapping(first.params);
         CHECK(mcp_message_parse(buf_slice(&line), &second) == NULL);
         CHECK(json_equal(first.json, second.json) && first.form == second.form && first.treatment == second.treatment);
         CHECK((first.name != NULL) == (first.treatment == MCP_GUARDED));
