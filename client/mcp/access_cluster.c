@@ -134,21 +134,34 @@ lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview
     return lapse_fail(error, LAPSE_UNKNOWN, "the node's answer doesn't fit the question");
 }
 
-static void take_grant(struct mcp_ask *ask, const char *id, const char *resource, uint32_t max_uses, uint64_t revision)
+/* The guard must have come as far as the grant. It may hear of the cluster's newest revision only with its next ping. */
+static void take_grant(struct mcp_ask *ask, const struct lapse_grant *found)
 {
+    struct lapse_guard *guard = ask->access->point->guard;
     struct mcp_known_grant *grant = &ask->grant;
     struct lapse_error error;
-    if (strcmp(id, ask->spent_in_vain) == 0) { /* it has uses left, but its task has none, for example */
+    if (strcmp(found->id, ask->spent_in_vain) == 0) { /* it has uses left, and something else refuses them */
         refuse_as_cluster(ask, &ask->why_in_vain);
-    } else if (!lapse_is_ok(
-                   lapse_guard_wait_revision(ask->access->point->guard, revision, time_left_ms(ask), &error))) {
+    } else if (!lapse_is_ok(lapse_guard_wait_revision(guard, found->activated_revision, time_left_ms(ask), &error))) {
         refuse_as_cluster(ask, &error);
     } else {
-        (void)snprintf(grant->id, sizeof grant->id, "%s", id);
-        (void)snprintf(grant->resource, sizeof grant->resource, "%s", resource);
+        (void)snprintf(grant->id, sizeof grant->id, "%s", found->id);
+        (void)snprintf(grant->resource, sizeof grant->resource, "%s", found->resource);
         memcpy(grant->action, ask->target.action, sizeof grant->action);
-        grant->counts_uses = max_uses > 0;
+        grant->counts_uses = found->max_uses > 0;
     }
+}
+
+static void take_existing(struct mcp_ask *ask, const char *id)
+{
+    struct lapse_grant_view view;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_get(ask->access->client, &(struct lapse_get_args){id}, time_left_ms(ask), &view, &error))) {
+        refuse_as_cluster(ask, &error);
+        return;
+    }
+    take_grant(ask, &view.grant);
+    lapse_grant_view_free(&view);
 }
 
 static bool was_told(const struct mcp_ask *ask, const char *id)
@@ -238,7 +251,7 @@ static void request(struct mcp_ask *ask, const struct lapse_prospect *prospect)
     if (grant->state == LAPSE_STATE_PENDING || grant->state == LAPSE_STATE_APPROVED)
         say_pending(ask, grant->id, grant->steps, grant->n_steps);
     else
-        take_grant(ask, grant->id, grant->resource, grant->max_uses, made.revision);
+        take_grant(ask, grant);
     lapse_mutation_free(&made);
 }
 
@@ -253,7 +266,7 @@ void mcp_cluster_find_grant(struct mcp_ask *ask)
     }
     const struct lapse_prospect *prospect = preview.prospects;
     if (prospect->outlook == LAPSE_OUTLOOK_HAS)
-        take_grant(ask, prospect->grant_id, prospect->resource, prospect->max_uses, preview.revision);
+        take_existing(ask, prospect->grant_id);
     else if (ask->only_asks)
         mcp_ask_refuse_as_guard(ask, "NO_GRANT");
     else if (prospect->outlook == LAPSE_OUTLOOK_WAITS)

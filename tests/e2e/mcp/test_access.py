@@ -238,6 +238,13 @@ class Access(unittest.TestCase):
         self.assertEqual(server.events("began", tag="after"), [])
         server.release(agent.user)
 
+    def test_a_token_finds_its_grant_behind_events_that_the_gateway_does_not_hear(self):
+        agent = new_agent(by_token=True)
+        cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)
+        cluster.lapse("operator", "cluster", "roles", "set", "user:auditor", "auditor", "requester")
+        self.assertEqual(text_of(agent.call("echo", tag="x")), "x")
+        self.assertEqual(len(grants_of(agent, "echo")), 1)
+
     def test_who_requests_a_token_for_another_does_not_become_them(self):
         agent = new_agent(by_token=True, requester="dev1")
         cluster.grants(agent.user, "Request", resource="mcp/db/echo", actions=["call"], justification="its own", duration_ms=600_000)

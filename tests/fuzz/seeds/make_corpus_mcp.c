@@ -8,6 +8,8 @@ void seed_mcp(void)
 {
     static const char *const seeds[][2] = {
         {"call", REQUEST("tools/call", "\"name\":\"drop_db\",\"arguments\":{\"a\":[1,0.1,null,\"\\u0000\"]}")},
+        {"mapped", REQUEST("tools/call", "\"name\":\"query\",\"arguments\":{\"table\":7,\"path\":\"/a/b c\"},"
+                                         "\"uriTemplate\":\"db://h/%41/{id}\"")},
         {"read", REQUEST("resources/read", "\"uri\":\"test://plans\",\"_meta\":{"
                                            "\"io.modelcontextprotocol/protocolVersion\":\"2026-07-28\"}")},
         {"complete", REQUEST("completion/complete", "\"ref\":{\"type\":\"ref/prompt\",\"name\":\"x\"}")},
