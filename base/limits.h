@@ -673,6 +673,11 @@
 #define LIMIT_MCP_QUESTIONS 64u
 /* How long the server's side may take to stop a call whose access has ended. Revocations wait for it. */
 #define LIMIT_MCP_STOP_MS 1500u
+/* Of that, for a server that the gateway has started: from the cancellation to SIGTERM, and from there to SIGKILL. */
+#define LIMIT_MCP_CANCEL_MS 100u
+#define LIMIT_MCP_TERM_MS 400u
+/* Such servers of one gateway, and gateways on standard input with one point.id. Each is several processes. */
+#define LIMIT_MCP_SERVERS 256u
 /* A call that its agent has cancelled, or whose connection broke, may go on at the server. For so long a revocation
  * still names it. */
 #define LIMIT_MCP_CANCELLED_MS 60000u

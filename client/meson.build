@@ -104,11 +104,16 @@ proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c
   implicit_include_directories: false, dependencies: proxy_deps)
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 
+# Programs that end with their access.
+program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/keeper.c', 'program/program.c'),
+  implicit_include_directories: false, dependencies: client_dep))
+
 # The MCP gateway, a subcommand, too.
-mcp_deps = [agent_dep, client_dep, curl_dep, http_parser_dep, jansson_dep]
+mcp_deps = [agent_dep, client_dep, curl_dep, http_parser_dep, jansson_dep, program_dep]
 mcp_lib = static_library('lapse-mcp',
   files('mcp/access.c', 'mcp/access_agents.c', 'mcp/access_cluster.c', 'mcp/access_list.c', 'mcp/mapping.c'),
   files('mcp/call.c', 'mcp/config.c', 'mcp/core.c', 'mcp/from_server.c', 'mcp/gateway.c', 'mcp/message.c'),
+  files('mcp/advisory.c', 'mcp/lines.c', 'mcp/server_keeper.c', 'mcp/stdio_front.c', 'mcp/stdio_server.c'),
   files('mcp/http_connection.c', 'mcp/http_front.c', 'mcp/http_server.c', 'mcp/http_text.c'),
   implicit_include_directories: false, dependencies: mcp_deps)
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
@@ -173,7 +178,6 @@ cli_sources = [
   console_page_table,
   files('connect/relay.c', 'connect/relay_connection.c'),
   files('login/browser.c', 'login/login.c', 'login/login_call.c'),
-  files('program/keeper.c', 'program/program.c'),
   files('records/audit_export.c', 'records/audit_source.c', 'records/record_search.c', 'records/record_source.c', 'records/review_analysis.c', 'records/signed_records.c',
     'records/use_source.c'),
   files(

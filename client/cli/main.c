@@ -1,5 +1,6 @@
 /* lapse: the command line client. See cli.h for how it hangs together. */
 #include "client/cli/cli.h"
+#include "client/mcp/server_keeper.h"
 
 #include <poll.h>
 #include <signal.h>
@@ -40,6 +41,8 @@ int main(int argc, char **argv)
     static char version[] = "version";
     struct lapse_error error;
     signal(SIGPIPE, SIG_IGN);
+    if (argc > 0 && strcmp(argv[0], SERVER_KEEPER_NAME) == 0)
+        return server_keeper_main(argv + 1);
     if (argc == 2 && strcmp(argv[1], "--version") == 0)
         argv[1] = version;
     lapse_result result = cli_parse(&cli, argc, argv, &error);

@@ -91,7 +91,8 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_call_verdict verdict)
     CHECK(!call->awaited);
     mcp_call_release(call);
     if (call->access != NULL) {
-        const struct lapse_guard_session_end end = {.call_end = verdict, .twin = call->twin};
+        const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
+        const struct lapse_guard_session_end end = {.call_end = verdict, .advisory = advisory, .twin = call->twin};
         lapse_guard_session_ended(call->access, &end);
         if (verdict == LAPSE_CALL_ASKED)
             mcp_ask_may_go_on(call->ask);

@@ -174,7 +174,8 @@ static void look_at(struct mcp_call *call)
 {
     struct lapse_error error;
     bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
-    if (overdue && (call->state == CALL_REPEATING || call->state == CALL_CANCELLED))
+    bool is_kept = call->access != NULL && call->session->core->options.server_ops->kills;
+    if (overdue && (call->state == CALL_REPEATING || (call->state == CALL_CANCELLED && !is_kept)))
         mcp_call_finish(call, call->state == CALL_REPEATING ? LAPSE_CALL_ANSWERED : LAPSE_CALL_ASKED);
     else if (call->request.treatment == MCP_LISTEN &&
              !lapse_is_ok(mcp_access_identify(call->session->core->options.access, &call->agent, &error)))

@@ -74,6 +74,8 @@ struct mcp_server_ops {
     void (*close)(void *link);
     /* Whether the agent listens for messages that belong to no call. NULL: they come anyway. */
     void (*listen)(void *link, bool listens);
+    /* This side can end a call for certain. So it keeps one that the agent has cancelled until its access ends. */
+    bool kills;
 };
 
 /* What the server's side knows of a call that it has stopped, or lost. */
@@ -110,6 +112,7 @@ struct mcp_core_options {
     struct mcp_access *access;
     const struct mcp_server_ops *server_ops;
     void *server;
+    const char *const *advisory; /* points to why all agents can get past the gateway now, or to NULL */
     uint32_t calls_per_agent, sessions_per_agent;
 };
 struct mcp_core *mcp_core_new(const struct mcp_core_options *options);

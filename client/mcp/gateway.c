@@ -7,16 +7,25 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "client/mcp/advisory.h"
 #include "client/mcp/http_front.h"
 #include "client/mcp/http_server.h"
+#include "client/mcp/stdio_front.h"
+#include "client/mcp/stdio_server.h"
+#include "client/point/own_directory.h"
 
 /* The guard reports a call as failed when its verdict takes longer than this. */
 #define SESSION_END_MS (LIMIT_MCP_STOP_MS + 1500)
+/* A client sends its first message at once, and gives up after a minute. */
+#define READY_MS 20000
 
 struct gateway {
     struct point point;
@@ -24,8 +33,14 @@ struct gateway {
     struct mcp_config *config;
     struct mcp_access *access;
     _Atomic(struct mcp_core *) core; /* the thread for metrics runs before it is made */
+    /* One of the two sides, and one of the two fronts. */
     struct http_server *http_server;
+    struct stdio_server *stdio_server;
     struct http_front *http_front;
+    struct stdio_front *stdio_front;
+    struct mcp_agent agent;       /* on standard input */
+    struct advisory_probe *probe; /* of a server with a URL */
+    const char *advisory;         /* what it has found */
     enum { SERVING, DRAINING, STOPPING } phase;
 };
 
@@ -59,17 +74,25 @@ static void on_server_closed(void *arg)
 static void on_core_stopped(void *arg)
 {
     struct gateway *gateway = arg;
-    http_server_close(gateway->http_server, on_server_closed, gateway);
+    struct stdio_server *stdio_server = gateway->stdio_server;
+    gateway->stdio_server = NULL;
+    if (stdio_server != NULL)
+        stdio_server_close(stdio_server, on_server_closed, gateway);
+    else
+        http_server_close(gateway->http_server, on_server_closed, gateway);
 }
 
-static void stop(struct gateway *gateway)
+static void stop(void *arg)
 {
+    struct gateway *gateway = arg;
     if (gateway->phase == STOPPING)
         return;
     gateway->phase = STOPPING;
     mcp_core_stop(gateway->core, on_core_stopped, gateway);
     http_front_close(gateway->http_front);
+    stdio_front_close(gateway->stdio_front);
     gateway->http_front = NULL;
+    gateway->stdio_front = NULL;
 }
 
 /* ---- What the point calls back */
@@ -92,6 +115,10 @@ static void on_tick(struct point *point)
         stop(gateway);
     mcp_core_tick(gateway->core);
     http_front_tick(gateway->http_front);
+    if (gateway->stdio_server != NULL)
+        stdio_server_tick(gateway->stdio_server);
+    if (gateway->probe != NULL && gateway->phase == SERVING)
+        advisory_probe_look(gateway->probe);
 }
 
 static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
@@ -120,15 +147,51 @@ static void on_renewed(struct point *point)
 
 /* ---- From beginning to end */
 
+/* Each client starts a gateway of its own from the same settings. This one takes the first number that no other holds, by
+ * a socket without a file: the kernel frees it with the process. */
+static lapse_result take_number(struct point_config *config, struct lapse_error *error)
+{
+    const size_t id_len = strnlen(config->id, sizeof config->id - sizeof "-256"),
+                 path_len = strlen(config->state_directory);
+    const int holder = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    for (unsigned number = 1; number <= LIMIT_MCP_SERVERS; number++) {
+        struct sockaddr_un name = {.sun_family = AF_UNIX};
+        (void)snprintf(config->id + id_len, sizeof config->id - id_len, "-%u", number);
+        (void)snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "lapse-mcp/%s", config->id);
+        if (bind(holder, (const struct sockaddr *)&name, sizeof name) != 0)
+            continue;
+        if (path_len > 0) {
+            (void)own_directory_make(config->state_directory);
+            (void)snprintf(config->state_directory + path_len, sizeof config->state_directory - path_len, "/%u",
+                           number);
+        }
+        return lapse_ok();
+    }
+    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                      "%u gateways run with this point.id: end some, or choose another", LIMIT_MCP_SERVERS);
+}
+
 static lapse_result begin(struct gateway *gateway, bool accept_new_history, struct lapse_error *error)
 {
+    const bool has_url = gateway->source->command == NULL;
+    lapse_result result = lapse_ok();
+    if (gateway->config->listen[0] == '\0')
+        result = stdio_front_agent(&gateway->agent, error);
+    if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
+        result = take_number(&gateway->config->point, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const char *advisory = has_url ? advisory_of_settings(gateway->config) : gateway->agent.advisory;
+    if (advisory != NULL)
+        log_warn("agents can get past this gateway", LOG_STR("reason", advisory));
     char below[LIMIT_RESOURCE + 1];
     (void)snprintf(below, sizeof below, "mcp/%s/*", gateway->config->name);
     const struct point_options options = {.config = &gateway->config->point,
                                           .accept_new_history = accept_new_history,
                                           .guard = {.scope = (const char *const[]){below},
                                                     .n_scope = 1,
-                                                    .ends = LAPSE_POINT_ENDS_ASKS,
+                                                    .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_ALWAYS,
+                                                    .advisory = advisory,
                                                     .calls = true,
                                                     .session_end_ms = SESSION_END_MS},
                                           .callbacks = {.guard = {.on_end_session = on_end_session},
@@ -145,17 +208,32 @@ static lapse_result serve(struct gateway *gateway, struct lapse_error *error)
 {
     const struct mcp_config *config = gateway->config;
     lapse_result result = mcp_access_new(&gateway->point, config->name, &config->access, &gateway->access, error);
-    if (lapse_is_ok(result))
+    const bool has_url = gateway->source->command == NULL;
+    if (lapse_is_ok(result) && has_url)
         result = http_server_new(&gateway->point.loop, config, &gateway->http_server, error);
     if (!lapse_is_ok(result))
         return result;
-    gateway->core = mcp_core_new(&(struct mcp_core_options){.point = &gateway->point,
-                                                            .access = gateway->access,
-                                                            .server_ops = &http_server_ops,
-                                                            .server = gateway->http_server,
-                                                            .calls_per_agent = config->calls_max,
-                                                            .sessions_per_agent = config->sessions_max});
-    result = http_front_open(&gateway->point.loop, config, gateway->core, gateway->access, &gateway->http_front, error);
+    if (has_url)
+        gateway->probe = advisory_probe_new(&gateway->point.loop, config, &gateway->advisory);
+    else
+        gateway->stdio_server = stdio_server_new(&gateway->point, gateway->source->command);
+    gateway->core = mcp_core_new(
+        &(struct mcp_core_options){.point = &gateway->point,
+                                   .access = gateway->access,
+                                   .server_ops = has_url ? &http_server_ops : &stdio_server_ops,
+                                   .server = has_url ? (void *)gateway->http_server : gateway->stdio_server,
+                                   .advisory = &gateway->advisory,
+                                   .calls_per_agent = config->calls_max,
+                                   .sessions_per_agent = config->sessions_max});
+    if (config->listen[0] != '\0') {
+        result =
+            http_front_open(&gateway->point.loop, config, gateway->core, gateway->access, &gateway->http_front, error);
+    } else {
+        result = stdio_front_open(&gateway->point.loop, gateway->core, &gateway->agent, stop, gateway,
+                                  &gateway->stdio_front, error);
+        if (lapse_is_ok(result))
+            result = lapse_guard_wait_ready(gateway->point.guard, READY_MS, error);
+    }
     if (lapse_is_ok(result))
         return point_serve(&gateway->point, error);
     stop(gateway);
@@ -171,6 +249,8 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0007);
+    if (source->command != NULL) /* the server has the same user, and must not change the gateway's memory */
+        (void)prctl(PR_SET_DUMPABLE, 0);
     /* A call takes two connections, and the usual soft limit is 1024. */
     CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
     (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
@@ -181,6 +261,7 @@ lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config 
     mcp_access_close(gateway.access);
     point_end(&gateway.point);
     http_server_free(gateway.http_server);
+    advisory_probe_free(gateway.probe);
     mcp_core_free(gateway.core);
     mcp_access_free(gateway.access);
     return result;

@@ -1,7 +1,7 @@
 /* `lapse mcp`: an enforcement point between agents and one server of the Model Context Protocol.
  *
  *   agents --HTTP--> http_front.c --> core.h --> http_server.c --HTTP--> server
- *                                       |
+ *   agent --stdin--> stdio_front.c -'   |   '--> stdio_server.c --pipes--> COMMAND
  *                        access.h: may they? --> the guard, the cluster
  *
  * One loop for all of it, and the guard's thread. Why it is so: docs/decisions/0064-mcp-gateway.md. */

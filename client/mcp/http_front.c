@@ -17,9 +17,11 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "base/sha256.h"
+#include "client/mcp/advisory.h"
 #include "client/mcp/http_connection.h"
 #include "client/mcp/http_text.h"
 #include "net/listen.h"
+#include "net/peer_user.h"
 #include "net/tcp_stream.h"
 #include "net/tls/tls.h"
 
@@ -59,7 +61,8 @@ struct client {
     struct tenant *tenant; /* NULL: a stranger, so far */
     TAILQ_ENTRY(client) in_front, in_tenant, in_strangers;
     bool is_stranger;
-    uint32_t verified; /* the front's `identity_number` under which its certificate was verified */
+    const char *advisory; /* as in mcp_agent */
+    uint32_t verified;    /* the front's `identity_number` under which its certificate was verified */
     /* Of the request that is read or answered. */
     struct mcp_agent agent;
     unsigned refusal; /* an HTTP status; 0: none */
@@ -309,6 +312,13 @@ static lapse_result identify(struct client *client, struct lapse_error *error)
         memcpy(agent->certificate_sha256, peer->certificate_sha256, SHA256_BYTES);
         memcpy(agent->key_sha256, peer->key_sha256, SHA256_BYTES);
     }
+    /* The gateway starts the server, so it matters who the agent is on this machine. Once for each connection. */
+    uid_t user;
+    if (client->is_stranger && client->front->config->url[0] == '\0' &&
+        peer_user_find((client->front->tls != NULL ? tls_stream_socket : tcp_stream_socket)(client->http.stream),
+                       &user))
+        client->advisory = advisory_of_user(user);
+    agent->advisory = client->advisory;
     agent->has_token = authorization != NULL && strncasecmp(authorization, "Bearer ", 7) == 0;
     if (agent->has_token) {
         const struct slice token = slice_str(authorization + 7 + strspn(authorization + 7, " "));

@@ -109,6 +109,9 @@ void tls_listener_set_identity(struct tls_listener *listener, struct tls_identit
 /* Stops accepting; streams live on. `closed` from the loop. */
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg);
 
+/* Returns the socket, for queries to the kernel. The stream still owns it. */
+int tls_stream_socket(const struct stream *stream);
+
 /* Tells that the owner of an open, accepted stream knows the peer, and applies its own limits from now on. */
 void tls_stream_welcome(struct stream *stream);
 

@@ -664,6 +664,13 @@ static void tls_close(struct stream *stream, const struct lapse_error *why)
 
 static const struct stream_ops tls_ops = {tls_write, tls_pending, tls_pause_reading, tls_close, tls_send};
 
+int tls_stream_socket(const struct stream *stream)
+{
+    uv_os_fd_t fd = -1;
+    (void)uv_fileno((const uv_handle_t *)&((const struct tls_stream *)stream)->tcp, &fd);
+    return fd;
+}
+
 struct tls_stream *tls_stream_new(uv_loop_t *loop, struct tls_identity *identity, const struct tls_settings *settings,
                                   bool server)
 {

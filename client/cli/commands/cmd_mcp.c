@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "client/cli/command.h"
 #include "client/mcp/gateway.h"
+#include "client/program/program.h"
 
 static int cmd_mcp(struct cli *cli)
 {
@@ -16,14 +17,20 @@ static int cmd_mcp(struct cli *cli)
                                {"cert", "cluster", "certificate", NULL},
                                {"key", "cluster", "key", NULL},
                                {"ca", "cluster", "authorities", NULL}};
-    const struct mcp_source source = {
-        .file = cli->n_operands > 0 ? cli->operands[0] : NULL, .flags = flags, .n_flags = ARRAY_LEN(flags)};
+    const struct mcp_source source = {.file = cli->n_operands > 0 ? cli->operands[0] : NULL,
+                                      .flags = flags,
+                                      .n_flags = ARRAY_LEN(flags),
+                                      .command = cli->program};
     struct lapse_error error;
     struct buf secret = {0};
     if (cli_given(cli, "example")) {
         fputs(mcp_config_example, cli->out);
         return CLI_OK;
     }
+    if (cli->program != NULL && cli->program[0] == NULL)
+        return cli_usage_error(cli, "the server's command is missing behind --");
+    if (cli->program != NULL && !program_exists(cli->program[0]))
+        return cli_usage_error(cli, "there is no program \"%s\": give its whole path", cli->program[0]);
     /* A person's LAPSE_CERTIFICATE must not take the place of the file's. */
     for (size_t i = 0; i < ARRAY_LEN(flags); i++)
         if (source.file == NULL || strcmp(flags[i].section, "cluster") != 0)
@@ -36,10 +43,12 @@ static int cmd_mcp(struct cli *cli)
     if (lapse_is_ok(result))
         result = mcp_config_read_secret(config, &secret, &error);
     buf_wipe(&secret);
-    if (lapse_is_ok(result) && cli_given(cli, "check-config"))
+    if (lapse_is_ok(result) && cli_given(cli, "check-config")) {
         fputs("the settings are right\n", cli->out);
-    else if (lapse_is_ok(result))
+    } else if (lapse_is_ok(result)) {
         result = mcp_gateway_run(&source, config, cli_given(cli, "accept-new-history"), &error);
+        misused = result.code == LAPSE_INVALID_ARGUMENT;
+    }
     free(config);
     return lapse_is_ok(result) ? CLI_OK : misused ? cli_usage_error(cli, "%s", error.message) : cli_fail(&error);
 }
@@ -65,9 +74,11 @@ EXAMPLES(mcp_examples) = {
     {"settings to begin with", "lapse mcp --example >mcp.conf", "", NULL, 0},
     {"without a file; leave out --check-config to run it",
      "lapse mcp --to http://127.0.0.1:3001/mcp --name tickets --check-config", PROXY, NULL, 0},
+    {"for a server over standard input, which the gateway starts",
+     "lapse mcp --name files --listen http://127.0.0.1:7490 --check-config -- env node server.js", PROXY, NULL, 0},
     NO_EXAMPLES};
 const struct cli_command command_mcp = {
-    "mcp", "[FILE]", 0, 1, "run a gateway between agents and an MCP server that stops calls when access ends",
-    "An enforcement point for the Model Context Protocol. Agents connect to the path /mcp, and show a client certificate or a grant's token (Authorization: Bearer). Each call of a tool needs a grant on mcp/NAME/TOOL. When access ends, running calls are cancelled and their results are dropped.\n\nSettings come from FILE, see lapse-mcp(5), and from flags, which go first. Runs until SIGTERM (lets calls finish) or SIGINT (stops them); SIGHUP reads the settings, the secret and the certificates again. Logs to standard error.",
-    mcp_flags, mcp_examples, cmd_mcp, false};
+    "mcp", "[FILE] [-- COMMAND...]", 0, 1, "run a gateway between agents and an MCP server that stops calls when access ends",
+    "An enforcement point for the Model Context Protocol. Agents connect to the path /mcp, and show a client certificate or a grant's token (Authorization: Bearer). Each call of a tool needs a grant on mcp/NAME/TOOL. When access ends, running calls are cancelled and their results are dropped.\n\nWith COMMAND the gateway starts the server itself, once for each session, and kills all its processes when a running call loses its access. Without --listen it then serves one agent on its own standard input and output, who shows its token in LAPSE_TOKEN.\n\nSettings come from FILE, see lapse-mcp(5), and from flags, which go first. Runs until SIGTERM (lets calls finish) or SIGINT (stops them); SIGHUP reads the settings, the secret and the certificates again. Logs to standard error.",
+    mcp_flags, mcp_examples, cmd_mcp, false, .program = true};
 /* clang-format on */

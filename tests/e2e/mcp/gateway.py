@@ -19,7 +19,7 @@ INITIALIZE = {"protocolVersion": "2025-11-25", "capabilities": {"elicitation": {
 
 
 class Gateway:
-    """The server `name` at `to`. The cluster needs LONG_LEASES, unless `lease_ms` is short. `more`: lines of its file."""
+    """The server `name` at `to`: a URL, or a command as a list. The cluster needs LONG_LEASES, unless `lease_ms` is short. `more`: lines of its file."""
 
     def __init__(self, cluster, name, to, tls=False, more="", lease_ms=60000):
         self.cluster, self.name = cluster, name
@@ -29,13 +29,14 @@ class Gateway:
         if tls:
             cluster.pki.issue(f"mcp-{name}", "workload/proxy1", ["127.0.0.1"])
         certificate, key, ca = cluster.pki.files(f"mcp-{name}" if tls else "proxy1")
+        url, self.command = (f"url = {to}\n", []) if isinstance(to, str) else ("", ["--", *to])
         self.file.write_text(f"[cluster]\nendpoints = {','.join(node.endpoint for node in cluster.nodes)}\ncertificate = {certificate}\nkey = {key}\n"
                              f"authorities = {ca}\n[point]\nid = mcp-{name}\nlease-ms = {lease_ms}\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n"
-                             f"[server]\nname = {name}\nurl = {to}\n[agents]\nlisten = {self.url.removesuffix('/mcp')}\n{more}")
+                             f"[server]\nname = {name}\n{url}[agents]\nlisten = {self.url.removesuffix('/mcp')}\n{more}")
 
     def __enter__(self):
         with open(self.log_path, "a") as log:
-            self.process = subprocess.Popen([LAPSE, "mcp", self.file], stdin=subprocess.DEVNULL, stderr=log)
+            self.process = subprocess.Popen([LAPSE, "mcp", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
         eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for agents" in self.log() and self.metric("lapse_agent_deciding")))
         assert self.process.poll() is None, self.log()
         return self

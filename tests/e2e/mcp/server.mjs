@@ -1,7 +1,7 @@
 // MCP servers from the official code, with tools for tests. They write down what happens, so that tests ask them and not Lapse.
 //
 //   server.mjs JOURNAL http PORT   /new: release 2, all versions, no sessions; /old: release 1 with sessions and resumption;
-//                                  /plain: release 1 without sessions, answers in JSON
+//                                  /plain: release 1 without sessions, answers in JSON; /locked: /new with the secret "s3"
 //   server.mjs JOURNAL new|old     release 2 or 1 over standard input
 //
 // JOURNAL gets a line of JSON for each event; `at` is CLOCK_MONOTONIC in seconds. A file JOURNAL.TAG lets the calls with that tag finish.
@@ -100,7 +100,8 @@ async function serveHttp() {
   createServer(async (request, response) => {
     const id = request.headers["mcp-session-id"];
     note("http", { method: request.method, path: request.url, headers: request.headers });
-    if (request.url === "/new") return serveNew(request, response);
+    if (request.url === "/locked" && request.headers.authorization !== "Bearer s3") return response.writeHead(401).end();
+    if (request.url === "/new" || request.url === "/locked") return serveNew(request, response);
     let transport = sessions.get(id);
     if (id && !transport) return response.writeHead(404).end();
     if (!transport) {

@@ -1,0 +1,62 @@
+#include "client/mcp/server_keeper.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/limits.h"
+#include "client/program/keeper.h"
+#include "client/program/program.h"
+
+#define LOOK_MS 500
+
+struct job {
+    char *const *command;
+    struct server_keeper_page *page;
+};
+
+static int keep(void *arg)
+{
+    const struct job *job = arg;
+    struct lapse_error error;
+    pid_t pid;
+    int code = PROGRAM_NOT_RUN;
+    bool runs = lapse_is_ok(program_start(job->command, (const char *const[]){NULL}, &pid, &error));
+    if (!runs)
+        fprintf(stderr, "lapse: %s\n", error.message);
+    while (runs) {
+        const int signal = keeper_wait(LOOK_MS).signal;
+        const int64_t until_ms = job->page->until_ms;
+        runs = !program_has_ended(pid, &code) && (signal == 0 || signal == SIGCHLD) &&
+               (until_ms == 0 || clock_boot_ms() < until_ms);
+    }
+    job->page->all_dead = program_end_all(LIMIT_MCP_TERM_MS);
+    return code;
+}
+
+static void was_killed(void *arg)
+{
+    const struct job *job = arg;
+    job->page->all_dead = program_end_all(0);
+}
+
+int server_keeper_main(char *const *command)
+{
+    const struct job job = {command,
+                            mmap(NULL, sizeof *job.page, PROT_READ | PROT_WRITE, MAP_SHARED, SERVER_KEEPER_PAGE_FD, 0)};
+    if (job.page == MAP_FAILED || command[0] == NULL) {
+        fputs("lapse: only `lapse mcp` starts a keeper\n", stderr);
+        return EXIT_FAILURE;
+    }
+    (void)close_range(SERVER_KEEPER_PAGE_FD, ~0u, 0);
+    (void)prctl(PR_SET_NAME, SERVER_KEEPER_NAME);
+    (void)prctl(PR_SET_DUMPABLE, 0); /* the server, which has the same user, must not write to the page */
+    (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (getppid() != job.page->gateway)
+        return EXIT_FAILURE;
+    job.page->all_dead = false;
+    return keeper_run(&(struct keeper_job){keep, was_killed, sizeof job}, &job);
+}

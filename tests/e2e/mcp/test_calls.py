@@ -1,0 +1,255 @@
+#!/usr/bin/python3
+"""`lapse mcp -- COMMAND`, and the verdict of each call. Whether a call has ended, the server's journal and the process table say."""
+
+import contextlib
+import json
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import unittest
+
+from peers import Agents, Server, text_of
+from gateway import INITIALIZE, Gateway, Raw
+from harness import LAPSE, LONG_LEASES, PATIENCE_S, ROOT, Cluster, eventually
+
+SOMEBODY_ELSE = 54321
+
+
+def setUpModule():
+    global cluster, agents
+    stack = contextlib.ExitStack()
+    unittest.addModuleCleanup(stack.close)
+    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
+    agents = stack.enter_context(Agents())
+
+
+def is_alive(pid):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
+    return False
+
+
+def parent_of(pid):
+    return int(pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[1])
+
+
+def grant_on(resource):
+    """And its token."""
+    grant = cluster.request_active(resource=f"mcp/{resource}", actions=("call",)).id
+    return grant, cluster.lapse("dev1", "token", grant).stdout.strip()
+
+
+def revoke(grant, code):
+    return cluster.lapse("dev1", "revoke", grant, "--reason", "enough", code=code)
+
+
+def ended_by(grant, code):
+    return [json.loads(line) for line in cluster.lapse("dev1", "sessions", "--ended-by", grant, "--output", "json", code=code).stdout.splitlines()]
+
+
+def checks_of(grant):
+    """Of the evidence, as soon as it has the end of each call."""
+    def attempt():
+        done = subprocess.run([LAPSE, "evidence", grant, "--output", "json"], env=cluster.environment("auditor"), capture_output=True, text=True)
+        document = json.loads(done.stdout)
+        return document["sessions"] and all("verdict" in each for each in document["sessions"]) and {each["what"]: each for each in document["checks"]}
+    return eventually("the evidence has the calls", attempt, pause_s=0.2)
+
+
+class Command(unittest.TestCase):
+    def prepare(self, name, kind="old", lease_ms=50000):
+        """The server stands behind a shell, as behind npx. It leaves a process in another session that ignores SIGTERM."""
+        self.server, self.left = Server(cluster.dir, name), cluster.dir / f"{name}.left"
+        certificate, key, ca = cluster.pki.files("proxy1")
+        self.file = cluster.dir / f"{name}.conf"
+        self.file.write_text(f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {ca}\n"
+                             f"[point]\nid = {name}\nlease-ms = {lease_ms}\nstate-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
+                             f"[server]\nname = {name}\n[access]\nrequests = no\n")
+        self.shell = ["sh", "-c", f"(trap '' TERM; setsid sleep 600 </dev/null >/dev/null & echo $! >>{self.left}); \"$@\"; exit", "-", *self.server.command(kind)]
+        self.command = [LAPSE, "mcp", self.file, "--", *self.shell]
+        self.grant, self.token = grant_on(f"{name}/*")
+
+    def processes(self):
+        return [each["pid"] for each in self.server.events("started")] + [int(pid) for pid in self.left.read_text().split()]
+
+    def alive(self):
+        return [pid for pid in self.processes() if is_alive(pid)]
+
+    def start(self, command=None, user=None):
+        """For a test that writes the lines itself. `user` has made the pipe."""
+        read, write = os.pipe()
+        if user is not None:
+            os.fchown(read, user, -1)
+        gateway = subprocess.Popen(command or self.command, stdin=read, stdout=subprocess.PIPE, env=os.environ | {"LAPSE_TOKEN": self.token})
+        os.close(read)
+        self.input = self.enterContext(open(write, "w", buffering=1))
+        self.addCleanup(lambda: (gateway.kill(), gateway.wait(), gateway.stdout.close()))
+        self.say("initialize", **INITIALIZE)
+        return gateway, json.loads(gateway.stdout.readline())
+
+    def say(self, method, **params):
+        print(json.dumps({"jsonrpc": "2.0", "id": method, "method": method, "params": params}), file=self.input)
+
+    def test_the_official_client_starts_it_twice_and_the_server_gets_its_secret_but_not_the_token(self):
+        self.prepare("both", "new")
+        agent = agents.connect("new", command=self.command, env={"PATH": os.environ["PATH"], "LAPSE_TOKEN": self.token, "SERVER_SECRET": "s3"})
+        self.assertEqual(agent.connected["version"], "2026-07-28")
+        self.assertIn("drop_db", agent.tools())
+        self.assertEqual(text_of(agent.call("secret")), "s3")
+        self.assertEqual(text_of(agent.call("ask")), f"yes from {agent.name}")
+        self.assertEqual(len(text_of(agent.call("large", bytes=300_000, more="y" * 300_000))), 300_000)
+        self.assertNotIn(b"LAPSE_", pathlib.Path(f"/proc/{self.server.events('began')[0]['pid']}/environ").read_bytes())
+        agent.close()
+        eventually("all its processes are dead", lambda: not self.alive())
+        self.assertRegex(checks_of(self.grant)["Gateway"]["detail"], "as root|as the same user")
+
+    def test_G5_all_processes_are_dead_when_the_revocation_returns_and_other_tools_go_on_working(self):
+        self.prepare("kills")
+        revoke(self.grant, 0)
+        (_, token), (grant, _) = grant_on("kills/echo"), grant_on("kills/stubborn")
+        agent = agents.connect("1.x", command=self.command, env={"PATH": os.environ["PATH"], "LAPSE_TOKEN": token})
+        self.assertTrue(agent.call("drop_db")["isError"])
+        cancelled, running = agent.begin("stubborn", tag="a"), agent.begin("stubborn", tag="b")
+        self.server.wait("began", count=2)
+        agent.cancel(cancelled)
+        self.server.wait("cancelled", tag="a")
+        self.assertEqual(len(self.alive()), 2)
+        revoke(grant, 0)
+        self.assertEqual(self.alive(), [])
+        self.assertIn("access has ended", text_of(running.result()))
+        self.assertEqual([call["call_end"] for call in ended_by(grant, 0)], ["CALL_KILLED"] * 2)
+        self.assertEqual(text_of(agent.call("echo", tag="again")), "again")
+        self.assertEqual([each["tool"] for each in self.server.events("began")], ["stubborn", "stubborn", "echo"])
+        self.assertEqual(checks_of(grant)["Calls"]["detail"], "2 calls have ended")
+        agent.close()
+
+    def test_G5_the_processes_end_with_a_gateway_that_is_killed_or_stands_still(self):
+        for how in signal.SIGKILL, signal.SIGSTOP:
+            with self.subTest(how=how.name):
+                self.prepare(how.name.lower(), lease_ms=3000)
+                gateway, _ = self.start()
+
+                def runs():  # a busy machine may cost the short lease a call
+                    self.say("tools/call", name="stubborn", arguments={})
+                    return any(is_alive(each["pid"]) for each in self.server.events("began"))
+                eventually("a call runs", runs, pause_s=0.5)
+                gateway.send_signal(how)
+                revoke(self.grant, 0)
+                self.assertEqual(self.alive(), [])
+
+    def test_a_keeper_that_cannot_kill_is_no_success(self):
+        self.prepare("stuck")
+        self.start()
+        self.say("tools/call", name="stubborn", arguments={})
+        keeper = parent_of(parent_of(self.server.wait("began")[0]["pid"]))
+        os.kill(keeper, signal.SIGSTOP)
+        try:
+            self.assertIn("FAILED", revoke(self.grant, 5).stderr)
+            self.assertEqual(len(self.alive()), 2)
+        finally:
+            os.kill(keeper, signal.SIGKILL)
+        eventually("the process above the keeper has ended them", lambda: not self.alive())
+
+    def test_gateways_of_one_file_run_side_by_side_and_a_server_that_cannot_start_is_an_answer(self):
+        self.prepare("many")
+        for _ in range(2):
+            _, answer = self.start([LAPSE, "mcp", self.file, "--", "sh", "-c", "exit 3"])
+            self.assertIn("ended with code 3", answer["error"]["message"])
+        self.assertEqual(re.findall(r"^(many-\d) .* always +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
+
+    def test_wrong_uses(self):
+        self.prepare("wrong")
+        for token, command, words in ("", "cat", "LAPSE_TOKEN"), (self.token, "no-such-server", "no-such-server"), (self.token, "cat", "pipes"):
+            done = subprocess.run([LAPSE, "mcp", self.file, "--", command], stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                                  env=os.environ | {"LAPSE_TOKEN": token}, timeout=PATIENCE_S)
+            self.assertEqual((done.returncode, done.stdout), (64, ""), done.stderr)
+            self.assertIn(words, done.stderr)
+
+    def test_the_manual_page_has_every_setting_and_settings_that_are_right(self):
+        page = (ROOT / "docs/man/lapse-mcp.5").read_text()
+        for source in "config.c", "access.c", "mapping.c":
+            for key in re.findall(r'^    \{(?:"\w+"|NULL), "([\w-]+)", ', (ROOT / "client/mcp" / source).read_text(), re.M):
+                self.assertIn(f".It Ic {key}", page)
+        text, file = re.search(r"\.Bd -literal.*?\n(.*?)\.Ed", page, re.S)[1], cluster.dir / "example.conf"
+        for name, path in zip(("mcp.pem", "mcp.key", "ca.pem"), cluster.pki.files("proxy1")):
+            text = text.replace(f"/etc/lapse/{name}", str(path))
+        file.write_text(text)
+        cluster.lapse("proxy1", "mcp", file, "--check-config", "--", "cat")
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root can give a pipe to another user")
+    def test_an_agent_of_another_user_is_not_only_advised(self):
+        self.prepare("other")
+        gateway, _ = self.start(user=SOMEBODY_ELSE)
+        self.say("tools/call", name="echo", arguments={})
+        self.assertIn("result", json.loads(gateway.stdout.readline()))
+        self.assertNotIn("Gateway", checks_of(self.grant))
+        self.input.close()
+        self.assertEqual(gateway.wait(PATIENCE_S), 0)
+        self.assertEqual(self.alive(), [])
+
+    def test_over_http_each_session_has_its_own_process(self):
+        self.prepare("http")
+        with Gateway(cluster, "http", self.shell, more="[access]\nrequests = no\n") as gateway:
+            other, token = gateway.token(subject="user:dev2", user="dev2")
+            calls = {}
+            for tag, each in ("mine", self.token), ("other", token):
+                raw = Raw(gateway, each).initialize()
+                calls[tag] = raw.begin(raw.message("tools/call", name="stubborn", arguments={"tag": tag}))
+            pids = {each["tag"]: each["pid"] for each in self.server.wait("began", count=2)}
+            revoke(self.grant, 0)
+            self.assertEqual({tag: is_alive(pid) for tag, pid in pids.items()}, {"mine": False, "other": True})
+            self.assertTrue(Raw.finish(calls["mine"]).result["isError"])
+            self.server.release("other")
+            self.assertEqual(text_of(Raw.finish(calls["other"]).result), "done other")
+            self.assertRegex(checks_of(other)["Gateway"]["detail"], "as root|as the same user")
+        self.assertEqual(self.alive(), [])
+
+
+class Url(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = cls.enterClassContext(Server(cluster.dir))
+        cls.secret = cluster.dir / "secret"
+        cls.secret.touch(0o600)
+        cls.secret.write_text("s3\n")
+        cls.gateway = cls.enterClassContext(Gateway(cluster, "url", cls.server.url("old")))
+
+    def begin(self, tag):
+        grant, token = self.gateway.token("stubborn")
+        raw = Raw(self.gateway, token).initialize()
+        self.addCleanup(raw.begin(raw.message("tools/call", name="stubborn", arguments={"tag": tag})).close)
+        self.addCleanup(self.server.release, tag)
+        self.server.wait("began", tag=tag)
+        return grant, raw
+
+    def test_G5_a_call_that_was_only_asked_to_stop_is_named_and_that_is_no_success(self):
+        grant, _ = self.begin("asked")
+        done = revoke(grant, 7)
+        self.assertEqual(self.server.events("ended", tag="asked"), [])
+        self.assertRegex(done.stderr, r"NOT ENDED: .* mcp-url \(asked to stop: .*stubborn")
+        self.assertRegex(done.stdout, rf"stubborn.* {grant} +mcp-url +asked to stop +\d+ m?s ")
+        self.assertEqual([call["call_end"] for call in ended_by(grant, 7)], ["CALL_ASKED"])
+        checks = checks_of(grant)
+        self.assertEqual([checks[part]["standing"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
+        self.assertIn("wants no secret", checks["Gateway"]["detail"])
+
+    def test_G5_a_call_that_was_stopped_before_is_named_by_the_revocation_too(self):
+        grant, _ = self.begin("before")
+        session, = eventually("the call is listed", lambda: cluster.lapse("dev1", "sessions", "--point", "mcp-url", "--output", "id").stdout.split())
+        self.assertIn("asked to stop", cluster.lapse("dev1", "sessions", "end", session, "--reason", "enough", code=7).stderr)
+        self.assertIn("asked to stop", revoke(grant, 7).stderr)
+        self.assertEqual(self.server.events("ended", tag="before"), [])
+
+    def test_whether_the_server_needs_its_secret_is_tried_and_not_believed(self):
+        for kind, advisory in ("locked", False), ("plain", True):
+            with self.subTest(kind), Gateway(cluster, kind, self.server.url(kind), more=f"[server]\nsecret-file = {self.secret}\n") as gateway:
+                eventually("the gateway has tried", lambda: "without the gateway's secret" in gateway.log())
+                grant, token = gateway.token()
+                self.assertEqual(text_of(Raw(gateway, token).request("tools/call", name="echo", arguments={"tag": kind}).result), kind)
+                self.assertEqual("Gateway" in checks_of(grant), advisory)
+
+
+if __name__ == "__main__":
+    unittest.main()
