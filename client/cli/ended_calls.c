@@ -5,11 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
+#include "base/check.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "client/auditor/audit_event.h"
 #include "client/cli/lists.h"
+#include "client/records/record_source.h"
 #include "client/reports/calls.h"
 
 /* A gateway confirms a revocation first, and tells of each call afterwards: so long after the barrier at most. */
@@ -58,14 +59,28 @@ static lapse_result wait_until_told(struct cli *cli, const struct lapse_barrier_
     }
 }
 
-static lapse_result read_calls(struct cli *cli, const struct lapse_barrier *barrier, json_t *calls,
-                               struct lapse_error *error)
+struct reading {
+    struct cli *cli;
+    const struct lapse_barrier *barrier;
+    json_t *calls;
+};
+
+/* `grant` NULL: of all grants. */
+static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
+    const struct reading *reading = arg;
+    const struct lapse_grant *grant = item;
+    const struct lapse_barrier *barrier = reading->barrier;
+    struct cli *cli = reading->cli;
+    (void)now_ms;
+    if (grant != NULL && grant->ended_ms != 0 && grant->ended_ms < barrier->time_ms)
+        return lapse_ok();
     static const enum lapse_event_type types[] = {LAPSE_EVENT_SESSION_ENDED};
     char token[sizeof cli->page_token] = "";
     /* A gateway gives up on a call long before that. */
     const struct lapse_audit_query_args args = {
-        .filter = {.types = types,
+        .filter = {.grant_id = grant == NULL ? NULL : grant->id,
+                   .types = types,
                    .n_types = 1,
                    .from_ms = barrier->time_ms,
                    .to_ms = barrier->done ? barrier->done_ms + LIMIT_LEASE_MS_MAX : 0},
@@ -83,7 +98,7 @@ static lapse_result read_calls(struct cli *cli, const struct lapse_barrier *barr
             if ((uint64_t)audit_number(session, "barrier") == barrier->id) {
                 const int64_t after_ms = max_i64(0, audit_number(session, "ended_ms") - barrier->time_ms);
                 json_object_set_new(session, "after_ms", json_integer(after_ms));
-                json_array_append(calls, session);
+                json_array_append(reading->calls, session);
             }
             json_decref(event);
         }
@@ -91,6 +106,21 @@ static lapse_result read_calls(struct cli *cli, const struct lapse_barrier *barr
         lapse_audit_page_free(&page);
     } while (token[0] != '\0');
     return lapse_ok();
+}
+
+/* Who may not read all records gets those of sessions only grant by grant. */
+static lapse_result read_all_calls(struct reading *reading, struct lapse_error *error)
+{
+    static const enum lapse_grant_state states[] = {LAPSE_STATE_ACTIVE, LAPSE_STATE_REVOKED, LAPSE_STATE_EXPIRED,
+                                                    LAPSE_STATE_COMPLETED, LAPSE_STATE_EXHAUSTED};
+    struct cli *cli = reading->cli;
+    const struct lapse_list_args args = {
+        .filter = {.resource = "mcp/*", .states = states, .n_states = ARRAY_LEN(states)},
+        .page_size = LIMIT_PAGE,
+        .page_token = cli->page_token};
+    if (record_source_check(cli->client, cli->timeout_ms, reading->barrier->id, error).code != LAPSE_PERMISSION_DENIED)
+        return read_calls(reading, NULL, 0, error);
+    return cli_list_each(cli, &cli_grants, &args, read_calls, reading, error);
 }
 
 static void print_table(FILE *out, const json_t *calls, const struct call_sum *sum)
@@ -126,7 +156,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     json_t *calls = json_array(), *call;
     const bool done = view.barrier.done, goes_on = view.barrier.not_ended + view.barrier.failed > 0;
     const bool read = lapse_is_ok(wait_until_told(cli, &view, &open, &error)) &&
-                      lapse_is_ok(read_calls(cli, &view.barrier, calls, &error));
+                      lapse_is_ok(read_all_calls(&(struct reading){cli, &view.barrier, calls}, &error));
     lapse_barrier_view_free(&view);
     json_array_foreach(calls, i, call)
     {

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "client/include/lapse_governance.h"
 #include "client/mcp/advisory.h"
 #include "client/mcp/lines.h"
 #include "net/peer_user.h"
