@@ -139,6 +139,22 @@ class Command(unittest.TestCase):
                 revoke(self.grant, 0)
                 self.assertEqual(self.alive(), [])
 
+    def test_G5_a_request_that_is_half_written_is_never_completed(self):
+        self.prepare("half")
+        revoke(self.grant, 0)
+        (_, self.token), (grant, _) = grant_on("half/echo"), grant_on("half/drop_db")
+        gateway, _ = self.start()
+        pid = self.server.events("started")[0]["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        self.say("tools/call", name="drop_db", arguments={"more": "x" * 500_000})  # more than a pipe holds
+        eventually("the call is listed", lambda: "drop_db" in cluster.lapse("dev1", "sessions").stdout)
+        revoke(grant, 0)
+        os.kill(pid, signal.SIGCONT)
+        self.say("tools/call", name="echo", arguments={})
+        self.assertEqual([json.loads(gateway.stdout.readline())["result"].get("isError") for _ in range(2)], [True, None])
+        self.assertEqual([(each["tool"], each["pid"]) for each in self.server.events("began")], [("echo", pid)])
+        self.assertEqual([call["call_end"] for call in ended_by(grant, 0)], ["CALL_UNSENT"])
+
     def test_a_keeper_that_cannot_kill_is_no_success(self):
         self.prepare("stuck")
         self.start()

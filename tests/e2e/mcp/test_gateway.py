@@ -333,7 +333,9 @@ class Played(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         self.message, self.over = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), threading.Event()
-        if "id" in self.message and "method" in self.message:
+        if self.headers["User-Agent"] == "lapse-probe":
+            self.say(401)
+        elif "id" in self.message and "method" in self.message:
             self.server.requests.put(self)
             self.over.wait(PATIENCE_S)
         else:
