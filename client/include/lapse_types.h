@@ -467,7 +467,8 @@ struct lapse_review {
     const char *comment, *closed_by;
     int64_t closed_ms;
     uint64_t revision;
-    const char *approvers; /* who approved the grant, a space between each: they can't close it either */
+    const char *approvers;   /* who approved the grant, a space between each: they can't close it either */
+    const char *responsible; /* nor can the grant's responsible person */
 };
 
 /* A claim of a token whose whole value must match the pattern. */

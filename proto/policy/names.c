@@ -114,6 +114,7 @@ static lapse_result review_names(struct names *names, struct slice value)
     CHECK(review_decode(value, &review) == NULL);
     tell(names, &review.subject, "subject");
     tell(names, &review.requester, "requester");
+    tell(names, &review.responsible, "responsible");
     tell_joined(names, review.approvers, "approvers");
     tell_joined(names, review.reviewers, "reviewers");
     return names->result;

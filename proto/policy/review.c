@@ -7,8 +7,10 @@
 static bool names_are_good(const struct review *review)
 {
     struct slice rest = review->approvers, one;
-    bool good = lapse_is_ok(principal_validate(review->subject, "subject", NULL)) &&
-                lapse_is_ok(principal_validate(review->requester, "requester", NULL));
+    bool good =
+        lapse_is_ok(principal_validate(review->subject, "subject", NULL)) &&
+        lapse_is_ok(principal_validate(review->requester, "requester", NULL)) &&
+        (review->responsible.len == 0 || lapse_is_ok(person_validate(review->responsible, "responsible", NULL)));
     while (good && scope_next(&rest, &one))
         good = lapse_is_ok(principal_validate(one, "approver", NULL));
     return good;

@@ -16,7 +16,8 @@ struct review {
     struct slice comment, closed_by;
     int64_t closed_ms;
     uint64_t revision;
-    struct slice approvers; /* the grant's approvers, a space between each: none of them may close the review */
+    struct slice approvers;   /* the grant's approvers, a space between each: none of them may close the review */
+    struct slice responsible; /* nor may this person */
 };
 
 /* The largest review that one object can hold, with its approvers. */

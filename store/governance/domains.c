@@ -63,6 +63,9 @@ static void look_at_grants(struct search *search)
             continue;
         look_at_string(search, record->subject);
         look_at_string(search, record->requester);
+        struct slice responsible = slot_responsible(store, slot);
+        if (responsible.len > 0)
+            (void)look(search, &responsible, NULL, NULL);
         for (uint32_t i = 0; i < record->n_approvals; i++)
             look_at_string(search, approval_at(store, slot, i).approver);
     }

@@ -156,6 +156,7 @@ void reviews_open(struct apply *apply, uint32_t slot)
     struct review review = {.name = slice_str(id),
                             .subject = grant.subject,
                             .requester = grant.requester,
+                            .responsible = grant.responsible,
                             .resource = grant.resource,
                             .justification = grant.justification,
                             .policy = grant.policy,
@@ -190,11 +191,12 @@ lapse_result reviews_validate(const struct command *command, struct lapse_error 
     return lapse_ok();
 }
 
-/* Whether `who` is the grant's requester, its subject or one of its approvers. */
+/* Whether `who` is the grant's requester, its subject, its responsible person or one of its approvers. */
 static bool concerns(const struct store *store, const struct review *review, struct slice who)
 {
     struct slice rest = review->approvers, one;
-    bool concerned = accounts_same(store, review->requester, who) || accounts_same(store, review->subject, who);
+    bool concerned = accounts_same(store, review->requester, who) || accounts_same(store, review->subject, who) ||
+                     (review->responsible.len > 0 && accounts_same(store, review->responsible, who));
     while (!concerned && scope_next(&rest, &one))
         concerned = accounts_same(store, one, who);
     return concerned;

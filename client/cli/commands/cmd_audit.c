@@ -497,7 +497,7 @@ EXAMPLES(audit_query_examples) = {
     {"what was revoked or locked, the newest first", "lapse audit query --type REVOKED,LOCKED --newest-first --limit 20", OPERATOR, "REVOKED", 0},
     {"everything about one grant, as JSON", "lapse audit query --grant $GRANT --output json", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_query = {
-    "audit query", "", 0, 0, "print audit records", "All flags that are given must match. With --from and --resource, --subject or --grant, what was in force when the period began comes first, as its ACTIVATED. Auditors and operators see all records, others those of grants that they requested or are the subject of; with --grant also its sessions. Types of events: lapse-audit(5).", audit_query_flags, audit_query_examples, cmd_audit_query, true, "export", .reads = true};
+    "audit query", "", 0, 0, "print audit records", "All flags that are given must match. With --from and --resource, --subject or --grant, what was in force when the period began comes first, as its ACTIVATED. Auditors and operators see all records, others those of grants that they requested, are the subject of or are responsible for; with --grant also its sessions. Types of events: lapse-audit(5).", audit_query_flags, audit_query_examples, cmd_audit_query, true, "export", .reads = true};
 
 static const struct cli_flag audit_tail_flags[] = {
     RECORD_FLAGS,

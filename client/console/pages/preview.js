@@ -62,9 +62,17 @@ export function Preview({ target, filter, point, children }) {
   return html`
     <div class="preview" role="status">
       ${filter && html`<${InForce} ...${grants} />`}
+      ${filter?.subject && html`<${Answered} name=${filter.subject} />`}
       <${Sessions} sessions=${sessions.sessions} point=${point} />
       ${children}
     </div>`;
+}
+
+/** What a lock on this person ends for good. */
+function Answered({ name }) {
+  const { answer } = useAnswer('Grants/List', { filter: { responsible: name, states: ['APPROVED', 'ACTIVE'] } });
+  const n = answer?.grants?.length ?? 0;
+  return n > 0 && html`<p><b>${count(n, 'grant')}${answer.next_page_token && ' and more'} of their agents will be revoked.</b></p>`;
 }
 
 const InForce = ({ grants = [], next_page_token: more }) => html`

@@ -17,7 +17,7 @@ export function useReviews(me, groups = []) {
   const { answer } = useAnswer(hasRole(me, 'approver') && 'Reviews/List', {}, { list: 'reviews', after: CHANGES });
   const names = text => (text ?? '').split(' ').filter(Boolean);
   const isForMe = review => {
-    const tookPart = [review.requester, review.subject, ...names(review.approvers)].includes(me.name);
+    const tookPart = [review.requester, review.subject, review.responsible, ...names(review.approvers)].includes(me.name);
     return !tookPart && isNamed(names(review.reviewers), me, groups);
   };
   return (answer?.reviews ?? []).filter(isForMe);

@@ -96,6 +96,10 @@ class Agents(Pages):
         other = ask("dev2", subject="spiffe://example.org/mailer", resource="mcp/mail/send").grant.id
         grants = {ask("proxy1", subject=principal("proxy1"), resource=f"mcp/db/{tool}").grant.id for tool in ("query", "echo")}
         eventually("the gateway has them", lambda: grants | {other} <= gateway.grants.keys())
+        operator = self.visitor(cluster, "operator")
+        operator.go("revoke/lock")
+        operator.types("Who", "user:dev1")
+        operator.sees("3 grants of their agents will be revoked")
         dev.press("Agents")
         dev.sees("tidy the orders", "1 of 10", "mailer")
         self.nothing_serious(dev, "agents")

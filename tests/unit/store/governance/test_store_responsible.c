@@ -30,6 +30,7 @@ static struct command policy_for_branch(const char *branch)
         {.name = S("main"),
          .resources = PATTERNS(S("main/*")),
          .claims = PATTERNS(S(branch), S("ref=release/*"), S("image=agent@sha256:1"))},
+        {.name = S("now"), .resources = PATTERNS(S("now/*")), .break_glass = true},
         {.name = S("ask"), .resources = PATTERNS(S("ask/*"))},
         {.name = S("self"), .resources = PATTERNS(S("self/*")), .self_approval = true},
     };
@@ -193,6 +194,35 @@ Test(store_responsible, they_may_end_it_and_count_as_its_requester_for_four_eyes
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, P0), T0);
     fixture_must(store, fixture_about(COMMAND_CANCEL, 2, P0), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 3, P0), T0);
+    points_finish(store);
+}
+
+Test(store_responsible, they_do_not_review_their_agents_emergency)
+{
+    struct store *store = store_with_agents();
+    struct command request = ask(1, AGENT, 50, "now/x", ""), close = fixture_about(COMMAND_CLOSE_REVIEW, 1, P0);
+    agent_logs_in(store, 50, P0, "");
+    fixture_must(store, give_roles(P0, ROLE_APPROVER), T0);
+    request.terms.break_glass = true;
+    fixture_must(store, request, T0);
+    close.count = REVIEW_JUSTIFIED;
+    close.text = S("it was needed");
+    expect_refused(store, close, LAPSE_PERMISSION_DENIED, "doesn't review it");
+    close.principal = S("user:app1");
+    fixture_must(store, close, T0);
+    points_finish(store);
+}
+
+/* With it their name would become another one, and their offboarding would miss the grant. */
+Test(store_responsible, their_domain_does_not_become_an_own_one_meanwhile)
+{
+    struct store *store = store_with_agents();
+    fixture_must(store, give_roles("user:x@corp.example", ROLE_REQUESTER), T0);
+    fixture_must(store, ask(1, AGENT, 0, "any/x", "user:x@corp.example"), T0);
+    fixture_must(store, give_roles("user:x@corp.example", 0), T0);
+    struct command own = company_named(COMMAND_SET_DOMAIN, "corp.example");
+    own.count = 1;
+    expect_refused(store, own, LAPSE_FAILED_PRECONDITION, "is named in");
     points_finish(store);
 }
 
