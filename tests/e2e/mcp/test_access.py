@@ -278,6 +278,35 @@ class Access(unittest.TestCase):
             self.assert_refused(agent.call("stubborn", lapse_reason="please"), "lapse request")
         self.assertEqual(grants_of(agent, "stubborn"), [])
 
+    def test_a_request_outlives_its_gateway_and_a_silent_cluster_lets_no_new_tool_run(self):
+        with Gateway(cluster, "db2", server.url("new"), tls=True) as other:
+            text = other.file.read_text().replace("name = db2", "name = db")
+        other.file.write_text(text)
+        agent = new_agent()
+        certificate, key, ca = cluster.pki.files(agent.user)
+        other.log_path.write_text("")
+        with other:
+            same = agents.connect("new", url=other.url, tls={"ca": ca, "cert": certificate, "key": key})
+            for _ in range(5):
+                same.begin("drop_db", tag=agent.user, lapse_reason="at the other gateway")
+            request = pending(agent, "drop_db")
+        call = agent.begin("drop_db", tag=agent.user, lapse_reason="here")
+        eventually("the call waits", lambda: gateway.metric("lapse_mcp_calls") == 1)
+        cluster.lapse("oncall", "approve", request.id)
+        self.assertEqual(text_of(call.result()), "dropped")
+        self.assertEqual((len(grants_of(agent, "drop_db")), len(server.events("began", tag=agent.user))), (1, 1))
+
+        agent.call("echo")
+        cluster.nodes[0].pause()
+        try:
+            listed, refusal = agent.invoke("listTools"), agent.begin("stubborn", tag="silent")
+            self.assertEqual(text_of(agent.call("echo", tag="x")), "x")
+            self.assertEqual([tool["name"] for tool in listed.result()["tools"]], ["echo"])
+            self.assert_refused(refusal.result(), "Call again")
+        finally:
+            cluster.nodes[0].resume()
+        self.assertEqual(server.events("began", tag="silent"), [])
+
     def test_everybody_previews_their_own_requests_and_only_doors_those_of_others(self):
         agent = new_agent()
         items = [{"resource": f"mcp/db/{tool}", "action": "call"} for tool in ("echo", "drop_db", "wipe_db")]
