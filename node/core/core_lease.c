@@ -287,6 +287,7 @@ void core_lease_set_gauges(struct core *core)
     metric_set(METRIC_BARRIERS_OPEN, store_barriers_open(store));
     /* Their names are text, so all come before this one. */
     metric_set(METRIC_HOLDS, store_object_from(store, OBJECT_HOLD, slice_str("\xff")));
+    metric_set(METRIC_TASKS, store_object_from(store, OBJECT_TASK, slice_str("\xff")));
     metric_set(METRIC_BARRIER_OLDEST_MS, oldest_barrier_ms(core));
     metric_set(METRIC_RECEIPTS_ENFORCED, (int64_t)leader.receipts_enforced);
     metric_set(METRIC_RECEIPTS_FAILED, (int64_t)leader.receipts_failed);

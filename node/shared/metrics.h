@@ -58,6 +58,7 @@
       "Pings of enforcement points answered without a promise")                                                        \
     X(METRIC_BARRIERS_OPEN, gauge, "lapse_barriers_open", "Revocations that some enforcement point has not confirmed") \
     X(METRIC_HOLDS, gauge, "lapse_holds", "Changes that would hit too many people, and wait for an operator")          \
+    X(METRIC_TASKS, gauge, "lapse_tasks", "Tasks of agents: active ones, and those that have ended lately")            \
     X(METRIC_BARRIER_OLDEST_MS, gauge_ms, "lapse_barrier_oldest_seconds",                                              \
       "Age of the oldest of them, in cluster time")                                                                    \
     X(METRIC_RECEIPTS_ENFORCED, counter, "lapse_receipts_enforced_total",                                              \

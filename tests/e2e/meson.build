@@ -18,6 +18,8 @@ test('mcp access', python, args: [files('mcp/test_access.py')], suite: 'e2e', ti
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('mcp calls', python, args: [files('mcp/test_calls.py')], suite: 'e2e', timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
+test('mcp tasks', python, args: [files('mcp/test_tasks.py')], suite: 'e2e', timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 subdir('grpc_echo')
 # An enforcement point whose every permit is on record.
 guard_probe = executable('guard-probe', 'guard_probe.c', dependencies: [client_dep, jansson_dep, threads_dep])

@@ -303,6 +303,36 @@ static void door(struct story *story)
     tell_seed(story, "report-door", fixture_report_door("user:ops", &report));
 }
 
+/* One with a helper and a refusal stays for the snapshot; another one ends. */
+static void tasks(struct story *story)
+{
+    struct policy_rule rule = governed_rule("agents", "mcp/*");
+    rule.automatic = true;
+    rule.purpose = slice_str("read");
+    rule.budget = (struct task_budget){DAY_MS, 10, 2, 20, HOUR_MS};
+    struct command policy = by_ops(COMMAND_APPLY_POLICY, "", ""), request = fixture_request(6701);
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    CHECK(lapse_is_ok(
+        policy_encode(&(struct policy){.name = slice_str("agents"), .rules = &rule, .n_rules = 1}, &bytes)));
+    policy.value = buf_slice(&bytes);
+    tell_seed(story, "apply-policy-with-budget", policy);
+    buf_free(&bytes);
+    request.principal = slice_str("user:req2");
+    request.terms.subject = slice_str("spiffe://a/agent");
+    request.terms.resource = slice_str("mcp/db/query");
+    request.terms.policy = slice_str("agents");
+    tell(story, request);
+    request.grant = fixture_id(6702);
+    tell(story, request);
+    request.grant = fixture_id(6703);
+    request.terms.task_id = fixture_id(6701);
+    request.terms.subject = slice_str("spiffe://a/helper");
+    tell_seed(story, "request-in-task", request);
+    tell(story, fixture_about(COMMAND_REVOKE, 6703, "user:ops"));
+    tell(story, fixture_about(COMMAND_REVOKE, 6702, "user:ops"));
+}
+
 static void standing(struct story *story)
 {
     static uint8_t room[256];
@@ -489,6 +519,7 @@ void seed_events(void)
     standing(&story);
     used(&story);
     holds(&story);
+    tasks(&story);
     leavers(&story);
     new_epoch(&story);
     wrong_clocks(&story);

@@ -132,9 +132,10 @@ static enum lapse_code apply(struct world *world, const struct command *command)
     compare_foreseen(world, command, would, &foreseen, &outcome);
     store_apply(world->twin, command, world->commands.now_ms, keep_head, &world->twin_head, &twin);
     compare(world, command, &outcome, &twin);
+    bool may_record = command->type == COMMAND_REQUEST && store_object_at(world->store, OBJECT_TASK, 0) != NULL;
     if (outcome.error.code != LAPSE_OK)
-        expect_eq(store_revision(world->store), revision, "seed %llu: command %d was refused and told",
-                  (unsigned long long)world->seed, command->type);
+        expect_eq(store_revision(world->store), revision + (may_record && outcome.n_events == 1),
+                  "seed %llu: command %d was refused and told", (unsigned long long)world->seed, command->type);
     if (outcome.error.code == LAPSE_OK && !outcome.repeated) {
         world->done[command->type]++;
         random_command_done(&world->commands, command);

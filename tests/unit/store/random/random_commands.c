@@ -126,6 +126,8 @@ static void request(struct random_commands *world, struct command *command)
     terms->max_uses = random_chance(world, 30) ? 1 + random_pick(world, 3) : 0;
     if (store_level(world->store) >= LEVEL_RESPONSIBLE && random_chance(world, 4))
         terms->responsible = slice_str("user:dev1");
+    if (store_object_at(world->store, OBJECT_TASK, 0) != NULL && random_chance(world, 5))
+        terms->task_id = some_grant(world);
     if (random_chance(world, 25) && store_get(world->store, some_grant(world), &parent)) {
         terms->parent = parent.id;
         terms->subject = parent.subject;
@@ -293,6 +295,14 @@ static void make_rule(struct random_commands *world, struct policy_rule *rule)
         rule->limits = (struct policy_limits){.concurrent = 1 + random_pick(world, 6), .hold = false};
     else if (random_chance(world, 20))
         rule->limits = (struct policy_limits){.requests = 1 + random_pick(world, 6), .window_ms = 50, .hold = true};
+    if (store_level(world->store) < LEVEL_TASKS)
+        return;
+    rule->purpose = random_chance(world, 50) ? PICK(world, names) : (struct slice){0};
+    if (random_chance(world, 40))
+        rule->budget = (struct task_budget){1 + random_pick(world, 300), random_pick(world, 5), random_pick(world, 3),
+                                            random_pick(world, 8), 1 + random_pick(world, 40)};
+    else
+        rule->in_task = random_chance(world, 5);
 }
 
 static void apply_policy(struct random_commands *world, struct command *command)
