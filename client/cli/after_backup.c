@@ -126,6 +126,8 @@ static void note_object(struct since *since, const char *type, const json_t *eve
         note_leaver(since, type, event);
     else if (strcmp(type, "EVENT_DOMAINS_CHANGED") == 0)
         note_by_hand(since, word, audit_text(event, "domains"));
+    else if (strcmp(type, "EVENT_TASK_ENDED") == 0 && audit_number(event, "task.barrier_id") != 0)
+        note_by_hand(since, word, audit_text(event, "task.id"));
     else if (strcmp(type, "EVENT_SWEEP_BEGAN") == 0)
         json_object_set_new(since->known[SWEEPS], sweep, json_string(audit_text(event, "sweep.reason")));
     else if (strcmp(type, "EVENT_SWEEP_ENDED") == 0)
