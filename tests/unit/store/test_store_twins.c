@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/event_types.h"
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/governance/rules.h"
@@ -47,8 +48,11 @@ static const struct store_options options = {.ended_grants_max = 1000,
 
 /* --- both stores -------------------------------------------------------------------------------------------------- */
 
+static struct event_types told;
+
 static void keep_head(void *arg, const struct store_event *event)
 {
+    event_types_add(&told, event->type);
     *(struct chain_head *)arg = *event->head;
 }
 
@@ -328,4 +332,6 @@ Test(store_twins, one_that_is_restored_again_and_again_goes_on_as_one_that_never
     for (int type = COMMAND_REQUEST; type < KINDS; type++)
         expect(type == COMMAND_INIT || strcmp(command_name(type), "UNKNOWN") == 0 || done[type] > 0,
                "the runs are worth something: no command %d took effect", type);
+    for (unsigned type = STORE_EVENT_TASK_BEGAN; type <= STORE_EVENT_TASK_ENDED; type++)
+        expect(event_types_have(told, type), "the runs are worth something: no event %u", type);
 }
