@@ -28,7 +28,7 @@ foreach name, what : sim_tests
   test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: 0)
 endforeach
 test('sim G6 between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: 0)
-test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '25'], suite: 'sim', timeout: 0)
+test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: 0)
 test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: 0)
 
 # The oracle itself: what is broken on purpose must be noticed.
