@@ -27,6 +27,8 @@ from harness import BUILD, PATIENCE_S, ROOT, eventually, free_ports  # noqa: E40
 PACKAGES = [f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")] + ["zod@4", "undici@6"]
 # Release 1; release 2 as it comes, which speaks the old version; release 2 with the version 2026-07-28.
 CLIENTS = "1.x", "old", "new"
+FOR_NODE_18 = ["--experimental-global-webcrypto", "--import", "data:text/javascript," + "".join(
+    f"Object.defineProperty(Array.prototype, '{new}', {{value(...a) {{ return [...this].{old}(...a); }}}});" for new, old in (("toReversed", "reverse"), ("toSorted", "sort")))]
 
 
 @functools.cache
@@ -40,9 +42,9 @@ def node(script):
         link = BUILD / "mcp-peers" / script
         if not link.is_symlink():
             link.symlink_to(HERE / script)
-    # The packages want Node 20; Debian 12's Node 18 lacks only the global `crypto`.
+    # The packages want Node 20; Debian 12's Node 18 lacks the global `crypto`, and two methods of arrays.
     is_18 = subprocess.run(["node", "--version"], capture_output=True, text=True, check=True).stdout.startswith("v18.")
-    return ["node", "--preserve-symlinks-main", *["--experimental-global-webcrypto"] * is_18, str(link)]
+    return ["node", "--preserve-symlinks-main", *FOR_NODE_18 * is_18, str(link)]
 
 
 node("server.mjs")  # now, so that a missing network skips the file and doesn't fail its first case
