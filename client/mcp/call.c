@@ -37,6 +37,14 @@ json_t *mcp_call_headers(const struct mcp_call *call)
     return call->request.headers;
 }
 
+bool mcp_call_hold(struct mcp_call *call, size_t bytes)
+{
+    struct share *share = call->session->share;
+    share->held = share->held - call->held + bytes;
+    call->held = bytes;
+    return bytes == 0 || share->held <= LIMIT_MCP_AGENT_BYTES;
+}
+
 void **mcp_call_data(struct mcp_call *call)
 {
     return &call->data;
@@ -74,6 +82,7 @@ void mcp_call_release(struct mcp_call *call)
         server_of(call)->forget(call->session->link, call);
     call->sent = false;
     call->data = NULL;
+    (void)mcp_call_hold(call, 0);
 }
 
 static void drop_request(struct mcp_call *call)
@@ -314,7 +323,7 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
     } else if (message->form == MCP_REQUEST) {
         return take_request(session, &session->agent, message, route);
     } else {
-        /* These have nothing to say but their name. */
+        /* It has nothing to say but its name. */
         json_t *bare = json_pack("{s:s, s:s}", "jsonrpc", "2.0", "method", message->method);
         mcp_session_send(session, NULL, bare);
         json_decref(bare);

@@ -102,6 +102,8 @@ json_t *mcp_call_cancellation(const struct mcp_call *call);
 json_t *mcp_call_headers(const struct mcp_call *call);
 /* The old version that `initialize` has agreed on; static. NULL: none. */
 const char *mcp_session_version(const struct mcp_session *session);
+/* The server's side now holds so many bytes of this call's incomplete answer. False: that is too much for one agent. */
+bool mcp_call_hold(struct mcp_call *call, size_t bytes);
 /* A place for the server's side; NULL at first. */
 void **mcp_call_data(struct mcp_call *call);
 

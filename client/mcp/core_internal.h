@@ -33,6 +33,7 @@ struct mcp_call {
     json_t *arguments;          /* as they came, to recognise a repetition */
     json_t *list;               /* LISTING: the server's answer */
     uint32_t rounds;
+    size_t held;
     void *route;
     bool awaited;      /* the front waits for its answer */
     bool sent;         /* the server's side knows it */
@@ -56,7 +57,7 @@ struct share {
     char subject[LIMIT_PRINCIPAL + 1];
     uint32_t refs; /* sessions, closed ones too */
     uint32_t sessions, calls;
-    size_t bytes;
+    size_t bytes, held; /* of requests, and of answers that aren't complete */
 };
 
 struct mcp_session {

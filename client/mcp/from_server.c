@@ -114,7 +114,6 @@ static struct mcp_call *likely_cause(struct mcp_session *session)
 static bool is_harmless(const json_t *method)
 {
     static const char *const methods[] = {"ping",
-                                          "roots/list",
                                           "notifications/cancelled",
                                           "notifications/tools/list_changed",
                                           "notifications/prompts/list_changed",
@@ -169,6 +168,8 @@ static bool pass_on(struct mcp_session *session, struct mcp_call *call, json_t *
     json_t *method = json_object_get(message, "method"), *params = json_object_get(message, "params");
     json_t *subscription = json_object_get(json_object_get(params, "_meta"), META_SUBSCRIPTION);
     bool harmless = is_harmless(method), progress = is(method, "notifications/progress");
+    if (is(method, "roots/list")) /* see mcp_capabilities_trim */
+        return false;
     if (progress || subscription != NULL) {
         call = call_by_number(session, progress ? json_object_get(params, "progressToken") : subscription);
         if (call == NULL || (progress && json_object_set(params, "progressToken", call->progress_token) != 0))

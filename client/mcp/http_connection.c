@@ -103,6 +103,7 @@ static int on_begin(http_parser *parser)
     struct http_connection *connection = connection_of(parser);
     buf_clear(&connection->target);
     connection->too_long = false;
+    connection->since_ms = clock_boot_ms();
     return connection->state == HTTP_READING ? 0 : -1;
 }
 

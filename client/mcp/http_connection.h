@@ -29,7 +29,7 @@ struct http_connection {
     const struct http_callbacks *callbacks;
     struct stream_peer peer;
     enum { HTTP_READING, HTTP_WAITING, HTTP_STREAMING, HTTP_CLOSING } state;
-    int64_t since_ms; /* of the last answer or event, on the boot clock */
+    int64_t since_ms; /* of the last answer or event, or the request's beginning; on the boot clock */
     /* The request. */
     enum http_method method;
     struct buf target;

@@ -65,7 +65,7 @@ struct client {
     uint32_t verified;    /* the front's `identity_number` under which its certificate was verified */
     /* Of the request that is read or answered. */
     struct mcp_agent agent;
-    unsigned refusal; /* an HTTP status; 0: none */
+    lapse_result admitted;
     struct lapse_error why;
     struct conversation *conversation; /* while it waits or listens */
     struct mcp_call *call;
@@ -340,41 +340,40 @@ static bool is_listed(const char *list, const char *item)
     return false;
 }
 
-/* Returns the status to refuse with, or 0. Nothing of a body is kept before this has accepted its head. */
-static unsigned admit(struct client *client, struct lapse_error *why)
+/* Nothing of a body is kept before this has accepted its head. The code stands for an HTTP status: see on_request. */
+static lapse_result admit(struct client *client, struct lapse_error *why)
 {
     struct http_connection *http = &client->http;
     const char *origin = http_header(http, "origin");
-    const uint8_t *query = http->target.len == 0 ? NULL : memchr(http->target.data, '?', http->target.len);
-    struct slice path =
-        slice_of(http->target.data, query == NULL ? http->target.len : (size_t)(query - http->target.data));
+    const struct slice target = buf_slice(&http->target);
     struct client *each;
-    size_t held = MIN(http->announced, (uint64_t)LIMIT_MCP_REQUEST_BYTES), own = held;
+    size_t own = MIN(http->announced, (uint64_t)LIMIT_MCP_REQUEST_BYTES), held = own;
     /* A foreign page can make a browser show its certificate, and can reach loopback. */
     if (origin != NULL && !is_listed(client->front->config->origins, origin))
-        return (void)lapse_fail(why, LAPSE_PERMISSION_DENIED, "this Origin is refused: see agents.origins"), 403;
-    if (!slice_equal(path, slice_str("/mcp")))
-        return (void)lapse_fail(why, LAPSE_NOT_FOUND, "the gateway's path is /mcp"), 404;
+        return lapse_fail(why, LAPSE_PERMISSION_DENIED, "this Origin is refused: see agents.origins");
+    if (!slice_equal(target, slice_str("/mcp")) && !slice_starts_with(target, slice_str("/mcp?")))
+        return lapse_fail(why, LAPSE_NOT_FOUND, "the gateway's path is /mcp");
     lapse_result result = identify(client, why);
     if (!lapse_is_ok(result))
-        return result.code == LAPSE_UNAUTHENTICATED ? 401 : result.code == LAPSE_PERMISSION_DENIED ? 403 : 503;
-    if (!join_tenant(client)) {
-        http->keep_alive = false;
-        return (void)lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent has too many connections: close some"), 429;
-    }
-    if (own > LIMIT_MCP_HEAD_BYTES)
+        return result;
+    if (!join_tenant(client))
+        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent has too many connections: close some");
+    if (own > LIMIT_MCP_HEAD_BYTES) {
         TAILQ_FOREACH(each, &client->tenant->clients, in_tenant)
-    held += each->http.body.max;
+        held += each->http.body.max;
+    }
     if (held > LIMIT_MCP_AGENT_BYTES)
-        return (void)lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent sends too much at once: send less"), 429;
+        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent sends too much at once: send less");
     buf_init(&http->body, own);
-    return 0;
+    return lapse_ok();
 }
 
 static void on_head(struct http_connection *http)
 {
     struct client *client = CONTAINER_OF(http, struct client, http);
-    client->refusal = admit(client, &client->why);
+    client->admitted = admit(client, &client->why);
+    /* Otherwise whoever has lost a token could keep the connections of its subject. */
+    http->keep_alive = http->keep_alive && lapse_is_ok(client->admitted);
 }
 
 /* ---- Requests */
@@ -487,8 +486,15 @@ static void on_request(struct http_connection *http)
     client->greets = false;
     client->takes_events =
         accept == NULL || strstr(accept, "text/event-stream") != NULL || strstr(accept, "*/*") != NULL;
-    if (client->refusal != 0) {
-        refuse(client, client->refusal, client->why.message);
+    if (!lapse_is_ok(client->admitted)) {
+        enum lapse_code code = client->admitted.code;
+        refuse(client,
+               code == LAPSE_UNAUTHENTICATED      ? 401
+               : code == LAPSE_PERMISSION_DENIED  ? 403
+               : code == LAPSE_NOT_FOUND          ? 404
+               : code == LAPSE_RESOURCE_EXHAUSTED ? 429
+                                                  : 503,
+               client->why.message);
     } else if (http->method == HTTP_POST) {
         serve_post(client);
     } else if ((http->method != HTTP_GET && http->method != HTTP_DELETE) || id == NULL || *id == '\0') {

@@ -385,7 +385,8 @@ static void report_loss(struct transfer *transfer)
                        "it refuses the gateway with HTTP %ld; an operator must check server.secret-file",
                        transfer->status);
     else if (transfer->code == CURLE_WRITE_ERROR)
-        (void)snprintf(why, sizeof why, "its answer is longer than %u bytes", LIMIT_MCP_RESULT_BYTES);
+        (void)snprintf(why, sizeof why, "its answer is longer than %u bytes, or too many long ones come at once",
+                       LIMIT_MCP_RESULT_BYTES);
     else if (transfer->code != CURLE_OK && transfer->code != CURLE_SEND_FAIL_REWIND)
         (void)snprintf(why, sizeof why, "%s", curl_easy_strerror(transfer->code));
     else if (transfer->status > 200)
@@ -459,6 +460,10 @@ static void step(uv_timer_t *timer)
     struct link *link = transfer->link;
     uint64_t now_ms = uv_now(timer->loop), due_ms;
     deliver(transfer);
+    if (transfer->call != NULL && !mcp_call_hold(transfer->call, transfer->received.len + transfer->events.data.len)) {
+        transfer->done = true;
+        transfer->code = CURLE_WRITE_ERROR;
+    }
     /* A server that answers in JSON begins its answer with the result, so half of the time has to do. */
     uint64_t again_ms = transfer->end_ms - STOP_MS / 2;
     if (transfer->call != NULL && transfer->stop == STOP_TOLD_EARLY &&

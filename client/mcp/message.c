@@ -36,7 +36,6 @@ static const struct method {
     {"ping", MCP_REQUEST, MCP_HARMLESS, NULL},
     {"logging/setLevel", MCP_REQUEST, MCP_HARMLESS, NULL},
     {"notifications/initialized", MCP_NOTIFICATION, MCP_HARMLESS, NULL},
-    {"notifications/roots/list_changed", MCP_NOTIFICATION, MCP_HARMLESS, NULL},
     {"notifications/cancelled", MCP_NOTIFICATION, MCP_CANCEL, NULL},
 };
 
@@ -50,6 +49,8 @@ const char *mcp_version_find(const char *version)
 
 void mcp_capabilities_trim(json_t *capabilities)
 {
+    /* Servers take a client's roots for the directories that they may use, so an agent could widen them to "/". */
+    (void)json_object_del(capabilities, "roots");
     (void)json_object_del(capabilities, "tasks");
     (void)json_object_del(json_object_get(capabilities, "extensions"), "io.modelcontextprotocol/tasks");
     (void)json_object_del(json_object_get(capabilities, "resources"), "subscribe");

@@ -6,14 +6,17 @@ import contextlib
 import http.server
 import json
 import queue
+import select
 import signal
 import socket
+import ssl
+import subprocess
 import threading
 import unittest
 
 from peers import CLIENTS, Agents, McpError, Server, text_of
 from gateway import INITIALIZE, META, NEW, Gateway, Raw
-from harness import LONG_LEASES, PATIENCE_S, Cluster, assert_conventional, eventually, free_ports, principal
+from harness import LAPSE, LONG_LEASES, PATIENCE_S, Cluster, assert_conventional, eventually, free_ports, principal, run
 
 SECRET = "only-the-gateway-knows"
 NO_REQUESTS = "[access]\nrequests = no\n"
@@ -437,10 +440,28 @@ class OddServers(unittest.TestCase):
         eventually("the first has passed", lambda: any(note.get("id") == "first" for note in self.played.notes))
         self.raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": call["id"]}})
         self.raw.post({"jsonrpc": "2.0", "id": second, "result": {}})
-        self.raw.post({"jsonrpc": "2.0", "method": "notifications/roots/list_changed"})
-        eventually("what came later has passed", lambda: any("roots" in note.get("method", "") for note in self.played.notes))
+        self.raw.post({"jsonrpc": "2.0", "method": "notifications/initialized"})
+        eventually("what came later has passed", lambda: any("initialized" in note.get("method", "") for note in self.played.notes))
         self.assertFalse(any(note.get("id") == "second" for note in self.played.notes))
         connection.close()
+
+    def test_an_agent_cannot_name_the_roots_of_a_server(self):
+        connection, request = self.send(self.raw.message("initialize", **INITIALIZE | {"capabilities": {"roots": {}, "sampling": {}}}))
+        self.assertEqual(request.message["params"]["capabilities"], {"sampling": {}})
+        connection.close()
+        connection, request = self.send(call_of(self.raw, "echo"))
+        request.events().event(id="roots", method="roots/list")
+        request.event(id=request.message["id"], result={})
+        self.assertEqual(len(Raw.finish(connection).messages), 1)
+        eventually("the server is told", lambda: any(note.get("id") == "roots" and "error" in note for note in self.played.notes))
+
+    def test_answers_that_never_end_count_for_their_agent(self):
+        calls = [self.send(call_of(self.raw, "large")) for _ in range(5)]
+        for connection, request in calls:
+            self.addCleanup(connection.close)
+            with contextlib.suppress(ConnectionError):
+                request.say(200, " " * 14_000_000)
+        eventually("one is given up", lambda: b"too many long ones" in b"".join(each.recv(4096) for each in select.select([connection.sock for connection, _ in calls], [], [], 0)[0]))
 
     def test_failures_of_the_server_end_a_call_with_an_answer_and_a_true_verdict(self):
         for status, headers, said, outcome in ((401, "", "secret-file", "unsent"), (307, "Location: /else\r\n", "HTTP 307", "unsent"), (504, "", "HTTP 504", "asked_to_stop"),
@@ -512,6 +533,32 @@ class OddServers(unittest.TestCase):
         connection.close()
 
 
+class ServersWithTls(unittest.TestCase):
+    def test_the_certificate_of_the_server_is_verified_and_a_call_that_has_not_left_is_withheld(self):
+        with socket.create_server(("127.0.0.1", 0)) as port, Gateway(cluster, "far", f"https://127.0.0.1:{port.getsockname()[1]}/",
+                                                                      more=f"{NO_REQUESTS}[server]\nauthorities = {cluster.pki.files('dev1')[2]}\n") as gateway:
+            port.settimeout(PATIENCE_S)
+            grant, token = gateway.token()
+            raw = Raw(gateway, token)
+
+            def what_arrives(shown, before_the_handshake=lambda: None):
+                call, context = raw.begin(call_of(raw, "drop_db")), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+                context.load_cert_chain(*cluster.pki.files(shown)[:2])
+                arrived = b""
+                with port.accept()[0] as connection, contextlib.suppress(OSError):
+                    before_the_handshake()
+                    with context.wrap_socket(connection, server_side=True) as secured:
+                        while b"drop_db" not in arrived and (more := secured.recv(4096)):
+                            arrived += more
+                return b"drop_db" in arrived, text_of(Raw.finish(call).result)
+            self.assertTrue(what_arrives("node1")[0])
+            grant, token = gateway.token()
+            raw = Raw(gateway, token)
+            arrived, said = what_arrives("dev1")  # it names no host
+            self.assertEqual((arrived, "was not made" in said), (False, True))
+            self.assertFalse(what_arrives("node1", lambda: revoke(grant, code=0))[0])
+
+
 class Usage(unittest.TestCase):
     def test_each_wrong_use_is_named(self):
         certificate, key, ca = cluster.pki.files("proxy1")
@@ -526,6 +573,18 @@ class Usage(unittest.TestCase):
                                   ([*good, "--secret-file", open_secret], 5, "server.secret-file"),
                                   ([*good, "--listen", f"http://127.0.0.1:{gateways['old'].port}"], 4, str(gateways["old"].port))):
             self.assertIn(said, cluster.said("proxy1", "mcp", *flags, code=code))
+
+    def test_flags_alone_start_a_gateway_and_it_listens_on_a_socket(self):
+        path = cluster.dir / "mcp.sock"
+        token = cluster.lapse("dev1", "token", cluster.request_active(resource="mcp/flags/echo", actions=["call"]).id).stdout.strip()
+        with subprocess.Popen([LAPSE, "mcp", "--to", server.url("new"), "--name", "flags", "--listen", f"unix:{path}"], env=cluster.environment("proxy1"),
+                              stderr=subprocess.DEVNULL) as process:
+            try:
+                body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "echo", "arguments": {"tag": "by flags"}}})
+                eventually("it answers", lambda: "by flags" in run("curl", "-s", "--unix-socket", path, "--oauth2-bearer", token, "--json", body, "http://localhost/mcp", check=False).stdout, 0.1)
+            finally:
+                process.terminate()
+        self.assertEqual((process.returncode, path.exists()), (0, False))
 
     def test_a_server_that_is_not_there_has_not_been_called(self):
         with Gateway(cluster, "absent", f"http://127.0.0.1:{free_ports(1)[0]}/", more=NO_REQUESTS) as gateway:
