@@ -112,14 +112,25 @@ static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enfo
     }
 }
 
-/* A failure concerns what was not confirmed before it, and must come before what is confirmed in spite of it. */
-static void send_failures(struct lapse_guard *guard, int64_t now_us)
+/* Nothing is confirmed from the revision of a failure on that is still to be sent. Under the lock. */
+static uint64_t confirmable(const struct lapse_guard *guard)
+{
+    const struct session_failure *failure;
+    uint64_t enforced = guard->state.enforced;
+    STAILQ_FOREACH(failure, &guard->sessions.failures, entry)
+    enforced = enforced < failure->revision ? enforced : failure->revision - 1;
+    return enforced;
+}
+
+/* A failure concerns what was not confirmed before it, and must come before what is confirmed in spite of it.
+ * Returns how far may be confirmed now. */
+static uint64_t send_failures(struct lapse_guard *guard, int64_t now_us)
 {
     const struct session_failure *failure;
     pthread_mutex_lock(&guard->lock);
-    while ((failure = STAILQ_FIRST(&guard->sessions.failures)) != NULL) {
-        send_ack(guard, guard->state.received,
-                 guard->state.enforced < failure->revision ? guard->state.enforced : failure->revision - 1);
+    while ((failure = STAILQ_FIRST(&guard->sessions.failures)) != NULL &&
+           guard_sessions_enforced(&guard->sessions, failure->awaits) == failure->awaits) {
+        send_ack(guard, guard->state.received, confirmable(guard));
         struct message message;
         send_begin(&message, MESSAGE_FAILURE);
         wire_put_uint(&message.writer, 1, failure->revision);
@@ -127,7 +138,9 @@ static void send_failures(struct lapse_guard *guard, int64_t now_us)
         send_end(guard, &message);
         session_failures_sent(&guard->sessions, guard->state.next_ping, now_us);
     }
+    uint64_t enforced = confirmable(guard);
     pthread_mutex_unlock(&guard->lock);
+    return enforced;
 }
 
 static bool acks_due(const struct lapse_guard *guard)
@@ -156,9 +169,9 @@ void guard_speak_acks(struct lapse_guard *guard, int64_t now_us)
     }
     if (!can_speak(guard) || !can_confirm(guard) || guard->tokens <= 0)
         return;
-    send_failures(guard, now_us);
-    if (acks_due(guard))
-        send_ack(guard, guard->state.received, guard->state.enforced);
+    uint64_t enforced = send_failures(guard, now_us);
+    if (guard->state.received != guard->stream.received || enforced != guard->stream.enforced)
+        send_ack(guard, guard->state.received, enforced);
 }
 
 /* ---- Pings */

@@ -265,6 +265,27 @@ Test(guard_sessions, G5_a_call_that_was_only_asked_to_stop_is_named_also_for_the
     end(&f);
 }
 
+Test(guard_sessions, G5_a_revocation_does_not_return_before_the_last_call_has_its_verdict)
+{
+    struct fixture f;
+    begin_gateway(&f);
+    wait_revision(&f,
+                  fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"}));
+    struct lapse_guard_session *first = enter(&f), *last = enter_for(&f, "write");
+    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_REVOKED});
+    WAIT_FOR(&f.seen, f.seen.n_ends == 2);
+    lapse_guard_session_ended(first, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ASKED});
+    WAIT_FOR(f.edge, f.edge->messages.n_ended == 1); /* which is sent behind failures and acks */
+    expect_eq(f.edge->messages.n_failures, 0);
+    expect_lt(f.edge->messages.enforced, revision);
+    lapse_guard_session_ended(last, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ANSWERED});
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revision + 1);
+    expect_eq(f.edge->messages.failure_revision, revision);
+    expect_lt(f.edge->messages.enforced_at_failure, revision);
+    end(&f);
+}
+
 Test(guard_sessions, G5_a_call_that_its_agent_has_cancelled_is_named_until_its_grant_ends)
 {
     struct fixture f;
