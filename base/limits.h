@@ -661,13 +661,11 @@
 #define LIMIT_MCP_RESULT_BYTES (16u * 1024 * 1024)
 #define LIMIT_MCP_ID 256u
 #define LIMIT_MCP_NAME 4096u
-/* Calls and sessions of all agents together; what one agent has by default. */
+/* Calls and sessions of all agents together. */
 #define LIMIT_MCP_CALLS 16384u
 #define LIMIT_MCP_SESSIONS 16384u
-#define LIMIT_MCP_AGENT_CALLS_DEFAULT 512u
-#define LIMIT_MCP_AGENT_SESSIONS_DEFAULT 128u
-/* Bytes that the gateway holds for one agent: of requests that aren't complete, again of those that are under way, and
- * again of answers that it hasn't read. */
+/* Bytes that the gateway holds for one agent: so many of requests that aren't complete, of those that are under way,
+ * of answers that aren't complete, and of those that it hasn't read. */
 #define LIMIT_MCP_AGENT_BYTES (64u * 1024 * 1024)
 /* Questions of the server in one session that the agent has not answered. */
 #define LIMIT_MCP_QUESTIONS 64u
@@ -678,8 +676,11 @@
 #define LIMIT_MCP_TERM_MS 400u
 /* Such servers of one gateway, and gateways on standard input with one point.id. Each is several processes. */
 #define LIMIT_MCP_SERVERS 256u
-/* A call that its agent has cancelled, or whose connection broke, may go on at the server. For so long a revocation
- * still names it. */
+/* The same while a server over HTTP has not shown that it has read the call: a busy one could still begin it. */
+#define LIMIT_MCP_STOP_UNREAD_MS 5000u
+/* Rounds of questions of one call that count as one use. */
+#define LIMIT_MCP_ROUNDS 10u
+/* How long the gateway waits for the result of a call that its agent has cancelled, or for a call's next round. */
 #define LIMIT_MCP_CANCELLED_MS 60000u
 /* Its HTTP port: connections of known agents and of strangers; the head of a request; the time for a whole request, and
  * between two; the time after which a session without calls and streams is closed. */

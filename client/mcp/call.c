@@ -5,8 +5,6 @@
 #include "base/clock.h"
 #include "client/mcp/core_internal.h"
 
-#define LIMIT_MCP_ROUNDS 10u
-
 static const struct mcp_server_ops *server_of(const struct mcp_call *call)
 {
     return call->session->core->options.server_ops;

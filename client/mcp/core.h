@@ -65,7 +65,7 @@ struct mcp_server_ops {
     /* Asks the server to stop a call, in the transport's way (see mcp_call_cancellation).
      * `enforce` false: the agent has cancelled it; a second stop with `enforce` may follow.
      * `enforce` true: access has ended, or the session is closed. Unless its result arrives first, call mcp_server_stopped
-     * within LIMIT_MCP_STOP_MS. */
+     * within LIMIT_MCP_STOP_MS, or LIMIT_MCP_STOP_UNREAD_MS. */
     void (*stop)(void *link, struct mcp_call *call, bool enforce);
     /* The core frees a call that was sent. Also from within mcp_server_message, _stopped and _gone. */
     void (*forget)(void *link, struct mcp_call *call);

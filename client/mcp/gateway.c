@@ -24,6 +24,7 @@
 
 /* The guard reports a call as failed when its verdict takes longer than this. */
 #define SESSION_END_MS (LIMIT_MCP_STOP_MS + 1500)
+#define SESSION_END_HTTP_MS (LIMIT_MCP_STOP_UNREAD_MS + 1500)
 /* A client sends its first message at once, and gives up after a minute. */
 #define READY_MS 20000
 
@@ -193,7 +194,7 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
                                                     .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_ALWAYS,
                                                     .advisory = advisory,
                                                     .calls = true,
-                                                    .session_end_ms = SESSION_END_MS},
+                                                    .session_end_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
                                           .callbacks = {.guard = {.on_end_session = on_end_session},
                                                         .reload = reload,
                                                         .renewed = on_renewed,

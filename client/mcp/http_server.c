@@ -9,7 +9,8 @@
  *   new, or no session       our half of the connection is shut, which the server takes as the cancellation
  *
  * The verdict waits until the server shows that it has read this (it accepts the notification, or closes its half), so
- * that it doesn't begin the call after a revocation has returned; but for STOP_MS at most. */
+ * that it doesn't begin the call after a revocation has returned; but for STOP_MS at most once the call's answer has
+ * begun, and for LIMIT_MCP_STOP_UNREAD_MS before that. */
 #include "client/mcp/http_server.h"
 
 #include <curl/curl.h>
@@ -26,9 +27,10 @@
 #define SET(transfer, option, value) CHECK(curl_easy_setopt((transfer)->easy, option, value) == CURLE_OK)
 
 #define STOP_MS (LIMIT_MCP_STOP_MS * 2 / 3)
+#define TELL_AGAIN_MS 500
 #define CONNECT_MS 5000
 /* For a message without an answer. */
-#define NOTE_MS 5000
+#define NOTE_MS 10000
 /* Between two attempts to open the stream of a session. */
 #define LISTEN_AGAIN_MS 2000
 
@@ -51,6 +53,7 @@ struct transfer {
     struct curl_slist *headers;
     uv_timer_t timer;
     uint64_t start_ms, end_ms; /* by the loop's clock: not before; given up then, unless it is 0 */
+    uint64_t again_ms;         /* when to repeat its cancellation; 0: not known yet */
     int fd;                    /* -1: not known */
     struct buf request, received;
     size_t sent;
@@ -58,7 +61,7 @@ struct transfer {
     long status;   /* 0 until the answer's head is complete */
     CURLcode code; /* once it is `done` */
     bool in_session, started, done, is_stream;
-    enum { STOP_NONE, STOP_WITHHELD, STOP_SHUT, STOP_TOLD_EARLY, STOP_TOLD } stop;
+    enum { STOP_NONE, STOP_WITHHELD, STOP_SHUT, STOP_TOLD_EARLY, STOP_TOLD_AGAIN, STOP_TOLD } stop;
 };
 
 struct link {
@@ -454,6 +457,24 @@ static void deliver(struct transfer *transfer)
     buf_clear(&transfer->received);
 }
 
+static void go_on_stopping(struct transfer *transfer, uint64_t now_ms)
+{
+    bool has_begun = transfer->status != 0 || transfer->done;
+    if (has_begun)
+        transfer->end_ms = MIN(transfer->end_ms, now_ms + STOP_MS);
+    if (has_begun && (transfer->stop == STOP_TOLD_EARLY || transfer->stop == STOP_TOLD_AGAIN)) {
+        tell_cancellation(transfer);
+    } else if (transfer->stop == STOP_TOLD_EARLY && transfer->other == NULL) {
+        /* The server reads, but says nothing of the call: it may answer in JSON, which begins with the result. */
+        if (transfer->again_ms == 0)
+            transfer->again_ms = now_ms + TELL_AGAIN_MS;
+        if (now_ms < transfer->again_ms)
+            return;
+        tell_cancellation(transfer);
+        transfer->stop = STOP_TOLD_AGAIN;
+    }
+}
+
 static void step(uv_timer_t *timer)
 {
     struct transfer *transfer = CONTAINER_OF(timer, struct transfer, timer);
@@ -464,20 +485,15 @@ static void step(uv_timer_t *timer)
         transfer->done = true;
         transfer->code = CURLE_WRITE_ERROR;
     }
-    /* A server that answers in JSON begins its answer with the result, so half of the time has to do. */
-    uint64_t again_ms = transfer->end_ms - STOP_MS / 2;
-    if (transfer->call != NULL && transfer->stop == STOP_TOLD_EARLY &&
-        (transfer->status != 0 || transfer->done || now_ms >= again_ms)) {
-        tell_cancellation(transfer);
-        transfer->stop = STOP_TOLD;
-    }
-    bool told = transfer->stop == STOP_TOLD && transfer->other == NULL;
+    if (transfer->call != NULL && transfer->stop != STOP_NONE)
+        go_on_stopping(transfer, now_ms);
+    bool told = (transfer->stop == STOP_TOLD || transfer->stop == STOP_TOLD_AGAIN) && transfer->other == NULL;
     if (transfer->done || told || transfer->stop == STOP_WITHHELD ||
         (transfer->end_ms != 0 && now_ms >= transfer->end_ms)) {
         finish(transfer);
         return;
     }
-    due_ms = transfer->call != NULL && transfer->stop == STOP_TOLD_EARLY ? again_ms : transfer->end_ms;
+    due_ms = transfer->again_ms > now_ms ? MIN(transfer->again_ms, transfer->end_ms) : transfer->end_ms;
     if (now_ms < transfer->start_ms) {
         due_ms = transfer->start_ms;
     } else if (!transfer->started && (transfer->kind != TRANSFER_CALL || link->n_initializing == 0)) {
@@ -520,7 +536,7 @@ static void link_stop(void *link, struct mcp_call *call, bool enforce)
     (void)link, (void)enforce;
     if (transfer->stop != STOP_NONE)
         return;
-    give_up_within(transfer, STOP_MS);
+    give_up_within(transfer, LIMIT_MCP_STOP_UNREAD_MS);
     if (transfer->sent < transfer->request.len) {
         transfer->stop = STOP_WITHHELD;
     } else if (transfer->in_session) {

@@ -12,6 +12,7 @@ import socket
 import ssl
 import subprocess
 import threading
+import time
 import unittest
 
 from peers import CLIENTS, Agents, McpError, Server, text_of
@@ -112,6 +113,32 @@ class Ending(unittest.TestCase):
                     agent.call("echo", tag=f"{tag}-after")
                 self.assertEqual(server.events("began", tag=f"{tag}-after"), [])
                 agent.close()
+
+    def test_G5_a_server_that_stands_still_begins_no_call_after_the_revocation(self):
+        for kind in "old", "new":
+            grant, token = gateways[kind].token()
+            raw, tag = Raw(gateways[kind], token).initialize(), f"behind-{kind}"
+            first = raw.begin(call_of(raw, "slow", tag=tag))
+            server.wait("began", tag=tag)
+            raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 1}})  # so one call has its verdict already
+            eventually("it is over", lambda: gateways[kind].metric("lapse_mcp_calls") == 0)
+            server.process.send_signal(signal.SIGSTOP)
+            wake = threading.Timer(1.5, server.process.send_signal, [signal.SIGCONT])
+            try:
+                calls = [first] + [raw.begin(call_of(raw, "slow", tag=tag)) for _ in range(5)]
+                eventually("they are on their way", lambda: gateways[kind].metric("lapse_mcp_calls") == 5)
+            finally:
+                wake.start()
+            asked = time.monotonic()
+            revoke(grant, code=7)
+            returned = time.monotonic()
+            wake.join()
+            self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
+            if returned - asked < 5:  # otherwise the gateway has given up, on a busy machine
+                self.assertEqual([each for each in server.events("began", tag=tag) if each["at"] > returned], [])
+            eventually("all that began were cancelled", lambda: len(server.events("ended", tag=tag)) == len(server.events("began", tag=tag)))
+            for call in calls:
+                call.close()
 
     def test_a_revocation_without_running_calls_is_enforced(self):
         grant, token = gateways["old"].token()
