@@ -77,15 +77,26 @@ static void check_subject(const struct issuer *issuer, const struct issuer_ident
     else
         CHECK(slice_starts_with(subject, slice_str("spiffe://example.org/ci/")) &&
               strstr(identity->subject, "/../") == NULL);
+    CHECK(identity->responsible[0] == '\0' ||
+          lapse_is_ok(person_validate(slice_str(identity->responsible), "responsible", NULL)));
+    for (uint32_t i = 0; i < identity->n_claims; i++) {
+        const struct slice claim = slice_str(identity->claims[i]);
+        CHECK(lapse_is_ok(kept_claims_validate(&claim, 1, NULL)));
+    }
 }
 
 static void try_claims(const json_t *object)
 {
     static struct claim_test when[] = {{{(const uint8_t *)"sub", 3}, {(const uint8_t *)".*", 2}}};
     static struct workload_rule rule = {{(const uint8_t *)"a", 1}, when, 1, {(const uint8_t *)"ci/{a.b/}/{c}", 13}};
+    struct slice keep[] = {slice_str("c"), slice_str("name")};
+    struct workload_rule of_agents = rule;
+    of_agents.keep = (struct policy_patterns){keep, ARRAY_LEN(keep)};
+    of_agents.responsible = slice_str("user:{sub}");
     struct issuer issuers[] = {
         {.name = slice_str("a"), .person = {.name = slice_str("name"), .groups = slice_str("groups")}},
         {.name = slice_str("b"), .workloads = &rule, .n_workloads = 1},
+        {.name = slice_str("c"), .workloads = &of_agents, .n_workloads = 1},
     };
     struct claims claims = claims_of_json(object);
     static struct issuer_identity identity;

@@ -309,6 +309,7 @@ static void tasks(struct story *story)
     struct policy_rule rule = governed_rule("agents", "mcp/*");
     rule.automatic = true;
     rule.purpose = slice_str("read");
+    rule.responsible = (struct policy_patterns){&(struct slice){(const uint8_t *)"user:*", 6}, 1};
     rule.budget = (struct task_budget){DAY_MS, 10, 2, 20, HOUR_MS};
     struct command policy = by_ops(COMMAND_APPLY_POLICY, "", ""), request = fixture_request(6701);
     struct buf bytes;

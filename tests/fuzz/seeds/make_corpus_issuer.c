@@ -26,9 +26,10 @@ static void seed_document(const char *name, const struct issuer *issuer)
 
 static void seed_documents(void)
 {
-    static struct slice groups[] = {S("db-.*"), S("ops")};
-    static struct workload_rule rules[] = {{S("protected"), when, 2, S("ci/{repository/}/{environment}")},
-                                           {S("others"), when, 1, S("ci-tests")}};
+    static struct slice groups[] = {S("db-.*"), S("ops")}, kept[] = {S("ref"), S("sha")};
+    static struct workload_rule rules[] = {
+        {S("protected"), when, 2, S("ci/{repository/}/{environment}")},
+        {S("others"), when, 1, S("ci-tests"), .keep = {kept, 2}, .responsible = S("user:{actor}")}};
     const struct issuer people = {.name = S("corp"),
                                   .url = S("https://login.corp.example"),
                                   .client_id = S("lapse"),
