@@ -17,7 +17,7 @@ import unittest
 
 from peers import CLIENTS, Agents, McpError, Server, text_of
 from gateway import INITIALIZE, META, NEW, Gateway, Raw
-from harness import LAPSE, LONG_LEASES, PATIENCE_S, Cluster, assert_conventional, eventually, free_ports, principal, run
+from harness import LAPSE, LONG_LEASES, PATIENCE_S, Cluster, assert_conventional, eventually, free_ports, grpc, principal, refused, run
 
 SECRET = "only-the-gateway-knows"
 NO_REQUESTS = "[access]\nrequests = no\n"
@@ -130,7 +130,8 @@ class Ending(unittest.TestCase):
             finally:
                 wake.start()
             asked = time.monotonic()
-            revoke(grant, code=7)
+            with refused(self, grpc.StatusCode.ABORTED, "NOT ENDED"):
+                cluster.grants("dev1", "Revoke", grant_id=grant, wait="ENFORCED")
             returned = time.monotonic()
             wake.join()
             self.assertEqual(Raw(gateways[kind], gateways[kind].token()[1]).initialize().request("ping").result, {})
