@@ -114,11 +114,6 @@ void session_report_failure(struct guard_sessions *sessions, uint64_t revision, 
     struct session_failure *failure = mem_calloc(1, sizeof *failure);
     memcpy(failure->reason, reason, text_len(reason, LIMIT_RECEIPT_REASON, false));
     failure->revision = sessions->failed_revision = revision;
-    /* A failure lets the revocation return. Other calls must have their verdicts first: until then the server may not
-     * have heard of their end, and could still begin them. */
-    const struct lapse_guard_session *last = TAILQ_LAST(&sessions->holding, session_queue);
-    if (sessions->options.calls)
-        failure->awaits = last != NULL && last->revision > revision ? last->revision : revision;
     STAILQ_INSERT_TAIL(&sessions->failures, failure, entry);
     sessions->n_failures++;
 }
@@ -139,6 +134,7 @@ void session_failures_sent(struct guard_sessions *sessions, uint64_t next_ping, 
     STAILQ_REMOVE_HEAD(&sessions->failures, entry);
     failure->ping = next_ping;
     failure->said_us = now_us;
+    failure->held_us = 0;
     STAILQ_INSERT_TAIL(&sessions->failures_sent, failure, entry);
 }
 

@@ -122,14 +122,24 @@ static uint64_t confirmable(const struct lapse_guard *guard)
     return enforced;
 }
 
+/* A failure lets all revocations return that wait for this point, also when it is an old one that is said again. Calls
+ * must have their verdicts first: until then their server may not have heard of their end, and could still begin them. */
+static bool is_held(const struct guard_sessions *sessions, struct session_failure *failure, int64_t now_us)
+{
+    if (!sessions->options.calls || TAILQ_EMPTY(&sessions->holding))
+        return false;
+    if (failure->held_us == 0)
+        failure->held_us = now_us;
+    return now_us - failure->held_us < sessions->options.end_us;
+}
+
 /* A failure concerns what was not confirmed before it, and must come before what is confirmed in spite of it.
  * Returns how far may be confirmed now. */
 static uint64_t send_failures(struct lapse_guard *guard, int64_t now_us)
 {
-    const struct session_failure *failure;
+    struct session_failure *failure;
     pthread_mutex_lock(&guard->lock);
-    while ((failure = STAILQ_FIRST(&guard->sessions.failures)) != NULL &&
-           guard_sessions_enforced(&guard->sessions, failure->awaits) == failure->awaits) {
+    while ((failure = STAILQ_FIRST(&guard->sessions.failures)) != NULL && !is_held(&guard->sessions, failure, now_us)) {
         send_ack(guard, guard->state.received, confirmable(guard));
         struct message message;
         send_begin(&message, MESSAGE_FAILURE);

@@ -126,7 +126,7 @@ STAILQ_HEAD(session_reports, session_report);
 struct session_failure {
     STAILQ_ENTRY(session_failure) entry;
     uint64_t revision;
-    uint64_t awaits; /* it isn't sent while a session that was ended up to this revision is still ENDING */
+    int64_t held_us; /* since when it waits for the verdicts of calls; 0: it doesn't */
     uint64_t ping;
     int64_t said_us;
     char reason[LIMIT_RECEIPT_REASON + 1];
@@ -155,7 +155,7 @@ struct guard_sessions {
     size_t heap_n, heap_capacity;
     TAILQ_HEAD(, lapse_guard_session) calls;
     TAILQ_HEAD(, lapse_guard_session) ending;
-    TAILQ_HEAD(session_queue, lapse_guard_session) holding; /* ENDING with a revision, which ascend */
+    TAILQ_HEAD(, lapse_guard_session) holding; /* ENDING with a revision, which ascend */
     TAILQ_HEAD(, lapse_guard_session) asked;
     uint32_t n_asked;
     int64_t asked_until_ms; /* the latest deadline of those for which `asked` had no room */

@@ -330,7 +330,10 @@ class Limits(unittest.TestCase):
 
 class Certificates(unittest.TestCase):
     def test_a_certificate_says_who_it_is_until_it_is_locked_or_revoked(self):
-        with Gateway(cluster, "tls", server.url("new"), tls=True, more=NO_REQUESTS) as gateway:
+        # With authorities of its own: when theirs change, the other gateways connect anew.
+        gateway, own = Gateway(cluster, "tls", server.url("new"), tls=True, more=NO_REQUESTS), cluster.pki.copy(cluster.dir / "own-pki")
+        gateway.file.write_text(gateway.file.read_text().replace(str(cluster.pki.dir), str(own.dir)))
+        with gateway:
             def connect(user):
                 certificate, key, ca = cluster.pki.files(user)
                 return agents.connect("new", url=gateway.url, tls={"ca": ca, "cert": certificate, "key": key})
@@ -351,7 +354,7 @@ class Certificates(unittest.TestCase):
             lost = connect("lost")
             lost.begin("stubborn", tag="lost")
             server.wait("began", tag="lost")
-            cluster.lapse("operator", "pki", "revoke", "--dir", cluster.pki.dir, cluster.pki.files("lost")[0])
+            cluster.lapse("operator", "pki", "revoke", "--dir", own.dir, cluster.pki.files("lost")[0])
             gateway.process.send_signal(signal.SIGHUP)
             server.wait("cancelled", tag="lost")
             server.release("lost")
