@@ -114,6 +114,11 @@ class Barrier(unittest.TestCase):
                     self.revoke(grant, request_id=request_id, timeout=0.4)
                 return "PENDING" in caught.exception.details()
             eventually("it is in time: by 20 ms, which a busy machine may miss", is_pending)
+
+            def command_names_it():
+                said = self.cluster.said("operator", "revoke", grant.id, "--reason", "over", "--request-id", request_id, "--timeout", "1s", code=4)
+                return "PENDING" in said and "quiet" in said
+            eventually("and so it is for the command", command_names_it)
             quiet.goodbye()
 
     def test_goodbye_leaves_at_once(self):

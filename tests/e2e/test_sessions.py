@@ -94,7 +94,7 @@ class Sessions(unittest.TestCase):
         self.second.ask("hold")
         late = cli(self.cluster, "operator", "sessions", "end", session, "--timeout", "3s")
         self.assertEqual(late.returncode, 4, late.stderr)
-        self.assertIn("PENDING: edge-2", late.stderr)
+        self.assertRegex(late.stderr, "PENDING: edge-2|no answer within")  # which comes first: see test_barrier.py
         self.assertIn(session, self.lapse("operator", "sessions"))
 
     def test_of_a_point_that_dies_it_is_told_whether_the_session_may_go_on(self):
