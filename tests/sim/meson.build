@@ -51,8 +51,8 @@ sim_breaks = {
   'refusal': 'partitions',
   'level': 'upgrades',
   'ends': 'points',
-  'grace': 'points',
-  'goodbye': 'points',
+  'grace': 'lone-point',
+  'goodbye': 'lone-point',
   'unset-clock': 'reboots',
   'put-back': 'points',
   'restore': 'points',
@@ -69,12 +69,9 @@ sim_breaks = {
   'task-end': 'tasks',
   'held': 'tasks',
 }
-# These need a rare moment: one in a thousand seeds has it. They begin shortly before one that has.
-sim_rare = {'goodbye': '596', 'grace': '6618'}
 foreach broken, profile : sim_breaks
   test('sim oracle catches broken ' + broken, sim_exe, suite: 'sim', timeout: 0,
-    args: ['--break', broken, '--profile', profile, '--first', sim_rare.get(broken, '1'), '--seeds', broken in sim_rare ? '2500' : '400',
-      '--expect-caught'])
+    args: ['--break', broken, '--profile', profile, '--seeds', '400', '--expect-caught'])
 endforeach
 test('sim oracle catches logins below their level', sim_exe, suite: 'sim', timeout: 0,
   args: ['--break', 'level', '--profile', 'login-upgrades', '--seeds', '400', '--expect-caught'])

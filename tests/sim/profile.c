@@ -397,6 +397,20 @@ static const struct profile profiles[] = {
         .think_us = SECONDS(0.03),
     },
     {
+        /* With more points, another one that is named or waited out mostly hides what a single one does wrong. */
+        .name = "lone-point",
+        .guarantee = "G5",
+        .weights = {[FAULT_POINT_GOODBYE] = 1, [FAULT_POINT_CUT] = 2},
+        .fault_gap_us = SECONDS(1),
+        .fault_length_us = SECONDS(2),
+        .snapshot_entries = 200,
+        .trailing_entries = 50,
+        .ring_events = 128,
+        .points = 1,
+        .point_lease_ms = 1000,
+        .think_us = SECONDS(0.03),
+    },
+    {
         .name = "points-chaos",
         .guarantee = "G6",
         .weights =
