@@ -505,8 +505,9 @@ static bool is_at_or_below(const struct store *store, uint32_t slot, struct gran
 bool store_barrier_of(const struct store *store, struct grant_id grant, struct barrier *barrier)
 {
     struct task task;
-    if (tasks_find(store, grant, &task) && task.barrier_id != 0)
-        return store_barrier_get(store, task.barrier_id, barrier);
+    /* The barrier of its first grant says nothing of a task that has others still. */
+    if (tasks_find(store, grant, &task) && (task.barrier_id != 0 || task.ended_ms == 0))
+        return task.barrier_id != 0 && store_barrier_get(store, task.barrier_id, barrier);
     uint32_t slot = slot_find(store, grant);
     if (slot == 0 || !grant_state_is_ended((enum grant_state)store_record(store, slot)->state))
         return false;

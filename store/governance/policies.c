@@ -588,7 +588,6 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
         return result;
     apply->rule = decision.rule;
     apply->eligibility = decision.rule->eligibility ? context.eligibility : (struct slice){0};
-    apply->rule = decision.rule;
     fill(apply, &decision, &request, terms);
     if (terms->responsible_by == RESPONSIBLE_BY_POLICY)
         terms->responsible = accounts_person(apply->store, terms->responsible);

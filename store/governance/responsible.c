@@ -57,7 +57,7 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
         memcpy(terms->claims, login.claims, sizeof terms->claims);
         terms->n_claims = login.n_claims;
         by_login = login.responsible;
-    } else if (apply->token_slot != 0) { /* the requester has requested that grant, too: presenters.c */
+    } else if (apply->token_slot != 0) { /* the claims of who requested that grant, and so holds its token */
         struct grant shown;
         slot_read_shared(store, apply->token_slot, &shown);
         memcpy(terms->claims, shown.claims, shown.n_claims * sizeof shown.claims[0]);

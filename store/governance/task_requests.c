@@ -1,7 +1,7 @@
 /* What a task means for the requests, approvals and uses in it.
  *
  *   its parent, what it extends, its token, what it names ---+--> within that task: budget? refused before? --> held
- *   else the oldest active task that the requester carries --'
+ *   else an active task that the requester carries ----------'
  *   else, during a pause: refused, or a new task that is held
  *   else, under a rule with a budget: a new task
  *
@@ -41,20 +41,33 @@ static bool acts_as_agent(const struct apply *apply)
     return !principal_is_person(apply->command->principal) || apply->command->terms.through.len > 0;
 }
 
+/* An active task comes before a pause, and the caller's own before one that it helps in: others choose those. Among
+ * equals the oldest active one counts, or the last pause. */
 static void find_carried(struct apply *apply, struct task_request *request)
 {
     const struct slice caller = apply->command->principal;
     const bool is_agent = acts_as_agent(apply);
     struct task task;
-    for (uint32_t i = 0; tasks_carried_at(apply->store, caller, i, &task); i++) {
+    int best = 0;
+    for (uint32_t at = 0; tasks_next_carried(apply->store, caller, &at, &task);) {
         bool active = tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE;
-        if (!active && apply->now_ms >= tasks_paused_until(&task))
+        const bool is_own = slice_equal(task.agent, caller);
+        const int rank = 2 * active + is_own;
+        if (active ? rank <= best : (rank < best || apply->now_ms >= tasks_paused_until(&task)))
             continue;
+        best = rank;
         request->task = task;
         request->relation = !active ? TASK_PAUSED : is_agent ? TASK_WITHIN : TASK_PERHAPS;
-        if (active)
+        if (active && is_own)
             return;
     }
+}
+
+static bool is_caller_in(const struct apply *apply, const struct task *task)
+{
+    const struct slice caller = apply->command->principal;
+    return slice_equal(task->agent, caller) || slice_equal(task->requester, caller) ||
+           tasks_have_member(apply->store, task->id, caller);
 }
 
 lapse_result task_request_find(struct apply *apply, struct grant *terms, struct task_request *request)
@@ -73,9 +86,7 @@ lapse_result task_request_find(struct apply *apply, struct grant *terms, struct 
         if (request->relation == TASK_WITHIN)
             terms->task_id = request->task.id;
         return lapse_ok();
-    } else if (!tasks_find(apply->store, named, &request->task) ||
-               !(tasks_have_member(apply->store, named, caller) || slice_equal(request->task.agent, caller) ||
-                 slice_equal(request->task.requester, caller))) {
+    } else if (!tasks_find(apply->store, named, &request->task) || !is_caller_in(apply, &request->task)) {
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "%.*s has no task with that id; look at `lapse task list`", SHOWN(caller));
     }
@@ -89,7 +100,9 @@ void task_request_refused(struct apply *apply, const struct grant *terms, struct
                                          .resource = terms->resource,
                                          .reason = task_text(slice_str(apply_error(apply)->message)),
                                          .time_ms = apply->now_ms};
-    apply->records_refusal = request->relation == TASK_WITHIN && tasks_would_record(&request->task, &refusal);
+    /* Anybody can name a grant of the task as a parent. */
+    apply->records_refusal = request->relation == TASK_WITHIN && is_caller_in(apply, &request->task) &&
+                             tasks_would_record(&request->task, &refusal);
     if (apply->records_refusal && !apply->asks)
         tasks_record(apply, &request->task, &refusal);
 }
@@ -125,6 +138,25 @@ static void hold_after_refusals(const struct store *store, struct grant *terms, 
     }
 }
 
+/* Its first decision starts a task, with the budget of its rule. So no other rule makes that decision by itself. */
+static lapse_result check_started(struct apply *apply, struct grant *terms, struct task_request *request,
+                                  bool has_budget)
+{
+    const struct task *task = &request->task;
+    char id[GRANT_ID_TEXT_SIZE];
+    if (task->started_ms > 0 || (slice_equal(task->policy, terms->policy) && slice_equal(task->rule, terms->rule)))
+        return lapse_ok();
+    grant_id_format(task->id, id);
+    if (!has_budget)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "task %s is not approved; wait for its first request, or make that again", id);
+    (void)snprintf(request->held_reason, sizeof request->held_reason,
+                   "its task %s is not approved, and this would start it with the budget of rule %.*s", id,
+                   SHOWN(task->rule));
+    hold(terms, request);
+    return lapse_ok();
+}
+
 static lapse_result spent(struct apply *apply, const struct task *task, uint32_t budget, const char *what,
                           enum lapse_code code)
 {
@@ -151,7 +183,7 @@ static lapse_result check_budget(struct apply *apply, const struct grant *terms,
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u grants of this task are live, which is the limit; end some that aren't needed",
                           LIMIT_TASK_GRANTS);
-    return request->new_helper ? tasks_check_room(apply, terms->subject, false) : lapse_ok();
+    return request->new_helper ? tasks_check_room(apply, task, terms->subject, false) : lapse_ok();
 }
 
 /* An agent gets nothing outside of a task. It may ask an approver for a new one, but not as a helper, and not by a login
@@ -183,6 +215,9 @@ static lapse_result begin(struct apply *apply, struct grant *terms, struct task_
     struct task before;
     if (tasks_find(apply->store, command->grant, &before))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "a task has that id; request with a new one");
+    if (!grant_id_is_zero(terms->extends)) /* the task's end would leave the earlier grant */
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "that grant has no task, and rule %.*s begins one; request a new one", SHOWN(terms->rule));
     if (request->held_reason[0] != '\0')
         hold(terms, request);
     request->relation = TASK_BEGINS;
@@ -202,7 +237,7 @@ static lapse_result begin(struct apply *apply, struct grant *terms, struct task_
                                   .deadline_ms = pending_until_ms(terms, apply->now_ms),
                                   .scope = terms->resource,
                                   .held_reason = terms->held_reason};
-    return tasks_check_room(apply, request->task.agent, true);
+    return tasks_check_room(apply, &request->task, request->task.agent, true);
 }
 
 lapse_result task_request_decide(struct apply *apply, struct grant *terms, struct task_request *request)
@@ -215,6 +250,7 @@ lapse_result task_request_decide(struct apply *apply, struct grant *terms, struc
     if (request->relation == TASK_WITHIN || (request->relation == TASK_PERHAPS && (has_budget || needs_task))) {
         request->relation = TASK_WITHIN;
         terms->task_id = request->task.id;
+        result = check_started(apply, terms, request, has_budget);
         hold_after_refusals(apply->store, terms, request);
     } else if (has_budget) {
         result = begin(apply, terms, request);
@@ -262,7 +298,7 @@ void task_request_carry_out(struct apply *apply, const struct grant *terms, stru
         tasks_update(apply->store, task);
     }
     if (request->new_helper)
-        tasks_add_helper(apply->store, task->id, terms->subject);
+        tasks_put_member(apply->store, task->id, terms->subject, false);
 }
 
 /* --- decisions ---------------------------------------------------------------------------------------------------- */
@@ -299,7 +335,11 @@ void tasks_start(struct apply *apply, uint32_t slot)
     if (apply->store->task_grants.n == 0)
         return;
     slot_read_shared(apply->store, slot, &terms);
-    if (!tasks_find(apply->store, terms.task_id, &task) || task.started_ms > 0)
+    if (!tasks_find(apply->store, terms.task_id, &task))
+        return;
+    tasks_put_member(apply->store, task.id, store_string(apply->store, store_record(apply->store, slot)->subject),
+                     true);
+    if (task.started_ms > 0)
         return;
     task.started_ms = apply->now_ms;
     task.deadline_ms = cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);

@@ -16,6 +16,9 @@
 #define NAME_SIZE (1 + LIMIT_PRINCIPAL + 1 + GRANT_ID_TEXT_SIZE)
 _Static_assert(NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
 
+/* The value of an OBJECT_TASK_CARRIED whose member has been given nothing yet. */
+#define ONLY_ASKED "?"
+
 static const char *const state_names[] = {[TASK_ACTIVE] = "is active",
                                           [TASK_EXPIRED] = "has had its time",
                                           [TASK_REVOKED] = "was revoked",
@@ -132,18 +135,18 @@ static struct slice requested_name(struct slice requester, struct slice id, char
     return slice_of(name, 1 + join(requester, id, name + 1).len);
 }
 
-/* Object `i` of those whose names begin with `first` and a blank. `*second` is the rest of its name. */
-static bool second_at(const struct store *store, enum object_kind kind, struct slice first, uint32_t i,
-                      struct slice *second)
+/* Object `i` of those whose names begin with `first` and a blank, or NULL. `*second` is the rest of its name. */
+static const struct object *second_at(const struct store *store, enum object_kind kind, struct slice first, uint32_t i,
+                                      struct slice *second)
 {
     char name[NAME_SIZE];
     const struct slice start = join(first, (struct slice){0}, name);
     const struct object *object =
         object_at(&store->objects, kind, object_lower_bound(&store->objects, kind, start) + i);
     if (object == NULL || !slice_starts_with(object->name, start))
-        return false;
+        return NULL;
     *second = slice_of(object->name.data + start.len, object->name.len - start.len);
-    return true;
+    return object;
 }
 
 bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal)
@@ -152,13 +155,17 @@ bool tasks_have_member(const struct store *store, struct grant_id id, struct sli
     return object_find(&store->objects, OBJECT_TASK_MEMBER, join(id_text(id, text), principal, name)) != NULL;
 }
 
-bool tasks_carried_at(const struct store *store, struct slice principal, uint32_t i, struct task *task)
+bool tasks_next_carried(const struct store *store, struct slice principal, uint32_t *at, struct task *task)
 {
+    const struct object *carried;
     struct slice id;
-    if (store->objects.kinds[OBJECT_TASK].n == 0 || !second_at(store, OBJECT_TASK_CARRIED, principal, i, &id))
-        return false;
-    *task = read_task(object_find(&store->objects, OBJECT_TASK, id));
-    return true;
+    while (store->objects.kinds[OBJECT_TASK].n > 0 &&
+           (carried = second_at(store, OBJECT_TASK_CARRIED, principal, (*at)++, &id)) != NULL)
+        if (carried->value.len == 0) {
+            *task = read_task(object_find(&store->objects, OBJECT_TASK, id));
+            return true;
+        }
+    return false;
 }
 
 bool store_task_concerns(const struct store *store, const struct object *object, struct slice principal)
@@ -169,46 +176,47 @@ bool store_task_concerns(const struct store *store, const struct object *object,
            tasks_have_member(store, task.id, principal);
 }
 
-lapse_result tasks_check_room(struct apply *apply, struct slice member, bool begins)
+lapse_result tasks_check_room(struct apply *apply, const struct task *task, struct slice member, bool begins)
 {
     const struct store *store = apply->store;
-    const struct slice none = {0}, requester = apply->command->principal;
-    const uint32_t tasks = store->objects.kinds[OBJECT_TASK].n;
+    const struct slice none = {0};
+    const uint32_t tasks = store->objects.kinds[OBJECT_TASK].n, members = store->objects.kinds[OBJECT_TASK_MEMBER].n;
     char name[NAME_SIZE];
     if (store_objects_count(store, OBJECT_TASK_CARRIED, join(member, none, name)) >= LIMIT_TASKS_CARRIED)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%.*s is in %u tasks, those in their pause included, which is the limit; give each agent a "
                           "name of its own, or set a shorter pause",
                           SHOWN(member), LIMIT_TASKS_CARRIED);
+    const bool has_many =
+        store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(task->requester, none, name)) >= LIMIT_TASKS_FEW;
     /* The agents' places are reserved. */
-    if (!begins && store->objects.kinds[OBJECT_TASK_MEMBER].n >= LIMIT_TASK_MEMBERS - LIMIT_TASKS)
+    if (!begins && members >= (has_many ? LIMIT_TASK_MEMBERS / 2 : LIMIT_TASK_MEMBERS - LIMIT_TASKS))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                          "all tasks together have %u agents and helpers, which is the limit; try again later",
-                          LIMIT_TASK_MEMBERS - LIMIT_TASKS);
-    if (begins &&
-        (tasks >= LIMIT_TASKS || store->objects.kinds[OBJECT_TASK_MEMBER].n + 2 > LIMIT_TASK_MEMBERS ||
-         (tasks >= LIMIT_TASKS / 2 &&
-          store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(requester, none, name)) >= LIMIT_TASKS_FEW)))
+                          "all tasks together have %u agents and helpers, and there is no room for another helper in "
+                          "those of %.*s; try again later",
+                          members, SHOWN(task->requester));
+    if (begins && (tasks >= (has_many ? LIMIT_TASKS / 2 : LIMIT_TASKS) || members + 2 > LIMIT_TASK_MEMBERS))
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u tasks are kept, and there is no room for another one of %.*s; try again later", tasks,
-                          SHOWN(requester));
+                          SHOWN(task->requester));
     return lapse_ok();
 }
 
-void tasks_add_helper(struct store *store, struct grant_id id, struct slice helper)
+void tasks_put_member(struct store *store, struct grant_id id, struct slice member, bool carries)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
     governance_touch(store,
-                     &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join(id_text(id, text), helper, name)});
-    governance_touch(store,
-                     &(struct object){.kind = OBJECT_TASK_CARRIED, .name = join(helper, id_text(id, text), name)});
+                     &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join(id_text(id, text), member, name)});
+    governance_touch(store, &(struct object){.kind = OBJECT_TASK_CARRIED,
+                                             .name = join(member, id_text(id, text), name),
+                                             .value = slice_str(carries ? "" : ONLY_ASKED)});
 }
 
 void tasks_begin(struct apply *apply, const struct task *task)
 {
     char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
     put(apply->store, apply, STORE_EVENT_TASK_BEGAN, task);
-    tasks_add_helper(apply->store, task->id, task->agent);
+    tasks_put_member(apply->store, task->id, task->agent, slice_equal(task->agent, task->requester));
     governance_touch(apply->store,
                      &(struct object){.kind = OBJECT_TASK_CARRIED,
                                       .name = requested_name(task->requester, id_text(task->id, text), name)});
@@ -252,9 +260,14 @@ void tasks_note_denial(struct apply *apply, uint32_t slot)
     slot_read(apply->store, slot, &grant);
     const struct task_refusal refusal = {grant.subject, grant.resource, command->principal, task_text(command->text),
                                          apply->now_ms, grant.id};
-    if (tasks_find(apply->store, grant.task_id, &task) && task.state == TASK_ACTIVE &&
-        (command->type == COMMAND_DENY || !tasks_have_member(apply->store, task.id, command->principal)) &&
-        tasks_would_record(&task, &refusal))
+    if (!tasks_find(apply->store, grant.task_id, &task) || task.state != TASK_ACTIVE)
+        return;
+    /* To be a helper is not enough: the agent could make one of whoever watches it. */
+    const bool is_own =
+        command->type == COMMAND_REVOKE &&
+        (slice_equal(command->principal, task.agent) || (slice_equal(command->principal, grant.requester) &&
+                                                         tasks_have_member(apply->store, task.id, command->principal)));
+    if (!is_own && tasks_would_record(&task, &refusal))
         tasks_record(apply, &task, &refusal);
 }
 
@@ -440,7 +453,8 @@ static const char *check_member(const struct store *store, const struct object *
 {
     const bool is_carried = object->kind == OBJECT_TASK_CARRIED;
     char name[NAME_SIZE];
-    if (object->name.len < ID_LEN + 2 || object->name.len >= NAME_SIZE || object->value.len > 0 || object->due_ms != 0)
+    if (object->name.len < ID_LEN + 2 || object->name.len >= NAME_SIZE || object->due_ms != 0 ||
+        (object->value.len > 0 && !(is_carried && slice_equal(object->value, slice_str(ONLY_ASKED)))))
         return "bad member of a task";
     const size_t len = object->name.len - ID_LEN - 1;
     const struct slice id = slice_of(object->name.data + (is_carried ? len + 1 : 0), ID_LEN),

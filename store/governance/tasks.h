@@ -5,7 +5,8 @@
  *                                                     '-- COMPLETE of its id -------------------> COMPLETED --'
  *
  * The agent and the helpers carry the task by their names until the pause is over: their requests go into it while it
- * is active, and begin no other one by themselves afterwards.
+ * is active, and begin no other one by themselves afterwards. A member for whom others have only asked doesn't carry it:
+ * asking needs nobody's consent.
  *
  *   tasks.c           the object, its members, its refusals, its end
  *   task_requests.c   which task a request belongs to, and what it may have there */
@@ -28,14 +29,16 @@ lapse_result tasks_find_active(struct apply *apply, struct grant_id id, struct t
 int64_t tasks_paused_until(const struct task *task);
 /* Whether the principal is its agent or a helper. */
 bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal);
-/* Task `i` of those that a principal carries, the oldest first; false past the last one. */
-bool tasks_carried_at(const struct store *store, struct slice principal, uint32_t i, struct task *task);
-/* RESOURCE_EXHAUSTED when this principal can't become a member of one more task, or the caller can't begin one. */
-lapse_result tasks_check_room(struct apply *apply, struct slice member, bool begins) LAPSE_MUST_USE;
+/* The next of the tasks that a principal carries, the oldest first; false past the last one. `*at` begins as 0. */
+bool tasks_next_carried(const struct store *store, struct slice principal, uint32_t *at, struct task *task);
+/* RESOURCE_EXHAUSTED when this principal can't become a member of the task, or its requester can't begin it. */
+lapse_result tasks_check_room(struct apply *apply, const struct task *task, struct slice member,
+                              bool begins) LAPSE_MUST_USE;
 /* Puts a new task with its event, and a changed one without. Afterwards the slices of a task that was found are void. */
 void tasks_begin(struct apply *apply, const struct task *task);
 void tasks_update(struct store *store, const struct task *task);
-void tasks_add_helper(struct store *store, struct grant_id id, struct slice helper);
+/* Adds a member, or changes whether it carries the task. */
+void tasks_put_member(struct store *store, struct grant_id id, struct slice member, bool carries);
 /* Whether the task would record this refusal: it isn't a repetition, and there is room. */
 bool tasks_would_record(const struct task *task, const struct task_refusal *refusal);
 void tasks_record(struct apply *apply, struct task *task, const struct task_refusal *refusal);
@@ -44,7 +47,7 @@ void tasks_record(struct apply *apply, struct task *task, const struct task_refu
 bool tasks_named(const struct apply *apply, struct task *task);
 /* Carries that command out: all grants end, under one barrier, whose id is the outcome's revision. */
 lapse_result tasks_apply_end(struct apply *apply, struct task *task) LAPSE_MUST_USE;
-/* Before a DENY or REVOKE ends the grant in `slot`: its task records that, unless a member does it. */
+/* Before a DENY or REVOKE ends the grant in `slot`: its task records that, unless it is the task's own doing. */
 void tasks_note_denial(struct apply *apply, uint32_t slot);
 /* The grant in `slot` has just ended. If it is a root and was revoked, its task ends with the next ADVANCE. Tells no
  * event, and leaves store->scratch alone. */
@@ -83,7 +86,7 @@ void task_request_carry_out(struct apply *apply, const struct grant *terms, stru
  * no time would be left. */
 lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms,
                                 int64_t *deadline_ms) LAPSE_MUST_USE;
-/* The grant in `slot` is decided now: its task's time runs from the first one on. */
+/* The grant in `slot` is decided now: its subject carries the task, whose time runs from the first one on. */
 void tasks_start(struct apply *apply, uint32_t slot);
 /* PERMISSION_DENIED for a member of the grant's task. */
 lapse_result tasks_permit_approval(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;

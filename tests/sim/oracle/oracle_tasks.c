@@ -15,8 +15,8 @@
 struct seen_task {
     struct grant_id id;
     struct task_budget budget;
-    char members[MEMBERS_MAX][32], refused[REFUSED_MAX][32];
-    uint32_t n_members, n_refused, uses;
+    char members[MEMBERS_MAX][32], carriers[MEMBERS_MAX][32], refused[REFUSED_MAX][32];
+    uint32_t n_members, n_carriers, n_refused, uses;
     struct {
         struct grant_id id;
         uint32_t uses;
@@ -90,7 +90,7 @@ static const char *check_carried(const struct tasks_model *model, const struct s
     const bool begins = grant_id_compare(grant->task_id, grant->id) == 0;
     for (uint32_t i = 0; i < model->n && (begins || grant_id_is_zero(grant->task_id)); i++) {
         const struct seen_task *task = &model->tasks[i];
-        if (grant_id_compare(task->id, grant->id) != 0 && has(task->members, task->n_members, grant->requester) &&
+        if (grant_id_compare(task->id, grant->id) != 0 && has(task->carriers, task->n_carriers, grant->requester) &&
             event->time_ms < task->end_ms + task->budget.pause_ms &&
             (!begins || !grant->held || event->time_ms < task->end_ms)) {
             return "escapes from the task that its requester carries";
@@ -140,6 +140,9 @@ static const char *grant_event(struct seen_task *task, const struct store_event 
         event->time_ms >= task->end_ms) {
         return "happens in a task that has ended";
     }
+    if (grant->state == GRANT_APPROVED) {
+        add(task->carriers, &task->n_carriers, MEMBERS_MAX, grant->subject);
+    }
     if (grant->state == GRANT_APPROVED && !task->started) {
         task->started = true;
         task->end_ms = event->time_ms + task->budget.time_ms;
@@ -163,6 +166,9 @@ static void task_event(struct tasks_model *model, const struct store_event *even
         task = &model->tasks[model->n++];
         *task = (struct seen_task){.id = told.id, .budget = told.budget, .end_ms = told.deadline_ms};
         add(task->members, &task->n_members, MEMBERS_MAX, told.agent);
+        if (slice_equal(told.agent, told.requester)) {
+            add(task->carriers, &task->n_carriers, MEMBERS_MAX, told.agent);
+        }
     } else if (event->type == STORE_EVENT_TASK_REFUSED) {
         add(task->refused, &task->n_refused, REFUSED_MAX, told.refusals[told.n_refusals - 1].resource);
     } else if (event->time_ms < task->end_ms) {

@@ -219,7 +219,7 @@ Test(store_tasks, who_completes_its_task_gets_the_next_one_only_from_an_approver
     const struct grant next = task_got(store, by_login(task_ask(3, AGENT, NULL, "mcp/work/a"), 2), T0 + 2);
     expect(next.state == GRANT_PENDING && next.held && next.held_reason.len > 0 && task_has(&next, 3));
     fixture_must(store, fixture_about(COMMAND_CANCEL, 3, AGENT), T0 + 2);
-    expect(task_got(store, task_ask(4, AGENT, NULL, "db/a"), T0 + 2).held, "the new task is no way around");
+    expect(task_got(store, task_ask(4, AGENT, NULL, "mcp/work/b"), T0 + 2).held, "the new task is no way around");
     fixture_must(store, fixture_about(COMMAND_APPROVE, 4, "user:app1"), T0 + 3);
     expect_eq(task_got(store, task_ask(5, AGENT, NULL, "db/b"), T0 + 3).state, GRANT_ACTIVE);
     points_finish(store);
