@@ -63,13 +63,6 @@ static void find_carried(struct apply *apply, struct task_request *request)
     }
 }
 
-static bool is_caller_in(const struct apply *apply, const struct task *task)
-{
-    const struct slice caller = apply->command->principal;
-    return slice_equal(task->agent, caller) || slice_equal(task->requester, caller) ||
-           tasks_have_member(apply->store, task->id, caller);
-}
-
 lapse_result task_request_find(struct apply *apply, struct grant *terms, struct task_request *request)
 {
     const struct slice caller = apply->command->principal;
@@ -86,7 +79,8 @@ lapse_result task_request_find(struct apply *apply, struct grant *terms, struct 
         if (request->relation == TASK_WITHIN)
             terms->task_id = request->task.id;
         return lapse_ok();
-    } else if (!tasks_find(apply->store, named, &request->task) || !is_caller_in(apply, &request->task)) {
+    } else if (!tasks_find(apply->store, named, &request->task) ||
+               !tasks_involve(apply->store, &request->task, caller)) {
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "%.*s has no task with that id; look at `lapse task list`", SHOWN(caller));
     }
@@ -101,7 +95,8 @@ void task_request_refused(struct apply *apply, const struct grant *terms, struct
                                          .reason = task_text(slice_str(apply_error(apply)->message)),
                                          .time_ms = apply->now_ms};
     /* Anybody can name a grant of the task as a parent. */
-    apply->records_refusal = request->relation == TASK_WITHIN && is_caller_in(apply, &request->task) &&
+    apply->records_refusal = request->relation == TASK_WITHIN &&
+                             tasks_involve(apply->store, &request->task, apply->command->principal) &&
                              tasks_would_record(&request->task, &refusal);
     if (apply->records_refusal && !apply->asks)
         tasks_record(apply, &request->task, &refusal);
@@ -351,8 +346,12 @@ void tasks_start(struct apply *apply, uint32_t slot)
 lapse_result tasks_permit_approval(struct apply *apply, const struct grant *grant)
 {
     const struct slice approver = apply->command->principal;
-    if (grant_id_is_zero(grant->task_id) || (grant->self_approval && slice_equal(grant->requester, approver)) ||
-        !tasks_have_member(apply->store, grant->task_id, approver))
+    struct task task;
+    if (!tasks_find(apply->store, grant->task_id, &task) || !tasks_involve(apply->store, &task, approver))
+        return lapse_ok();
+    /* Who began the task may hold its agent's token, and so may have asked. */
+    if (grant->self_approval &&
+        (slice_equal(grant->requester, approver) || accounts_same(apply->store, task.requester, approver)))
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                       "%.*s works in the same task, and so doesn't approve this; ask another approver",

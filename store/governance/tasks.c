@@ -155,6 +155,12 @@ bool tasks_have_member(const struct store *store, struct grant_id id, struct sli
     return object_find(&store->objects, OBJECT_TASK_MEMBER, join(id_text(id, text), principal, name)) != NULL;
 }
 
+bool tasks_involve(const struct store *store, const struct task *task, struct slice principal)
+{
+    return accounts_same(store, task->agent, principal) || accounts_same(store, task->requester, principal) ||
+           tasks_have_member(store, task->id, principal);
+}
+
 bool tasks_next_carried(const struct store *store, struct slice principal, uint32_t *at, struct task *task)
 {
     const struct object *carried;
@@ -171,9 +177,8 @@ bool tasks_next_carried(const struct store *store, struct slice principal, uint3
 bool store_task_concerns(const struct store *store, const struct object *object, struct slice principal)
 {
     const struct task task = read_task(object);
-    return slice_equal(task.agent, principal) || accounts_same(store, task.requester, principal) ||
-           (task.responsible.len > 0 && accounts_same(store, task.responsible, principal)) ||
-           tasks_have_member(store, task.id, principal);
+    return tasks_involve(store, &task, principal) ||
+           (task.responsible.len > 0 && accounts_same(store, task.responsible, principal));
 }
 
 lapse_result tasks_check_room(struct apply *apply, const struct task *task, struct slice member, bool begins)

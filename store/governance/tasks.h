@@ -29,6 +29,8 @@ lapse_result tasks_find_active(struct apply *apply, struct grant_id id, struct t
 int64_t tasks_paused_until(const struct task *task);
 /* Whether the principal is its agent or a helper. */
 bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal);
+/* Whether the principal is that, or has begun the task. */
+bool tasks_involve(const struct store *store, const struct task *task, struct slice principal);
 /* The next of the tasks that a principal carries, the oldest first; false past the last one. `*at` begins as 0. */
 bool tasks_next_carried(const struct store *store, struct slice principal, uint32_t *at, struct task *task);
 /* RESOURCE_EXHAUSTED when this principal can't become a member of the task, or its requester can't begin it. */
@@ -88,7 +90,7 @@ lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, 
                                 int64_t *deadline_ms) LAPSE_MUST_USE;
 /* The grant in `slot` is decided now: its subject carries the task, whose time runs from the first one on. */
 void tasks_start(struct apply *apply, uint32_t slot);
-/* PERMISSION_DENIED for a member of the grant's task. */
+/* PERMISSION_DENIED for somebody whom the grant's task involves. */
 lapse_result tasks_permit_approval(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
 /* Whether the grant's task has a budget of uses, and none left. */
 bool tasks_used_up(const struct store *store, const struct grant *terms);

@@ -73,14 +73,16 @@ static struct grant_id task_of_token(const struct apply *apply)
 }
 
 /* Who requests a grant for somebody else can hold its token. They must not become that other one by it. A helper is the
- * exception: its token reaches nothing outside of the task. */
+ * exception: its token reaches nothing outside of the task, and nobody in the task approves what it asks for. */
 static bool token_speaks_for_subject(const struct apply *apply)
 {
     if (apply->token_slot == 0)
         return true;
     const struct record *record = store_record(apply->store, apply->token_slot);
+    struct task task;
     return record->requester == record->subject ||
-           (!principal_is_person(apply->command->principal) && !grant_id_is_zero(task_of_token(apply)));
+           (!principal_is_person(apply->command->principal) && tasks_find(apply->store, task_of_token(apply), &task) &&
+            tasks_involve(apply->store, &task, store_string(apply->store, record->requester)));
 }
 
 static lapse_result check_token(struct apply *apply)

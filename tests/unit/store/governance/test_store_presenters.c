@@ -352,6 +352,25 @@ Test(presenters, the_token_of_a_helper_asks_in_its_task_and_opens_nothing_outsid
     store_free(store);
 }
 
+Test(presenters, who_holds_the_token_of_an_agent_does_not_approve_what_it_asks_for)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
+    struct slice all = S("*"), lead = S("user:req2");
+    struct policy_rule rules[] = {governed_rule("begin", "mcp/work/*"), governed_rule("ask", "mcp/db/ask")};
+    rules[0].automatic = true, rules[0].budget.time_ms = HOUR_MS, rules[0].delegation_depth = 1;
+    rules[0].subjects = (struct policy_patterns){&all, 1};
+    rules[0].responsible = (struct policy_patterns){&lead, 1};
+    fixture_must(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = 2}), T0);
+    fixture_must(store, give_roles("user:app1", ROLE_REQUESTER | ROLE_APPROVER), T0);
+    fixture_must(store, give_roles("user:app2", ROLE_REQUESTER | ROLE_APPROVER), T0);
+    fixture_must(store, task_ask(1, "user:app1", AGENT, "mcp/work/*"), T0);
+    fixture_must(store, task_ask(2, AGENT, NULL, "mcp/db/ask"), T0);
+    task_refuses(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), T0, LAPSE_PERMISSION_DENIED, "the same task");
+    pass_on_with_token(store, 3, 1, "user:app2", AGENT);
+    expect_eq(outlook_in_task(store, AGENT, 3, "mcp/db/ask"), OUTLOOK_REFUSED, "app2 is not in the task");
+    store_free(store);
+}
+
 Test(presenters, a_preview_is_no_refusal_in_a_task_and_a_request_is)
 {
     struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
