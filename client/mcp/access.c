@@ -203,12 +203,11 @@ static void refuse_busy(struct mcp_ask *ask)
 static void work(struct agent_job *job)
 {
     struct mcp_ask *ask = CONTAINER_OF(job, struct mcp_ask, job);
-    if (ask->listed_callback != NULL)
-        mcp_list_preview(ask);
-    else if (ask->state == ASK_SPENDING)
-        mcp_cluster_spend(ask);
-    else
-        mcp_cluster_find_grant(ask);
+    /* No limit counts the calls that were given up, so they must cost neither a worker's time nor a use. */
+    if (!ask->is_freed)
+        (ask->listed_callback != NULL ? mcp_list_preview
+         : ask->state == ASK_SPENDING ? mcp_cluster_spend
+                                      : mcp_cluster_find_grant)(ask);
     make_ready(ask);
 }
 
@@ -494,8 +493,8 @@ struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_quest
     ask->callback = callback;
     ask->data = question->data;
     ask->only_asks = question->only_asks;
-    take_text(question->params, MCP_REASON_ARGUMENT, "lapse/reason", ask->reason, sizeof ask->reason);
-    take_text(question->params, MCP_TICKET_ARGUMENT, "lapse/ticket", ask->ticket, sizeof ask->ticket);
+    take_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
+    take_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
     if (!lapse_is_ok(mcp_target_of_call(&access->config.mappings, access->server, question->kind, question->params,
                                         &ask->target, &error))) {
         ask->target = (struct mcp_target){.resource = ""};

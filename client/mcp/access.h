@@ -60,6 +60,10 @@ void mcp_access_free(struct mcp_access *access);
 lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *agent,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Members of `_meta` that are for approvers, and not for the server. */
+#define MCP_REASON_META "lapse/reason"
+#define MCP_TICKET_META "lapse/ticket"
+
 struct mcp_question {
     const struct mcp_agent *agent; /* identified; copied */
     enum mcp_kind kind;

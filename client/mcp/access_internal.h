@@ -5,7 +5,7 @@
  *   access_cluster.c  the questions to the cluster, on workers; and the texts that a model reads
  *   access_list.c     lists
  *
- * A worker has its ask to itself, and reads nothing else that the loop writes. */
+ * A worker has its ask to itself, and reads nothing that the loop writes but `is_freed`. */
 #ifndef LAPSE_CLIENT_MCP_ACCESS_INTERNAL_H
 #define LAPSE_CLIENT_MCP_ACCESS_INTERNAL_H
 
@@ -82,7 +82,7 @@ struct mcp_ask {
     struct mcp_access *access;
     enum mcp_ask_state state;
     TAILQ_ENTRY(mcp_ask) entry; /* in `ready`, `waiting`, or its agent's queue */
-    bool is_freed;              /* while it was NEW or a worker had it */
+    _Atomic(bool) is_freed;     /* while it was NEW or the workers had it */
     struct mcp_agent agent;
     struct mcp_agent_state *known; /* NULL until it is needed */
     int64_t began_us, wait_until_ms;

@@ -165,6 +165,8 @@ static void send_request(struct mcp_call *call)
         if (json_is_string(wish) && mcp_version_find(json_string_value(wish)) == NULL)
             CHECK(json_string_set(wish, MCP_VERSION_OLD) == 0);
     }
+    if (strcmp(request->method, "initialize") == 0)
+        call->session->initialized = false;
     mcp_call_set_state(call, CALL_RUNNING);
     call->sent = true;
     mcp_session_send(call->session, call, request->json);
@@ -236,6 +238,8 @@ static struct mcp_taken take_request(struct mcp_session *session, const struct m
         json_t *checked = json_object_get(call->request.params, "arguments"); /* without the agent's reason */
         if (checked != NULL)
             CHECK(json_object_set(message->params, "arguments", checked) == 0);
+        (void)json_object_del(json_object_get(message->params, "_meta"), MCP_REASON_META);
+        (void)json_object_del(json_object_get(message->params, "_meta"), MCP_TICKET_META);
         drop_request(call);
     } else {
         call = mem_calloc(1, sizeof *call);
@@ -320,8 +324,9 @@ struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_
                                                               message->method)};
     } else if (message->form == MCP_REQUEST) {
         return take_request(session, &session->agent, message, route);
-    } else {
-        /* It has nothing to say but its name. */
+    } else if (!session->initialized) {
+        /* notifications/initialized has nothing to say but its name. It passes once, since no limit counts it. */
+        session->initialized = true;
         json_t *bare = json_pack("{s:s, s:s}", "jsonrpc", "2.0", "method", message->method);
         mcp_session_send(session, NULL, bare);
         json_decref(bare);

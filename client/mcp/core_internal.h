@@ -70,6 +70,7 @@ struct mcp_session {
     void *link;
     bool linked; /* the server's side has opened `link`, and not closed it */
     bool gone;
+    bool initialized; /* the server was told so */
     /* A call whose access has ended may go on in it. What the server says outside of calls could come from that one. */
     bool haunted;
     const char *version;

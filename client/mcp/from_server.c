@@ -193,7 +193,10 @@ static bool pass_on(struct mcp_session *session, struct mcp_call *call, json_t *
 void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
 {
     json_t *message = mcp_message_read(text), *id = json_object_get(message, "id");
-    if (json_is_string(json_object_get(message, "method"))) {
+    if (json_is_object(id) ||
+        json_is_array(id)) { /* a refusal would repeat it, and numbers grow when they are written */
+        session->core->messages_dropped++;
+    } else if (json_is_string(json_object_get(message, "method"))) {
         if (!pass_on(session, call, message)) {
             session->core->messages_dropped++;
             /* A tool that waits for an answer would wait in vain. */

@@ -104,7 +104,8 @@ static int on_begin(http_parser *parser)
     buf_clear(&connection->target);
     connection->too_long = false;
     connection->since_ms = clock_boot_ms();
-    return connection->state == HTTP_READING ? 0 : -1;
+    /* Who asks on without reading would pile answers up. */
+    return connection->state == HTTP_READING && stream_pending(connection->stream) <= LIMIT_STREAM_LOW_WATER ? 0 : -1;
 }
 
 static int on_target(http_parser *parser, const char *bytes, size_t len)

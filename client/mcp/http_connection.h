@@ -4,7 +4,7 @@
  *   READING --the head--> on_head --the body--> on_request --> WAITING --http_respond--------------------> READING
  *                                                                 '--http_begin_events--> STREAMING --end--^
  *
- * A client that sends while it waits, or sends what isn't HTTP/1.1, loses its connection. */
+ * A client that sends while it waits or has much to read, or sends what isn't HTTP/1.1, loses its connection. */
 #ifndef LAPSE_CLIENT_MCP_HTTP_CONNECTION_H
 #define LAPSE_CLIENT_MCP_HTTP_CONNECTION_H
 

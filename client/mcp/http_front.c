@@ -425,7 +425,7 @@ static void take_message(struct client *client, const struct mcp_message *messag
     bool is_new = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0, asks = message->form == MCP_REQUEST;
     client->greets = asks && !is_new && strcmp(message->method, "initialize") == 0;
     client->is_subscription = message->treatment == MCP_LISTEN;
-    if (is_new || client->greets)
+    if (is_new || client->greets || (id != NULL && *id == '\0'))
         id = NULL;
     struct conversation *conversation = client->greets ? NULL : conversation_find(client, id == NULL ? "" : id, is_new);
     if (asks && client->front->draining) {

@@ -379,8 +379,11 @@ static void report_loss(struct transfer *transfer)
 {
     char why[200];
     struct http_server *server = transfer->link->server;
-    /* An error of the client's kind is the server's word that it has done nothing; a 502 or 504 is not. */
-    bool unsent = transfer->sent < transfer->request.len || transfer->status / 100 == 3 || transfer->status / 100 == 4;
+    /* A redirection, or an error of the client's kind, is the server's word that it has done nothing. But 303 follows
+     * what was done; and a proxy says 408, 499, or after our hang-up anything, while the tool behind it goes on. */
+    const long status = transfer->stop == STOP_NONE ? transfer->status : 0;
+    bool unsent =
+        transfer->sent < transfer->request.len || (status > 299 && status < 499 && status != 303 && status != 408);
     if (transfer->stop != STOP_NONE)
         (void)snprintf(why, sizeof why, "access has ended");
     else if (transfer->status == 401 || transfer->status == 403)

@@ -183,12 +183,25 @@ static lapse_result append_argument(struct mcp_target *target, json_t *arguments
                          : "one name or whole number that has no slash");
 }
 
+/* Whether ".." stands in it as a segment. */
+static bool climbs(struct slice text)
+{
+    for (size_t i = 0; i + 3 <= text.len; i++)
+        if (memchr("/\\", text.data[i], 2) != NULL && memcmp(text.data + i + 1, "..", 2) == 0 &&
+            (i + 3 == text.len || memchr("/\\", text.data[i + 3], 2) != NULL))
+            return true;
+    return false;
+}
+
 /* SCHEME/HOST/PATH, with "-" for no host. Query and fragment don't count, so they can't lead past a lock. */
 static bool append_uri(struct mcp_target *target, struct slice uri)
 {
     char text[LIMIT_PATH + 1];
     uint8_t decoded[LIMIT_PATH];
     if (uri.len == 0 || memchr(uri.data, '\0', uri.len) != NULL || !slice_to_cstr(uri, text, sizeof text))
+        return false;
+    /* A server that only cuts "file://" off takes the query for a part of the path. */
+    if (climbs(text_unescape(uri, decoded)))
         return false;
     text[strcspn(text, "?#")] = '\0';
     const size_t scheme = strspn(text, LETTERS "0123456789+.-");
@@ -203,6 +216,17 @@ static bool append_uri(struct mcp_target *target, struct slice uri)
     if (slice_equal(name, slice_str("-")) || memchr(host, '%', name.len) != NULL || strcasestr(path, "%2f") != NULL ||
         strstr(path, "%25") != NULL)
         return false;
+    /* Servers make "https://wiki/a" of "https:wiki/a", "https://wiki:0443/a" and more, which would lead past a lock. */
+    if (strncmp(text, "http:", 5) == 0 || strncmp(text, "https:", 6) == 0) {
+        const uint8_t *colon = memrchr(host, ':', name.len);
+        const struct slice port =
+            colon == NULL ? slice_str("") : slice_of(colon, (size_t)(name.data + name.len - colon));
+        if (port.len == 1 || slice_equal(port, slice_str(text[4] == 's' ? ":443" : ":80")))
+            name.len -= port.len;
+        if ((name.len == 0 && *path != '\0') || strspn(host, NAME_LETTERS ":[]") < name.len ||
+            slice_starts_with(port, slice_str(":0")))
+            return false;
+    }
     if (name.len == 0 || (strncmp(text, "file:", 5) == 0 && slice_equal(name, slice_str("localhost"))))
         name = slice_str("-");
     const struct slice rest = text_unescape(slice_str(path), decoded);

@@ -1,5 +1,6 @@
 #include "client/mcp/message.h"
 
+#include <float.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -102,9 +103,24 @@ static int append(const char *bytes, size_t len, void *out)
     return lapse_is_ok(buf_append(out, bytes, len)) ? 0 : -1;
 }
 
+/* Whether DBL_DIG digits keep each fraction in it as it is. Jansson's usual 17 make 19.989999999999998 of 19.99. */
+static bool has_short_reals(json_t *value)
+{
+    char text[32];
+    for (size_t i = 0; i < json_array_size(value); i++)
+        if (!has_short_reals(json_array_get(value, i)))
+            return false;
+    for (void *at = json_object_iter(value); at != NULL; at = json_object_iter_next(value, at))
+        if (!has_short_reals(json_object_iter_value(at)))
+            return false;
+    return !json_is_real(value) || (snprintf(text, sizeof text, "%.*g", DBL_DIG, json_real_value(value)) > 0 &&
+                                    strtod(text, NULL) == json_real_value(value));
+}
+
 lapse_result mcp_message_write(const json_t *message, struct buf *out)
 {
-    if (json_dump_callback(message, append, out, JSON_COMPACT) == 0)
+    const size_t digits = has_short_reals((json_t *)(uintptr_t)message) ? DBL_DIG : DBL_DECIMAL_DIG;
+    if (json_dump_callback(message, append, out, JSON_COMPACT | JSON_REAL_PRECISION(digits)) == 0)
         return lapse_ok();
     return lapse_fail(NULL, LAPSE_RESOURCE_EXHAUSTED, "the message is too long");
 }
@@ -147,12 +163,16 @@ static json_t *take_name(struct mcp_message *message, const struct method *metho
             return mcp_error_new(message->id, MCP_INVALID_PARAMS, "ref.type must be ref/prompt or ref/resource");
         foreign = foreign_member(named, by_uri ? " type uri " : " type name title ");
     }
+    /* In the new version roots would come as such an answer, asked for or not: see mcp_capabilities_trim. */
+    json_t *answers = json_object_get(message->params, "inputResponses");
+    for (void *at = json_object_iter(answers); at != NULL && foreign == NULL; at = json_object_iter_next(answers, at))
+        foreign = foreign_member(json_object_iter_value(at), " action content role model stopReason _meta ");
     if (foreign != NULL)
         return mcp_error_new(message->id, MCP_INVALID_PARAMS,
                              "the gateway doesn't pass on \"%.64s\" in the params of %s: leave it out", foreign,
                              method->name);
-    if (arguments != NULL && !json_is_object(arguments))
-        return mcp_error_new(message->id, MCP_INVALID_PARAMS, "arguments must be an object");
+    if ((arguments != NULL && !json_is_object(arguments)) || json_is_array(answers))
+        return mcp_error_new(message->id, MCP_INVALID_PARAMS, "arguments and inputResponses must be objects");
     message->name = plain_string(json_object_get(named, by_uri ? "uri" : "name"), LIMIT_MCP_NAME);
     if (message->name == NULL)
         return mcp_error_new(message->id, MCP_INVALID_PARAMS,

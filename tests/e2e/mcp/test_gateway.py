@@ -33,7 +33,7 @@ def setUpModule():
     secret = cluster.dir / "server.secret"
     secret.touch(0o600)
     secret.write_text(SECRET + "\n")
-    gateways = {kind: enter(Gateway(cluster, kind, server.url(kind), more=f"{NO_REQUESTS}[server]\nsecret-file = {secret}\n")) for kind in ("old", "new", "plain")}
+    gateways = {kind: enter(Gateway(cluster, kind, server.url(kind), more=f"origins = https://a.example, app://b\n{NO_REQUESTS}[server]\nsecret-file = {secret}\n")) for kind in ("old", "new", "plain")}
 
 
 def revoke(grant, code):
@@ -274,7 +274,10 @@ class Refusing(unittest.TestCase):
     def test_strangers_and_web_pages_get_nowhere(self):
         for token in None, "lps_" + "A" * 43, self.tokens["new"]:
             self.assertEqual(Raw(gateways["old"], token).request("initialize", **INITIALIZE).status, 401)
-        self.assertEqual(self.old.request("ping", {"Origin": "https://evil.example"}).status, 403)
+        for origin in "https://evil.example", "https://a.example.evil", "https://a.exampl", "https://a.example, app://b", "null", "":
+            self.assertEqual(self.old.request("ping", {"Origin": origin}).status, 403, origin)
+        for origin in "https://a.example", "app://b":
+            self.assertEqual(self.old.request("ping", {"Origin": origin}).result, {})
         self.assertEqual(self.old.request("ping", {"Content-Type": "text/plain"}).status, 415)
         self.assertEqual(self.old.post(method="GET", path="/.well-known/oauth-protected-resource").status, 404)
 
@@ -317,6 +320,33 @@ class Limits(unittest.TestCase):
             self.assertEqual(text_of(other.initialize().post(call_of(other, "echo", tag="mine")).result), "mine")
             server.release("greedy")
             self.assertEqual([text_of(Raw.finish(call).result) for call in calls], ["done greedy"] * 2)
+
+    def test_a_client_that_sends_before_it_has_read_its_answer_loses_its_connection(self):
+        """Otherwise it could fill the gateway's memory with short answers, which no limit counts."""
+        gateway = gateways["plain"]
+        raw = Raw(gateway, gateway.token()[1])
+        with contextlib.closing(raw.begin(call_of(raw, "large", bytes=12_000_000))) as connection:
+            select.select([connection.sock], [], [], PATIENCE_S)
+            connection.sock.sendall(b"GET /other HTTP/1.1\r\n\r\n")
+            heard = b"".join(iter(lambda: connection.sock.recv(1 << 20), b""))
+        self.assertNotIn(b"path is /mcp", heard[-200:])
+
+    def test_calls_that_were_given_up_spend_no_uses_and_keep_no_worker_from_others(self):
+        gateway = gateways["plain"]
+        grant, token = gateway.token(max_uses=1000)
+        raw = Raw(gateway, token)
+        raw.post(call_of(raw, "echo"))
+        cluster.nodes[0].pause()
+        try:
+            calls = [raw.begin(call_of(raw, "echo")) for _ in range(20)]
+            eventually("they wait", lambda: gateway.metric("lapse_mcp_calls") == 20)
+            for call in calls:
+                call.close()
+            eventually("they are given up", lambda: gateway.metric("lapse_mcp_calls") == 0)
+        finally:
+            cluster.nodes[0].resume()
+        self.assertEqual(text_of(raw.post(call_of(raw, "echo", tag="x")).result), "x")
+        self.assertLessEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, 2 + 8)  # and those that the workers had begun
 
     def test_uploads_that_never_end_count_for_their_agent(self):
         raw = Raw(gateways["plain"], gateways["plain"].token(subject=principal("dev2"), user="dev2")[1])
@@ -452,6 +482,16 @@ class OddServers(unittest.TestCase):
         late.join()
         self.assertIn("REVOKED", Raw.finish(connection).text)
 
+    def test_G5_a_proxy_that_reports_the_hang_up_does_not_show_that_the_call_was_never_made(self):
+        for status in 499, 400:
+            self.setUp()
+            connection, request = self.send(call_of(self.raw, "echo"))
+            late = threading.Thread(target=lambda: (request.rfile.read(), request.say(status), request.over.set()))
+            late.start()
+            revoke(self.grant, code=7)
+            late.join()
+            connection.close()
+
     def test_a_cancellation_that_may_have_overtaken_its_call_is_sent_again(self):
         self.begin_session()
         connection, request = self.send(call_of(self.raw, "echo"))
@@ -476,6 +516,12 @@ class OddServers(unittest.TestCase):
         self.assertFalse(any(note.get("id") == "second" for note in self.played.notes))
         connection.close()
 
+    def test_an_empty_session_id_does_not_reach_the_calls_of_other_clients(self):
+        connection, request = self.send(call := call_of(self.raw, "echo"))
+        self.raw.post({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": call["id"]}}, {"Mcp-Session-Id": ""})
+        request.answer(result={})
+        self.assertEqual(Raw.finish(connection).result, {})
+
     def test_an_agent_cannot_name_the_roots_of_a_server(self):
         connection, request = self.send(self.raw.message("initialize", **INITIALIZE | {"capabilities": {"roots": {}, "sampling": {}}}))
         self.assertEqual(request.message["params"]["capabilities"], {"sampling": {}})
@@ -485,6 +531,22 @@ class OddServers(unittest.TestCase):
         request.event(id=request.message["id"], result={})
         self.assertEqual(len(Raw.finish(connection).messages), 1)
         eventually("the server is told", lambda: any(note.get("id") == "roots" and "error" in note for note in self.played.notes))
+
+    def test_the_server_hears_once_that_a_session_is_initialized(self):
+        """Each time takes a connection, and no limit of calls counts it."""
+        self.begin_session()
+        before = len(self.played.notes)
+        for _ in range(5):
+            self.assertEqual(self.raw.post({"jsonrpc": "2.0", "method": "notifications/initialized"}).status, 202)
+        self.send(self.raw.message("ping"))[0].close()  # a request waits for them
+        self.assertEqual([note.get("method") for note in self.played.notes[before:]].count("notifications/initialized"), 1)
+
+    def test_a_question_whose_id_is_no_id_is_dropped(self):
+        """The answer would repeat it, and a long list of numbers grows past every buffer when it is written anew."""
+        connection, request = self.send(call_of(self.raw, "echo"))
+        request.events().event(id=[0.1], method="elicitation/create")
+        request.event(id=request.message["id"], result={})
+        self.assertEqual(len(Raw.finish(connection).messages), 1)
 
     def test_answers_that_never_end_count_for_their_agent(self):
         calls = [self.send(call_of(self.raw, "large")) for _ in range(5)]
@@ -496,6 +558,7 @@ class OddServers(unittest.TestCase):
 
     def test_failures_of_the_server_end_a_call_with_an_answer_and_a_true_verdict(self):
         for status, headers, said, outcome in ((401, "", "secret-file", "unsent"), (307, "Location: /else\r\n", "HTTP 307", "unsent"), (504, "", "HTTP 504", "asked_to_stop"),
+                                               (408, "", "may have had an effect", "asked_to_stop"), (303, "Location: /done\r\n", "may have had an effect", "asked_to_stop"),
                                                (200, "Content-Type: text/event-stream\r\n", "may have had an effect", "asked_to_stop")):
             before = self.verdicts(outcome)
             connection, request = self.send(call_of(self.raw, "echo"))
@@ -548,9 +611,9 @@ class OddServers(unittest.TestCase):
         grant, token = self.gateway.token(max_uses=5)
         self.raw = Raw(self.gateway, token)
         for table, given, uses in ("a", None, 1), ("b", "b", 2), ("a", "a", 2), ("a", "a", 3):
-            connection, request = self.send(self.raw.message("tools/call", name="query", arguments={"table": table}, _meta=META),
+            connection, request = self.send(self.raw.message("tools/call", name="query", arguments={"table": table}, _meta=META | {"lapse/reason": "mine"}),
                                             {"MCP-Protocol-Version": NEW, "Mcp-Method": "tools/call", "Mcp-Name": "query", "Mcp-Param-Table": given})
-            self.assertEqual(request.headers["Mcp-Param-Table"], given)
+            self.assertEqual((request.headers["Mcp-Param-Table"], request.message["params"]["_meta"]), (given, META))
             request.answer(**{"result": {"content": []}} if given else {"error": {"code": -32020, "message": "a header is missing"}})
             self.assertEqual(Raw.finish(connection).status, 200 if given else 400)
             self.assertEqual(cluster.grants("dev1", "Get", grant_id=grant).grant.uses, uses)

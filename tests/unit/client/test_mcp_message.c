@@ -61,6 +61,9 @@ Test(mcp_message, what_could_be_read_in_two_ways_is_refused)
         {REQUEST("tools/call", "'name':'x','argument\\u017f':{}"), MCP_INVALID_PARAMS},
         {REQUEST("tools/call", "'name':'x','name arguments':1"), MCP_INVALID_PARAMS},
         {REQUEST("tools/call", "'name':'x','arguments':'{}'"), MCP_INVALID_PARAMS},
+        {REQUEST("tools/call", "'name':'x','inputResponses':{'a':{'roots':[{'uri':'file:///'}]}}"), MCP_INVALID_PARAMS},
+        {REQUEST("tools/call", "'name':'x','inputResponses':{'a':{'action':'accept','Roots':[]}}"), MCP_INVALID_PARAMS},
+        {REQUEST("tools/call", "'name':'x','inputResponses':[{'roots':[]}]"), MCP_INVALID_PARAMS},
         {REQUEST("completion/complete", "'ref':{'type':'ref/prompt','name':'x','uri':'y'}"), MCP_INVALID_PARAMS},
         {REQUEST("ping", "'_meta':{'io.modelcontextprotocol/protocolVersion':'2031-01-01'}"), MCP_UNSUPPORTED_VERSION}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -79,6 +82,22 @@ Test(mcp_message, a_server_may_cut_an_emoji_in_half_and_count_beyond_64_bits)
     expect(json_number_value(json_object_get(message, "a")) > 1.8e19);
     json_decref(message);
     expect(mcp_message_read(slice_str("[{}]")) == NULL);
+}
+
+/* A server that reads numbers as decimals would pay 19.989999999999998. */
+Test(mcp_message, a_number_keeps_its_digits)
+{
+    static const char *const texts[] = {"{\"a\":[19.99,{\"b\":0.1}],\"c\":7}",
+                                        "{\"a\":[0.5,{\"b\":0.30000000000000004}]}"};
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        struct buf out;
+        json_t *message = mcp_message_read(slice_str(texts[i]));
+        buf_init(&out, 100);
+        expect(lapse_is_ok(mcp_message_write(message, &out)) && slice_equal(buf_slice(&out), slice_str(texts[i])), "%s",
+               texts[i]);
+        buf_free(&out);
+        json_decref(message);
+    }
 }
 
 Test(mcp_message, events_keep_their_data_and_have_a_limit)
