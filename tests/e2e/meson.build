@@ -20,6 +20,10 @@ test('mcp calls', python, args: [files('mcp/test_calls.py')], suite: 'e2e', time
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('mcp tasks', python, args: [files('mcp/test_tasks.py')], suite: 'e2e', timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
+test('mcp helpers', python, args: [files('mcp/test_helpers.py')], suite: 'e2e', timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
+test('mcp guide', python, args: [files('mcp/test_guide.py')], suite: 'once', timeout: 1800,
+  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 subdir('grpc_echo')
 # An enforcement point whose every permit is on record.
 guard_probe = executable('guard-probe', 'guard_probe.c', dependencies: [client_dep, jansson_dep, threads_dep])

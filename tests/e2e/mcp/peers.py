@@ -11,6 +11,7 @@ The packages are fetched once for each build directory; without a network the te
 
 import collections
 import concurrent.futures
+import contextlib
 import fcntl
 import functools
 import itertools
@@ -27,31 +28,43 @@ from harness import BUILD, PATIENCE_S, ROOT, eventually, free_ports  # noqa: E40
 PACKAGES = [f"@modelcontextprotocol/{name}" for name in ("client@2.6.0", "server@2.6.0", "node@2.1.2", "sdk@1.32.3")] + ["zod@4", "undici@6"]
 # Release 1; release 2 as it comes, which speaks the old version; release 2 with the version 2026-07-28.
 CLIENTS = "1.x", "old", "new"
+NODE_FLAGS = []  # a test may add some before it starts anything
 FOR_NODE_18 = ["--experimental-global-webcrypto", "--import", "data:text/javascript," + "".join(
     f"Object.defineProperty(Array.prototype, '{new}', {{value(...a) {{ return [...this].{old}(...a); }}}});" for new, old in (("toReversed", "reverse"), ("toSorted", "sort")))]
+
+
+def fetch(name, packages):
+    """The directory that has their node_modules."""
+    with open(BUILD / f"{name}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        code = subprocess.run(["bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, name, *packages]).returncode
+    if code != 0:
+        sys.exit(code)
+    return BUILD / name
 
 
 @functools.cache
 def node(script):
     """The command that runs a script of this directory. Node looks for packages beside a script, so it is linked to where they are."""
-    with open(BUILD / "mcp-peers.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        code = subprocess.run(["bash", "-c", '. "$0"; npm_fetch "$@"', ROOT / "scripts/lib.sh", BUILD, "mcp-peers", *PACKAGES]).returncode
-        if code != 0:
-            sys.exit(code)
-        link = BUILD / "mcp-peers" / script
-        if not link.is_symlink():
-            link.symlink_to(HERE / script)
+    link = fetch("mcp-peers", PACKAGES) / script
+    with contextlib.suppress(FileExistsError):
+        link.symlink_to(HERE / script)
     # The packages want Node 20; Debian 12's Node 18 lacks the global `crypto`, and two methods of arrays.
     is_18 = subprocess.run(["node", "--version"], capture_output=True, text=True, check=True).stdout.startswith("v18.")
-    return ["node", "--preserve-symlinks-main", *FOR_NODE_18 * is_18, str(link)]
+    return ["node", "--preserve-symlinks-main", *FOR_NODE_18 * is_18, *NODE_FLAGS, str(link)]
 
 
-node("server.mjs")  # now, so that a missing network skips the file and doesn't fail its first case
+fetch("mcp-peers", PACKAGES)  # now, so that a missing network skips the file and doesn't fail its first case
 
 
 def text_of(result):
     return "".join(part["text"] for part in result["content"])
+
+
+def is_alive(pid):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
+    return False
 
 
 class Server:

@@ -10,7 +10,7 @@ import signal
 import subprocess
 import unittest
 
-from peers import Agents, Server, text_of
+from peers import Agents, Server, is_alive, text_of
 from gateway import INITIALIZE, Gateway, Raw
 from harness import LAPSE, LONG_LEASES, PATIENCE_S, ROOT, Cluster, eventually
 
@@ -23,12 +23,6 @@ def setUpModule():
     unittest.addModuleCleanup(stack.close)
     cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
     agents = stack.enter_context(Agents())
-
-
-def is_alive(pid):
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
-    return False
 
 
 def parent_of(pid):

@@ -1,0 +1,65 @@
+#!/usr/bin/python3
+"""What does a call of a tool cost more through `lapse mcp` than without it?
+
+Three nodes, and the official MCP client and server. The client calls "echo" directly, through the gateway under a plain grant, and under a
+grant that counts its uses. These take turns, call by call.
+
+Prints a table, in milliseconds: the median over the rounds. "more" is the difference from the direct calls of the same round, with the least
+and the greatest. The build is that of LAPSE_BUILD, otherwise build/.
+"""
+
+import argparse
+import math
+import pathlib
+import statistics
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests" / "e2e" / "mcp"))
+from peers import Agents, Server  # noqa: E402
+from gateway import Gateway  # noqa: E402
+from harness import LONG_LEASES, Cluster  # noqa: E402
+
+WAYS = "direct", "gateway", "gateway, counts uses"
+
+
+def percentile(samples, percent):
+    """By nearest rank."""
+    return sorted(samples)[math.ceil(len(samples) * percent / 100) - 1]
+
+
+def measure(cluster, server, agents, version, options):
+    """For each round and each of WAYS, the milliseconds of its calls."""
+    calls = options.calls * (1 + options.rounds)
+    with Gateway(cluster, version, server.url(version)) as gateway:
+        _, plain = gateway.token("echo")
+        counted, counting = gateway.token("echo", user="dev2", subject="user:dev2", max_uses=calls + 1)
+        clients = [agents.connect(version, url=server.url(version))] + [agents.connect(version, url=gateway.url, token=token) for token in (plain, counting)]
+        _warm_up, *rounds = [agents.order("time", names=[client.name for client in clients], calls=options.calls).result() for _ in range(1 + options.rounds)]
+        uses = cluster.grants("dev2", "Get", grant_id=counted).grant.uses
+        assert uses == calls, f"{calls} calls were counted as {uses} uses"
+        for client in clients:
+            client.close()
+    return rounds
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--rounds", type=int, default=5, help="after one that warms up; default %(default)s")
+    parser.add_argument("--calls", type=int, default=200, help="of each way in each round; default %(default)s")
+    options = parser.parse_args()
+    if min(options.rounds, options.calls) < 1:
+        parser.error("--rounds and --calls must be at least 1")
+
+    print("| version | way | p50 | p99 | p50 more | p99 more |\n|---|---|---|---|---|---|")
+    with Cluster(settings=LONG_LEASES) as cluster, Server(cluster.dir) as server, Agents() as agents:
+        for version in "old", "new":
+            rounds = measure(cluster, server, agents, version, options)
+            for i, way in enumerate(WAYS):
+                took = [f"{statistics.median(percentile(each[i], percent) for each in rounds):.2f}" for percent in (50, 99)]
+                more = [[percentile(each[i], percent) - percentile(each[0], percent) for each in rounds] for percent in (50, 99)]
+                more = [f"{statistics.median(each):.2f} ({min(each):.2f} to {max(each):.2f})" if i > 0 else "" for each in more]
+                print("|", " | ".join([version, way, *took, *more]), "|", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,91 @@
+#!/usr/bin/python3
+"""The first section of docs/agents.md, typed into one shell. Only the directory and the ports are others here, and the short run takes the
+packages from the build directory. Whether the server still runs, the process table says."""
+
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import tempfile
+import unittest
+
+import peers
+import documents
+from harness import BUILD, IS_LONG, PATIENCE_S, ROOT, eventually, free_ports
+from reader import ports_in_a_row
+
+GUIDE, HEADING = "docs/agents.md", "## From nothing to a stopped agent"
+COMMANDS = [command for block in documents.blocks(GUIDE, "bash", HEADING) for command in documents.commands(block)]
+INSTALL, = [command for command in COMMANDS if command.startswith("npm install")]
+FETCHED = peers.fetch("mcp-guide", re.findall(r"@\S+", INSTALL))
+
+
+class Guide(unittest.TestCase):
+    def setUp(self):
+        top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-e2e-")))
+        self.work, self.output, source, port = top / "agents", top / "output", top / "source", free_ports(1)[0]
+        source.mkdir()
+        (source / "build").symlink_to(BUILD)
+        (source / "scripts").symlink_to(ROOT / "scripts")
+        self.commands = [command.replace("/tmp/agents", str(self.work)).replace(":7490", f":{port}") for command in COMMANDS]
+        env = os.environ | {"LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{PATIENCE_S}s", "XDG_CONFIG_HOME": str(top / "config")}
+        self.shell = self.enterContext(subprocess.Popen(["bash"], stdin=subprocess.PIPE, stdout=self.enterContext(open(self.output, "a")), stderr=subprocess.STDOUT,
+                                                        cwd=source, env=env, text=True, bufsize=1, start_new_session=True))
+        self.addCleanup(self.stop)
+
+    def stop(self):
+        os.killpg(self.shell.pid, signal.SIGKILL)
+        subprocess.run([ROOT / "scripts/dev-cluster", "stop", self.work], env=os.environ | {"LAPSE_BUILD": str(BUILD)})
+
+    def type(self, command, code=0):
+        """What the terminal shows until the next prompt."""
+        before = len(self.output.read_text())
+        print(f'{command}\necho "[exit $?]"', file=self.shell.stdin)
+        said = eventually(command, lambda: re.match(r"(.*)\[exit (\d+)\]", self.output.read_text()[before:], re.S))
+        self.assertEqual(int(said[2]), code, f"{command}\n{said[1]}")
+        return said[1]
+
+    def until(self, start):
+        """Types the guide's commands up to the next one that begins so, and returns that one."""
+        while not self.commands[0].startswith(start):
+            self.type(self.commands.pop(0))
+        return self.commands.pop(0)
+
+    def servers(self):
+        found = []
+        for process in pathlib.Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                if (process / "cwd").readlink() == self.work and re.match(rb"node\0\S*mcp-server-everything", (process / "cmdline").read_bytes()):
+                    found.append(process.name)
+        return found
+
+    def test_from_nothing_to_a_stopped_agent(self):
+        install = self.until("npm install")
+        self.type(install if IS_LONG else f"ln -s {FETCHED}/node_modules .")
+        self.type(self.until("lapse mcp"))
+        eventually("the gateway decides", lambda: "state=DECIDING" in self.type("cat gateway.log || true"))
+        echo = self.until("node agent.mjs")
+        # A reader types more slowly than the gateway hears of the token.
+        eventually("it gets echo", lambda: "Echo: hello" in self.type(f"{echo} || true"))
+        self.assertIn("rule no-secrets denies this", self.type(self.until("node agent.mjs")))
+        sessions = self.until("lapse sessions")
+        eventually("the call is shown", lambda: "trigger-long-running-operation" in self.type(sessions), pause_s=0.3)
+        self.assertTrue(self.servers())
+
+        self.assertIn("ENFORCED", self.type(self.until("lapse revoke")))
+        eventually("the agent reads why", lambda: "access has ended" in self.output.read_text())
+        eventually("no server is left", lambda: not self.servers())
+        shown, = documents.blocks(GUIDE, "text", HEADING)
+        self.assertRegex(" ".join(self.type(self.until("lapse sessions")).split()), re.sub(r"01\w{24} \S+|\d+ ms", ".+", " ".join(shown.split())))
+        self.assertRegex(self.type(self.until("lapse evidence")), r"(?s)Responsible +user:dev1.*mcp/demo/get-env +refused.*ADVISORY")
+        self.assertIn("UNKNOWN_TOKEN", self.type(echo, code=1))
+
+        self.type(self.until("scripts/dev-cluster stop"))
+        self.assertEqual(self.commands, [])
+        self.type("wait")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,145 @@
+#!/usr/bin/python3
+"""A task with 50 helpers and 200 calls under way is revoked right after its cluster's leader was killed. Clients and servers are the official ones, of old and
+new versions. What has begun and what has ended, the servers' journal and the process table say."""
+
+import collections
+import concurrent.futures
+import contextlib
+import hashlib
+import itertools
+import json
+import re
+import secrets
+import threading
+import time
+import unittest
+
+from peers import CLIENTS, NODE_FLAGS, Agents, McpError, Server, is_alive, text_of
+from gateway import Gateway
+from harness import LONG_LEASES, ROLES, USERS, Cluster, eventually, principal, rounds
+
+HELPERS, CALLS = 50, 200
+NAMES = {name: f"agent/{name}" for name in ("url", "command")}
+USERS.update(NAMES)
+ROLES.update({name: ["requester"] for name in NAMES})
+NODE_FLAGS += ["--max-lazy", "--no-opt", "--single-threaded", "--max-semi-space-size=64"]  # saves a third of the processor time
+NOT_ENDED = 7
+CLOCKS_DIFFER_MS = 1000  # the cluster's, across a change of leader, and a gateway's
+POLICY = """
+policy: tasks
+rules:
+  - {name: begin, requesters: [spiffe://example.org/agent/*], resources: [mcp/*], actions: [begin], approval: {automatic: true}, budget: {time: 1h, helpers: 50}}
+  - {name: work, requesters: [spiffe://example.org/agent/*, spiffe://example.org/helper/*], subjects: [spiffe://example.org/helper/*], resources: [mcp/*],
+     actions: [connect, call], approval: {automatic: true}, in_task: true}
+"""
+
+
+def setUpModule():
+    global cluster, agents, server, gateways
+    stack = contextlib.ExitStack()
+    unittest.addModuleCleanup(stack.close)
+    cluster = stack.enter_context(Cluster(settings=LONG_LEASES))
+    (cluster.dir / "tasks.yaml").write_text(POLICY)
+    cluster.lapse("operator", "policy", "apply", cluster.dir / "tasks.yaml")
+    cluster.lapse("operator", "cluster", "roles", "set", "spiffe://example.org/helper/*", "requester", "--yes")
+    agents, server = stack.enter_context(Agents()), stack.enter_context(Server(cluster.dir))
+    gateways = [stack.enter_context(Gateway(cluster, kind, server.url(kind))) for kind in ("new", "old")]
+
+
+def begin_task(agent, doors, helpers):
+    """Its id, and each helper's client. Versions of clients and servers take turns, so that each meets each. The gateway requests the tools."""
+    def request(subject, resource, action):
+        return cluster.grants(agent, "Request", subject=subject, resource=resource, actions=[action], justification="tidy up", duration_ms=1_800_000).grant.id
+    task, clients = request(principal(agent), "mcp/*", "begin"), []
+    for i, version, gateway in zip(range(helpers), itertools.cycle(reversed(CLIENTS)), itertools.cycle(doors)):
+        grant, token = request(f"spiffe://example.org/helper/{agent}-{i}", f"mcp/{gateway.name}/*", "connect"), f"lps_{secrets.token_urlsafe(32)}"
+        cluster.grants(agent, "SetToken", grant_id=grant, token_sha256=hashlib.sha256(token.encode()).digest())
+        clients.append((version, gateway, token))
+    return task, [connect(*each) for each in clients]
+
+
+def connect(version, gateway, token):
+    def attempt():
+        with contextlib.suppress(McpError):
+            return agents.connect(version, url=gateway.url, token=token)
+    return eventually("the gateway knows the token", attempt)
+
+
+def attempt_call(helper, tag):
+    with contextlib.suppress(McpError):
+        helper.call("echo", tag=tag)
+
+
+class Helpers(unittest.TestCase):
+    def revoke_under_load(self, agent, doors, server, n_helpers, code, verdict, words):
+        """Returns the server's processes that lived when the revocation had its answer."""
+        task, helpers = begin_task(agent, doors, n_helpers)
+        self.assertEqual({helper.connected["version"] for helper in helpers}, {"2025-11-25", "2026-07-28"})
+        running = [helpers[i % n_helpers].begin("slow" if i < CALLS // 2 else "stubborn", tag=agent) for i in range(CALLS)]
+        self.addCleanup(server.release, agent)
+        server.wait("began", count=CALLS, tag=agent)
+
+        # Some helpers go on calling, each time after the last answer, until the revocation has its answer.
+        answered = threading.Event()
+
+        def insist(helper):
+            while not answered.wait(0.05):
+                attempt_call(helper, f"{agent}-more")
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            try:
+                insisting = [pool.submit(insist, helper) for helper in helpers[:4]]
+                server.wait("began", count=8, tag=f"{agent}-more")
+                self.assertEqual(server.events("ended", tag=agent), [])
+                leader = cluster.leader()
+                leader.kill()
+                self.addCleanup(lambda: (leader.start(), cluster.wait_ready()))
+                asked_at = time.monotonic()
+                said = cluster.lapse("operator", "revoke", task, "--reason", "enough", code=code)
+                answered_at, alive = time.monotonic(), [each["pid"] for each in server.events("started") if is_alive(each["pid"])]
+            finally:
+                answered.set()
+        for each in insisting:
+            each.result()
+        for helper in helpers:
+            attempt_call(helper, f"{agent}-after")
+        for call in running:
+            self.assertTrue(call.result()["isError"])
+            self.assertIn("access has ended", text_of(call.result()))
+        for door in doors if code == NOT_ENDED else []:
+            self.assertIn(f"mcp-{door.name} (asked to stop: call mcp/{door.name}/", said.stderr)
+
+        report = [json.loads(line) for line in cluster.lapse("operator", "sessions", "--ended-by", task, "--output", "json", code=code).stdout.splitlines()]
+        calls = [each for each in report if not each["description"].endswith("/echo")]
+        self.assertEqual(collections.Counter((each["description"].rpartition("/")[2], each["call_end"]) for each in calls),
+                         {("slow", verdict): CALLS // 2, ("stubborn", verdict): CALLS // 2})
+        for each in report:
+            self.assertTrue(0 <= each["after_ms"] <= (answered_at - asked_at) * 1000 + CLOCKS_DIFFER_MS, each)
+
+        # A server that has read a call may be slow to begin it. Then the revocation has named it, and was no success.
+        late = [each["tag"] for each in server.events("began") if each["at"] > answered_at]
+        self.assertLessEqual(set(late), {f"{agent}-more"})
+        self.assertLessEqual(len(late), sum(each["call_end"] == "CALL_ASKED" for each in report if each not in calls))
+
+        story = json.loads(cluster.lapse("auditor", "evidence", task, "--output", "json", code=code).stdout)
+        told = {each["id"]: each for each in story["sessions"]}
+        self.assertEqual([(told[each["id"]]["verdict"], told[each["id"]]["after_ms"]) for each in calls], [(words, each["after_ms"]) for each in calls])
+        self.assertEqual(len({told[each["id"]]["subject"] for each in calls}), n_helpers)
+        for user, command in ("operator", ("sessions", "--ended-by")), ("auditor", ("evidence",)):
+            text = cluster.lapse(user, *command, task, code=code).stdout
+            self.assertEqual(len(re.findall(rf"/(slow|stubborn) .* {words} +[\d.]+ m?s ", text)), CALLS, text[-3000:])
+        return alive
+
+    def test_G5_at_a_url_each_call_is_asked_to_stop_and_named_and_none_begins_afterwards(self):
+        self.revoke_under_load("url", gateways, server, HELPERS, NOT_ENDED, "CALL_ASKED", "asked to stop")
+        server.wait("cancelled", count=CALLS, tag="url")
+        server.wait("ended", count=CALLS // 2, tag="url", tool="slow")
+        self.assertEqual(server.events("ended", tag="url", tool="stubborn"), [], "so OK would have been a lie")
+
+    def test_G5_of_a_command_each_call_has_ended_and_none_begins_afterwards(self):
+        started = Server(cluster.dir, "started")
+        doors = [self.enterContext(Gateway(cluster, f"{kind}-command", started.command(kind))) for kind in ("new", "old")]
+        self.assertEqual(self.revoke_under_load("command", doors, started, rounds(2, HELPERS), 0, "CALL_KILLED", "ended"), [])
+
+
+if __name__ == "__main__":
+    unittest.main()
