@@ -263,7 +263,7 @@ static const char *begin_sessions(struct mcp_ask *ask)
                                                .stays = ask->agent.has_token || ask->grant.counts_uses,
                                                .unrecorded = ask->only_asks};
     struct lapse_guard_session_options twin = {
-        .query = call.query, .data = ask->data, .stays = true, .unrecorded = true};
+        .query = call.query, .description = description, .data = ask->data, .stays = true, .unrecorded = true};
     struct lapse_guard_decision decision;
     call.query.only_asks = ask->only_asks;
     twin.query.identifies = twin.query.only_asks = true;
