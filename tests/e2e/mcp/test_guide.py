@@ -37,7 +37,7 @@ class Guide(unittest.TestCase):
 
     def stop(self):
         os.killpg(self.shell.pid, signal.SIGKILL)
-        subprocess.run([ROOT / "scripts/dev-cluster", "stop", self.work], env=os.environ | {"LAPSE_BUILD": str(BUILD)})
+        subprocess.run([ROOT / "scripts/dev-cluster", "stop", self.work], env=os.environ | {"LAPSE_BUILD": str(BUILD)}, capture_output=True)
 
     def type(self, command, code=0):
         """What the terminal shows until the next prompt."""
