@@ -89,7 +89,7 @@ class Provenance(unittest.TestCase):
             (("revoke-matching", "--subject", DEV1, "--policy-version", "7"), 1, "without a policy"),
             (("revoke-matching", "--label", "team"), 1, "key=value"),
             (("revoke-matching", "--person", "user:*"), 1, "person"),
-            (("watch", "--label", "team=blue"), 1, "not by approver, ticket, policy, binding or label"),
+            (("watch", "--label", "team=blue"), 1, "not by approver, ticket, policy, binding, label or task"),
         ):
             done = self.cluster.lapse("operator", *args, code=code)
             self.assertIn(words, done.stderr)
