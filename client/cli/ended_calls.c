@@ -63,7 +63,21 @@ struct reading {
     struct cli *cli;
     const struct lapse_barrier *barrier;
     json_t *calls;
+    json_t *revoked; /* the ids of the grants that it has ended, as keys */
 };
+
+static lapse_result note_revoked(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    const struct reading *reading = arg;
+    const struct lapse_grant *grant = item;
+    const struct lapse_barrier *barrier = reading->barrier;
+    (void)now_ms, (void)error;
+    /* The barrier of one grant stands behind the ends that it is about, that of many before them. */
+    const uint64_t first = *barrier->grant_id != '\0' ? barrier->id + 1 - barrier->grants : barrier->id;
+    if (grant->ended_revision >= first && grant->ended_revision <= barrier->revision)
+        json_object_set_new(reading->revoked, grant->id, json_true());
+    return lapse_ok();
+}
 
 /* `grant` NULL: of all grants. */
 static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -95,7 +109,10 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
             json_t *event =
                 audit_event_json(slice_of(page.records[i].event.data, page.records[i].event.len), NULL, error);
             json_t *session = audit_member(event, "session");
-            if ((uint64_t)audit_number(session, "barrier") == barrier->id) {
+            /* A gateway that has missed the event names no barrier. */
+            if ((uint64_t)audit_number(session, "barrier") == barrier->id ||
+                (json_object_get(reading->revoked, audit_text(session, "grant_id")) != NULL &&
+                 *call_verdict(session) != '\0' && audit_number(session, "ended_ms") >= barrier->time_ms)) {
                 const int64_t after_ms = max_i64(0, audit_number(session, "ended_ms") - barrier->time_ms);
                 json_object_set_new(session, "after_ms", json_integer(after_ms));
                 json_array_append(reading->calls, session);
@@ -111,13 +128,16 @@ static lapse_result read_calls(void *arg, const void *item, int64_t now_ms, stru
 /* Who may not read all records gets those of sessions only grant by grant. */
 static lapse_result read_all_calls(struct reading *reading, struct lapse_error *error)
 {
-    static const enum lapse_grant_state states[] = {LAPSE_STATE_ACTIVE, LAPSE_STATE_REVOKED, LAPSE_STATE_EXPIRED,
+    static const enum lapse_grant_state states[] = {LAPSE_STATE_REVOKED, LAPSE_STATE_ACTIVE, LAPSE_STATE_EXPIRED,
                                                     LAPSE_STATE_COMPLETED, LAPSE_STATE_EXHAUSTED};
     struct cli *cli = reading->cli;
-    const struct lapse_list_args args = {
-        .filter = {.resource = "mcp/*", .states = states, .n_states = ARRAY_LEN(states)},
-        .page_size = LIMIT_PAGE,
-        .page_token = cli->page_token};
+    struct lapse_list_args args = {.filter = {.resource = "mcp/*", .states = states, .n_states = 1},
+                                   .page_size = LIMIT_PAGE,
+                                   .page_token = cli->page_token};
+    lapse_result result = cli_list_each(cli, &cli_grants, &args, note_revoked, reading, error);
+    if (!lapse_is_ok(result))
+        return result;
+    args.filter.n_states = ARRAY_LEN(states);
     if (record_source_check(cli->client, cli->timeout_ms, reading->barrier->id, error).code != LAPSE_PERMISSION_DENIED)
         return read_calls(reading, NULL, 0, error);
     return cli_list_each(cli, &cli_grants, &args, read_calls, reading, error);
@@ -133,7 +153,7 @@ static void print_table(FILE *out, const json_t *calls, const struct call_sum *s
     json_array_foreach(calls, i, call) output_table_texts(
         table, audit_text(call, "description"), audit_text(call, "grant_id"), audit_text(call, "point"),
         call_verdict(call), audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
-    output_table_print(table, out, "It has cut no call short.");
+    output_table_print(table, out, "No gateway has reported a call that it has cut short.");
     output_table_free(table);
     if (json_array_size(calls) > 0)
         fprintf(out, "%s.\n", call_sum_text(sum, text));
@@ -153,10 +173,11 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     size_t i, open;
     if (!lapse_is_ok(lapse_get_barrier(cli->client, which, cli->timeout_ms, &view, &error)))
         return always ? cli_fail(&error) : CLI_ERROR;
-    json_t *calls = json_array(), *call;
+    json_t *calls = json_array(), *revoked = json_object(), *call;
     const bool done = view.barrier.done, goes_on = view.barrier.not_ended + view.barrier.failed > 0;
     const bool read = lapse_is_ok(wait_until_told(cli, &view, &open, &error)) &&
-                      lapse_is_ok(read_all_calls(&(struct reading){cli, &view.barrier, calls}, &error));
+                      lapse_is_ok(read_all_calls(&(struct reading){cli, &view.barrier, calls, revoked}, &error));
+    json_decref(revoked);
     lapse_barrier_view_free(&view);
     json_array_foreach(calls, i, call)
     {

@@ -168,7 +168,9 @@ void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told)
 
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
 {
-    const struct session_end end = {.reason = "ENDED", .detail = "", .revision = missing_since, .grant_ended = true};
+    /* A new instance misses all from 1 on. For the calls of the former one the cluster names that one, as gone. */
+    const struct session_end end = {
+        .reason = "ENDED", .detail = "", .revision = missing_since, .grant_ended = true, .unseen = missing_since > 1};
     struct guard_cache *old = guard->cache;
     struct guard_use *use;
     guard_cache_share(guard->staging);

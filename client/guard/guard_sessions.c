@@ -139,11 +139,25 @@ static void report_overdue(struct guard_sessions *sessions, const struct lapse_g
     session_report_failure(sessions, session->revision, reason);
 }
 
+/* `grant` has ended: the session's own, or the one above that. */
+static void note_end(struct lapse_guard_session *session, struct grant_id grant, const struct session_end *end)
+{
+    if (!end->grant_ended)
+        return;
+    if (!session->grant_ended || grant_id_compare(session->above, grant) == 0)
+        session->above = end->above;
+    if (grant_id_compare(session_grant_of(session), grant) == 0 && !grant_id_is_zero(end->task))
+        session->task = end->task;
+    session->unseen |= end->unseen && (!session->grant_ended || !grant_id_is_zero(session->above));
+    session->grant_ended = true;
+}
+
 static void end_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
                         const struct session_end *end, struct grant_id grant, int64_t now_us)
 {
     atomic_store(&session->until_ms, 0);
-    session->grant_ended |= end->grant_ended;
+    if (grant_id_compare(grant, session->group->grant) == 0)
+        note_end(session, grant, end);
     if (!sessions->options.awaited)
         return;
     if (session->phase == SESSION_OPEN) {
@@ -195,7 +209,7 @@ static void keep_asked(struct guard_sessions *sessions, struct lapse_guard_sessi
         }
     }
     if (sessions->n_asked == LIMIT_GUARD_ASKED_CALLS) {
-        sessions->asked_until_ms = max_i64(sessions->asked_until_ms, session->end_ms);
+        sessions->asked_until_ms = max_i64(sessions->asked_until_ms, session->end_ms + SESSION_ASKED_KEPT_MS);
         free(session);
         return;
     }
@@ -205,33 +219,67 @@ static void keep_asked(struct guard_sessions *sessions, struct lapse_guard_sessi
     sessions->n_asked++;
 }
 
+/* `grant`: the one that has ended; zero if the end is not about one grant. */
 static void end_asked(struct guard_sessions *sessions,
                       bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
-                      const struct session_end *end, int64_t time_ms)
+                      struct grant_id grant, const struct session_end *end, int64_t time_ms)
 {
     /* No barrier waits for a grant that has expired. */
-    const bool is_awaited = end->revision != 0 && strcmp(end->reason, "EXPIRED") != 0;
+    const bool is_awaited = end->barrier != 0 || (end->revision != 0 && strcmp(end->reason, "EXPIRED") != 0);
     for (struct lapse_guard_session *next, *session = TAILQ_FIRST(&sessions->asked); session != NULL; session = next) {
         next = TAILQ_NEXT(session, in_ending);
-        if (!ends(arg, session))
-            continue;
-        if (is_awaited)
-            report_asked(sessions, end->revision, session->description);
-        if (end->grant_ended)
+        if (time_ms >= session->end_ms + SESSION_ASKED_KEPT_MS) {
             forget_asked(sessions, session);
+            continue;
+        }
+        const bool is_meant = ends(arg, session);
+        if (is_awaited && (is_meant || (session->unseen && end->barrier != 0)))
+            report_asked(sessions, end->revision, session->description);
+        if (is_meant && end->grant_ended) {
+            session->end_ms = min_i64(session->end_ms, time_ms);
+            note_end(session, grant, end);
+        }
     }
     if (is_awaited && time_ms < sessions->asked_until_ms)
         report_asked(sessions, end->revision, "more calls than this point can remember");
 }
 
-static bool is_under(void *grant, const struct lapse_guard_session *session)
+static bool is_under(void *arg, const struct lapse_guard_session *session)
 {
-    return grant_id_compare(session_grant_of(session), *(const struct grant_id *)grant) == 0;
+    const struct grant_id *grant = arg;
+    return grant_id_compare(session_grant_of(session), *grant) == 0 || grant_id_compare(session->above, *grant) == 0;
+}
+
+struct ended_task {
+    struct grant_id id;
+    int64_t time_ms;
+};
+
+/* Only the event of a grant's end names its task. After a deadline that event may be still to come. */
+static bool may_be_in(void *arg, const struct lapse_guard_session *session)
+{
+    const struct ended_task *task = arg;
+    return session->grant_ended ? grant_id_compare(session->task, task->id) == 0 : session->end_ms <= task->time_ms;
+}
+
+void guard_sessions_end_task(struct guard_sessions *sessions, struct grant_id task, uint64_t revision,
+                             const struct session_time *now)
+{
+    const struct session_end end = {.reason = "REVOKED", .detail = "", .revision = revision, .barrier = revision};
+    struct lapse_guard_session *session;
+    end_asked(sessions, may_be_in, &(struct ended_task){task, now->ms}, (struct grant_id){{0}}, &end, now->ms);
+    TAILQ_FOREACH(session, &sessions->ending, in_ending)
+    if (session->group->deadline_ms <= now->ms)
+        end_session(sessions, session, &(struct session_end){.revision = revision}, session->group->grant, now->us);
 }
 
 bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms)
 {
-    return sessions->n_asked > 0 || time_ms < sessions->asked_until_ms;
+    const struct lapse_guard_session *session;
+    TAILQ_FOREACH(session, &sessions->asked, in_ending)
+    if (time_ms < session->end_ms + SESSION_ASKED_KEPT_MS)
+        return true;
+    return time_ms < sessions->asked_until_ms;
 }
 
 /* ---- Moving */
@@ -279,7 +327,13 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
                               const struct session_time *now)
 {
     struct session_group *group = session_group_find(sessions, grant);
-    end_asked(sessions, is_under, &grant, end, now->ms);
+    struct lapse_guard_session *session;
+    end_asked(sessions, is_under, &grant, grant, end, now->ms);
+    if (sessions->options.calls) { /* those without a verdict yet may join them */
+        TAILQ_FOREACH(session, &sessions->ending, in_ending)
+        if (grant_id_compare(session->above, grant) == 0)
+            note_end(session, grant, end);
+    }
     if (group == NULL)
         return;
     /* The event of the grant's end has come: it decides about those that have moved away from it. */
@@ -296,7 +350,7 @@ void guard_sessions_end_those(struct guard_sessions *sessions,
                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
                               const struct session_end *end, const struct session_time *now)
 {
-    end_asked(sessions, ends, arg, end, now->ms);
+    end_asked(sessions, ends, arg, (struct grant_id){{0}}, end, now->ms);
     for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
         for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {
             struct lapse_guard_session *session;
@@ -416,7 +470,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
     else if (session->holds && asked)
         report_asked(sessions, session->revision, session->description);
     session->ended_grant = group->grant;
-    session->end_ms = group->deadline_ms;
+    session->end_ms = session->grant_ended && time_ms != 0 ? time_ms : group->deadline_ms;
     stop_waiting_for(sessions, session);
     if (session->phase == SESSION_OPEN)
         count_out(sessions, group);
@@ -427,7 +481,7 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
     sessions->n--;
     sessions->n_recorded -= !session->unrecorded;
     free(session->detail);
-    if (asked && !session->grant_ended)
+    if (asked)
         keep_asked(sessions, session);
     else
         free(session);

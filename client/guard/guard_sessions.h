@@ -10,7 +10,8 @@
  * session, and a snapshot without the event, too.
  *
  * A call that was only asked to stop may go on at its server. Its session is over for the application, but stays here
- * as ASKED, outside its group, until its grant ends: each revocation or lock that would have ended it gets a failure.
+ * as ASKED, outside its group, until SESSION_ASKED_KEPT_MS after its grant's end. Each lock that would have ended it gets
+ * a failure, and so does each revocation of its grant, of a grant above that, and of its task.
  *
  * Sessions of one grant form a group; groups stand in a heap by when there is something to do. An ENDING session holds
  * back `enforced` below the revision that ended its grant. All functions run under the guard's lock; none calls back to
@@ -25,6 +26,7 @@
 #include "proto/grant/grant.h"
 
 #define SESSION_ID_SIZE 16
+#define SESSION_ASKED_KEPT_MS (60 * 60 * 1000)
 
 enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_FAILED, SESSION_ASKED };
 
@@ -54,6 +56,10 @@ struct session_end {
     uint64_t barrier;   /* that the event names; 0: none */
     bool grant_ended;   /* the cluster has nothing more to say of the grant */
     bool moves;         /* the grant's time is over, nobody has taken it away: another may carry its sessions on */
+    /* With `grant_ended`. Zero: there is none. */
+    struct grant_id above; /* the nearest grant above that has not ended with it */
+    struct grant_id task;
+    bool unseen; /* events were missed, so neither is known */
 };
 
 /* A moment on both clocks. */
@@ -86,15 +92,16 @@ struct lapse_guard_session {
     SLIST_HEAD(, session_tie) ties;
     int64_t began_ms; /* cluster time at which it came under its grant; 0: it began there, and is not a call */
     int64_t warn_ms;  /* when to look whether a warning is due; INT64_MAX: not any more */
-    int64_t end_ms;   /* what it is warned of */
+    int64_t end_ms;   /* what it is warned of; ASKED: when its grant ends, or has ended */
     enum session_phase phase;
     struct grant_id ended_grant; /* whose end it is, from ENDING on */
     const char *reason;
-    char *detail;      /* NULL until it is ENDING */
-    int64_t ending_us; /* since when it is ENDING */
-    uint64_t revision; /* that ended its grant, or locked it; 0: none yet (its deadline, or stale) */
-    uint64_t barrier;  /* of that revision; 0: none is known */
-    bool grant_ended;
+    char *detail;             /* NULL until it is ENDING */
+    int64_t ending_us;        /* since when it is ENDING */
+    uint64_t revision;        /* that ended its grant, or locked it; 0: none yet (its deadline, or stale) */
+    uint64_t barrier;         /* of that revision; 0: none is known */
+    bool grant_ended, unseen; /* these four as in struct session_end */
+    struct grant_id above, task;
     unsigned calls; /* enum session_call: in `calls` */
     TAILQ_ENTRY(lapse_guard_session) in_calls;
     TAILQ_ENTRY(lapse_guard_session) in_ending; /* ENDING, oldest first; or ASKED */
@@ -158,7 +165,7 @@ struct guard_sessions {
     TAILQ_HEAD(, lapse_guard_session) holding; /* ENDING with a revision, which ascend */
     TAILQ_HEAD(, lapse_guard_session) asked;
     uint32_t n_asked;
-    int64_t asked_until_ms; /* the latest deadline of those for which `asked` had no room */
+    int64_t asked_until_ms; /* until when those count for which `asked` had no room */
     struct session_reports reports, reports_sent;
     struct session_failures failures, failures_sent;
     uint32_t n_reports;
@@ -186,6 +193,9 @@ void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_s
 /* The cluster says that a grant has ended: those under it, and those that were. */
 void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id grant, const struct session_end *end,
                               const struct session_time *now);
+/* A task is revoked at this revision: about the calls whose grants have ended before. */
+void guard_sessions_end_task(struct guard_sessions *sessions, struct grant_id task, uint64_t revision,
+                             const struct session_time *now);
 /* Those that `ends` is true of. */
 void guard_sessions_end_those(struct guard_sessions *sessions,
                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
@@ -197,7 +207,7 @@ void guard_sessions_end_due(struct guard_sessions *sessions, const struct sessio
 /* The cluster time at which the next of those comes; INT64_MAX: none. */
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions);
 
-/* Whether a call may go on under a grant that has not ended by this cluster time. */
+/* Whether a call that may go on is still remembered at this cluster time. */
 bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms);
 
 /* Those that did not end in time become FAILED. Returns when to look again; INT64_MAX: never. */

@@ -65,7 +65,7 @@ static void take_registered(struct lapse_guard *guard, uint64_t epoch, const str
 struct ending {
     struct lapse_guard *guard;
     const struct lapse_grant *grant; /* that ended, perhaps with others below it */
-    struct grant_id id;
+    struct grant_id id, parent, task;
     uint64_t revision, barrier;
     struct session_time now;
 };
@@ -81,6 +81,8 @@ static void on_ended(void *arg, struct grant_id id)
                                     .revision = ending->revision,
                                     .barrier = ending->barrier,
                                     .grant_ended = true,
+                                    .above = ending->parent,
+                                    .task = ending->task,
                                     .moves = expired || (itself && state == LAPSE_STATE_COMPLETED)};
     guard_sessions_end_grant(&ending->guard->sessions, id, &end, &ending->now);
     guard_uses_ended(ending->guard, id, itself && ending->grant->state == LAPSE_STATE_EXHAUSTED);
@@ -100,16 +102,35 @@ static void take_grant_event(struct lapse_guard *guard, const struct lapse_event
     const struct lapse_grant *grant = &event->grant;
     struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
     bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &ending.id));
+    if (*grant->parent != '\0')
+        taken = taken && lapse_is_ok(grant_id_parse(slice_str(grant->parent), &ending.parent));
+    if (*grant->task_id != '\0')
+        taken = taken && lapse_is_ok(grant_id_parse(slice_str(grant->task_id), &ending.task));
     pthread_mutex_lock(&guard->lock);
     ending.now = guard_session_time(guard);
     taken = taken && guard_cache_put(guard->cache, grant, on_ended, &ending);
     if (taken && grant->state != LAPSE_STATE_ACTIVE)
         on_ended(&ending, ending.id);
+    /* Whatever revokes a task's first grant stops the task. */
+    if (taken && guard->settings.calls && grant->state == LAPSE_STATE_REVOKED &&
+        grant_id_compare(ending.id, ending.task) == 0)
+        guard_sessions_end_task(&guard->sessions, ending.task, event->revision, &ending.now);
     pthread_mutex_unlock(&guard->lock);
     if (!taken)
         refuse_event(guard, "an event with a grant that can't be");
     else if (guard->callbacks.on_grant != NULL)
         guard->callbacks.on_grant(guard->arg, grant);
+}
+
+static void take_task_end(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    struct grant_id task;
+    if (!lapse_is_ok(grant_id_parse(slice_str(event->sweep.task_id), &task)))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    const struct session_time now = guard_session_time(guard);
+    guard_sessions_end_task(&guard->sessions, task, event->revision, &now);
+    pthread_mutex_unlock(&guard->lock);
 }
 
 static void take_lock_event(struct lapse_guard *guard, const struct lapse_event *event)
@@ -159,6 +180,8 @@ static void take_event(struct lapse_guard *guard, const struct guard_message *me
         take_lock_event(guard, event);
     else if (event->type == LAPSE_EVENT_SESSION_ENDING)
         take_session_ending(guard, &event->session);
+    else if (event->type == LAPSE_EVENT_SWEEP_BEGAN)
+        take_task_end(guard, event);
     else if (*event->grant.id != '\0')
         take_grant_event(guard, event);
 }

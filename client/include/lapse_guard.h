@@ -255,7 +255,8 @@ struct lapse_guard_session_end {
      * off. NULL: nothing. */
     const char *record;
     /* The rest is for a guard with `calls`. With LAPSE_CALL_ASKED a revocation that waits for the call names this point,
-     * and so does each later one of its grant, and each lock: the guard remembers the call until its grant ends. */
+     * and so does each later one of its grant, of a grant above that or of its task, and each lock: the guard remembers
+     * the call until an hour after its grant's end. */
     enum lapse_call_verdict call_end;
     const char *advisory; /* why this caller can get past the point; cut off at 128 bytes. NULL: no way is known */
     /* Another session of the same call, under another grant. It ends in the same step, with the same verdict. */

@@ -1,5 +1,7 @@
 #include "client/mcp/server_keeper.h"
 
+#include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -43,6 +45,18 @@ static void was_killed(void *arg)
     job->page->all_dead = program_end_all(0);
 }
 
+/* For when both keepers are killed at once. Only they hold this pipe: the end that is closed first makes the kernel
+ * signal the owner of the other one, which is the process group that COMMAND will be in. */
+static bool kill_group_at_exit(void)
+{
+    int ends[2];
+    bool armed = pipe2(ends, O_CLOEXEC) == 0;
+    for (size_t i = 0; i < 2 && armed; i++)
+        armed = fcntl(ends[i], F_SETOWN, -getpid()) == 0 && fcntl(ends[i], F_SETSIG, SIGKILL) == 0 &&
+                fcntl(ends[i], F_SETFL, O_ASYNC) == 0;
+    return armed;
+}
+
 int server_keeper_main(char *const *command)
 {
     const struct job job = {command,
@@ -57,6 +71,10 @@ int server_keeper_main(char *const *command)
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (getppid() != job.page->gateway)
         return EXIT_FAILURE;
+    if (!kill_group_at_exit()) {
+        perror("lapse: can't tie the server to its keeper");
+        return EXIT_FAILURE;
+    }
     job.page->all_dead = false;
     return keeper_run(&(struct keeper_job){keep, was_killed, sizeof job}, &job);
 }

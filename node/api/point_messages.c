@@ -95,6 +95,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         struct subscription *subscription = &stream->subscription;
         subscription->asked->scan.scope = scope;
         subscription->asked->scan.filter.states = 1u << GRANT_ACTIVE;
+        stream->calls = registration->calls;
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;
         (void)snprintf(stream->id, sizeof stream->id, "%s", registration->id);

@@ -33,6 +33,7 @@ struct point_stream {
     struct random_id instance;
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms;
+    bool calls;                       /* its sessions are calls */
     struct point_write *registration; /* until it is begun */
     struct core_point *core;          /* from its registration to the stream's end */
     bool admitted;                    /* at `admitted_revision` */

@@ -64,7 +64,9 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
 {
     struct point_stream *stream = stream_of(subscription);
     bool is_mine = memcmp(&event->instance, &stream->instance, sizeof event->instance) == 0;
-    bool concerns = event->locks || (event->type == STORE_EVENT_SESSION_ENDING && is_mine) ||
+    /* A call may go on although its task has no live grant at this point any more. */
+    bool concerns = event->locks || (event->ends_task && stream->calls) ||
+                    (event->type == STORE_EVENT_SESSION_ENDING && is_mine) ||
                     (is_about_use(event) && scope_overlaps(subscription->asked->scan.scope, event->resource));
     bool wanted = !stream->left && concerns;
     if (event->type == STORE_EVENT_POINT_ENDED)

@@ -49,6 +49,8 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
                                                : (struct random_id){{0}};
     entry->counts_uses = grant->max_uses > 0;
     entry->gives_role = power_role_of(grant->resource) != 0;
+    entry->ends_task = event->type == STORE_EVENT_SWEEP_BEGAN && event->bulk_revocation != NULL &&
+                       !grant_id_is_zero(event->bulk_revocation->filter.task_id);
     struct lock lock;
     entry->locks = event->object != NULL && event->object->kind == OBJECT_LOCK &&
                    (!lapse_is_ok(lock_decode(event->object->value, &lock, NULL)) || lock.kind != LOCK_POINT);

@@ -26,6 +26,7 @@ struct ring_event {
     struct random_id instance; /* of events about a point or a session; zero otherwise */
     bool counts_uses;          /* the grant has max_uses */
     bool locks;                /* about a lock on a subject or resource */
+    bool ends_task;            /* the revocation of all grants of a task begins */
     bool gives_role;           /* the grant's resource is that of a role (proto/policy/power.h) */
     struct chain_head head;    /* of the audit chain after this event */
     struct slice subject, resource, requester, responsible; /* lie in `text` */

@@ -21,8 +21,13 @@ def setUpModule():
     global cluster, agents
     stack = contextlib.ExitStack()
     unittest.addModuleCleanup(stack.close)
-    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES))
+    cluster = stack.enter_context(Cluster(nodes=1, settings=LONG_LEASES | {"limits-ring-events": 200}))
     agents = stack.enter_context(Agents())
+
+
+def kill(pid, how):
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, how)
 
 
 def parent_of(pid):
@@ -132,6 +137,21 @@ class Command(unittest.TestCase):
                 gateway.send_signal(how)
                 revoke(self.grant, 0)
                 self.assertEqual(self.alive(), [])
+
+    def test_G5_the_servers_process_group_dies_with_the_gateway_and_both_keepers(self):
+        self.prepare("three")
+        gateway, _ = self.start()
+        self.addCleanup(lambda: [kill(pid, signal.SIGKILL) for pid in self.alive()])  # one has left the group
+        self.say("tools/call", name="stubborn", arguments={})
+        server = self.server.wait("began")[0]["pid"]
+        keeper = parent_of(parent_of(server))
+        three = gateway.pid, parent_of(keeper), keeper
+        held = os.open(f"/proc/{server}/fd/0", os.O_WRONLY)  # or this server would end with its input
+        self.addCleanup(os.close, held)
+        for how in signal.SIGSTOP, signal.SIGKILL:
+            for pid in reversed(three):
+                kill(pid, how)
+        eventually("the server is dead", lambda: not is_alive(server))
 
     def test_G5_a_request_that_is_half_written_is_never_completed(self):
         self.prepare("half")
@@ -251,6 +271,56 @@ class Url(unittest.TestCase):
         self.assertIn("asked to stop", cluster.lapse("dev1", "sessions", "end", session, "--reason", "enough", code=7).stderr)
         self.assertIn("asked to stop", revoke(grant, 7).stderr)
         self.assertEqual(self.server.events("ended", tag="before"), [])
+
+    def test_G5_a_call_whose_grant_has_ended_is_named_by_the_revocation_of_its_task_and_of_its_ancestors(self):
+        def request(resource, *flags, duration="10m"):
+            return cluster.said("dev2", "request", "--resource", resource, "--action", "call", "--duration", duration, "--justification", "tidy up",
+                                "--output", "id", *flags).strip()
+
+        def call_and_complete(grant, tag):
+            token = cluster.said("dev2", "token", grant).strip()
+            gateway.catch_up(grant, "dev2")
+            raw = Raw(gateway, token).initialize()
+            self.addCleanup(raw.begin(raw.message("tools/call", name="stubborn", arguments={"tag": tag})).close)
+            self.addCleanup(self.server.release, tag)
+            self.server.wait("began", tag=tag)
+            cluster.lapse("dev2", "complete", grant)
+            checks_of(grant)
+
+        rule = "{name: %s, requesters: ['user:dev2'], resources: [%s], approval: {automatic: true}, %s}"
+        rules = [rule % ("family", "mcp/later/*", "delegation: {depth: 2, to: ['*']}"), rule % ("begin", "mcp/elsewhere/*", "budget: {time: 1h}")]
+        (cluster.dir / "later.yaml").write_text(f"policy: later\nrules: [{', '.join(rules)}]\n")
+        cluster.lapse("operator", "policy", "apply", cluster.dir / "later.yaml")
+        self.addCleanup(cluster.lapse, "operator", "policy", "remove", "later", "--last")
+        with Gateway(cluster, "later", self.server.url("old")) as gateway:
+            top, unrelated = request("mcp/later/*"), request("mcp/later/echo")
+            middle = request("mcp/later/*", "--parent", top, duration="9m")
+            call_and_complete(request("mcp/later/stubborn", "--parent", middle, duration="8m"), "family")
+            cluster.lapse("dev2", "complete", middle)
+            cluster.lapse("operator", "revoke", unrelated)
+            self.assertIn("asked to stop", cluster.lapse("operator", "revoke", top, code=7).stderr)
+
+            task = request("mcp/elsewhere/*")  # this gateway never hears of that grant
+            call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")
+            cluster.lapse("operator", "revoke", task, "--until", "committed")  # killed gateways of other cases are in its scope
+            receipt = eventually("the gateway has answered", lambda: re.search(
+                r"mcp-later +(ENFORCED|RECEIVED +\S.*asked to stop)", cluster.lapse("operator", "barrier", task, code=None).stdout))
+            self.assertIn("asked to stop", receipt[1])
+
+    def test_a_call_is_listed_although_its_gateway_has_missed_the_event_of_the_revocation(self):
+        grant, _ = self.begin("unheard")
+        self.gateway.process.send_signal(signal.SIGSTOP)
+        try:
+            cluster.nodes[0].kill()
+            cluster.nodes[0].start()
+            cluster.wait_ready()
+            cluster.lapse("dev1", "revoke", grant, "--until", "committed")
+            for _ in range(80):  # three events each, over a ring of 200
+                cluster.request_active(resource="noise/x")
+        finally:
+            self.gateway.process.send_signal(signal.SIGCONT)
+        eventually("the barrier is done", lambda: cluster.lapse("dev1", "sessions", "--ended-by", grant, code=None).returncode == 7)
+        self.assertEqual([call["call_end"] for call in ended_by(grant, 7)], ["CALL_ASKED"])
 
     def test_whether_the_server_needs_its_secret_is_tried_and_not_believed(self):
         for kind, advisory in ("locked", False), ("plain", True):

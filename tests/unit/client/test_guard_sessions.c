@@ -286,7 +286,7 @@ Test(guard_sessions, G5_a_revocation_does_not_return_before_the_last_call_has_it
     end(&f);
 }
 
-Test(guard_sessions, G5_a_call_that_its_agent_has_cancelled_is_named_until_its_grant_ends)
+Test(guard_sessions, G5_a_call_that_its_agent_has_cancelled_is_named_also_after_its_grant_has_ended)
 {
     struct fixture f;
     begin_gateway(&f);
@@ -294,7 +294,7 @@ Test(guard_sessions, G5_a_call_that_its_agent_has_cancelled_is_named_until_its_g
     const struct {
         const char *locked; /* NULL: the grant is revoked */
         uint32_t n_failures;
-    } steps[] = {{"db/prod/other", 0}, {"db/prod/orders", 1}, {NULL, 2}, {"db/prod/*", 2}};
+    } steps[] = {{"db/prod/other", 0}, {"db/prod/orders", 1}, {NULL, 2}, {"db/prod/*", 3}};
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
         uint64_t revision = steps[i].locked != NULL
                                 ? fake_edge_lock(f.edge, LOCK_RESOURCE, steps[i].locked)
