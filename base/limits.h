@@ -163,6 +163,8 @@
 /* Calls that may go on at a server, one for each grant and resource. A guard looks through them when a grant ends. Past
  * it, every revocation names the point until the grants of the others are over. */
 #define LIMIT_GUARD_ASKED_CALLS 1024u
+/* So long after its grant's end, revocations still name such a call. */
+#define LIMIT_GUARD_ASKED_MS (60 * 60 * 1000)
 /* The size of a guard's cache, unless its application sets another bound: about 400 bytes each. */
 #define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
 /* Calls of lapse_guard_use that wait for the cluster at once in one process. */

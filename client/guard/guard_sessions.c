@@ -209,7 +209,7 @@ static void keep_asked(struct guard_sessions *sessions, struct lapse_guard_sessi
         }
     }
     if (sessions->n_asked == LIMIT_GUARD_ASKED_CALLS) {
-        sessions->asked_until_ms = max_i64(sessions->asked_until_ms, session->end_ms + SESSION_ASKED_KEPT_MS);
+        sessions->asked_until_ms = max_i64(sessions->asked_until_ms, session->end_ms + LIMIT_GUARD_ASKED_MS);
         free(session);
         return;
     }
@@ -228,7 +228,7 @@ static void end_asked(struct guard_sessions *sessions,
     const bool is_awaited = end->barrier != 0 || (end->revision != 0 && strcmp(end->reason, "EXPIRED") != 0);
     for (struct lapse_guard_session *next, *session = TAILQ_FIRST(&sessions->asked); session != NULL; session = next) {
         next = TAILQ_NEXT(session, in_ending);
-        if (time_ms >= session->end_ms + SESSION_ASKED_KEPT_MS) {
+        if (time_ms >= session->end_ms + LIMIT_GUARD_ASKED_MS) {
             forget_asked(sessions, session);
             continue;
         }
@@ -277,7 +277,7 @@ bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t tim
 {
     const struct lapse_guard_session *session;
     TAILQ_FOREACH(session, &sessions->asked, in_ending)
-    if (time_ms < session->end_ms + SESSION_ASKED_KEPT_MS)
+    if (time_ms < session->end_ms + LIMIT_GUARD_ASKED_MS)
         return true;
     return time_ms < sessions->asked_until_ms;
 }

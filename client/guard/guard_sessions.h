@@ -10,7 +10,7 @@
  * session, and a snapshot without the event, too.
  *
  * A call that was only asked to stop may go on at its server. Its session is over for the application, but stays here
- * as ASKED, outside its group, until SESSION_ASKED_KEPT_MS after its grant's end. Each lock that would have ended it gets
+ * as ASKED, outside its group, until LIMIT_GUARD_ASKED_MS after its grant's end. Each lock that would have ended it gets
  * a failure, and so does each revocation of its grant, of a grant above that, and of its task.
  *
  * Sessions of one grant form a group; groups stand in a heap by when there is something to do. An ENDING session holds
@@ -26,7 +26,6 @@
 #include "proto/grant/grant.h"
 
 #define SESSION_ID_SIZE 16
-#define SESSION_ASKED_KEPT_MS (60 * 60 * 1000)
 
 enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_FAILED, SESSION_ASKED };
 
