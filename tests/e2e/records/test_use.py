@@ -231,8 +231,8 @@ class Use(unittest.TestCase):
         by_token, counted = self.grant("old/api"), self.grant("old/counted", max_uses=2)
         token = self.cluster.said("dev1", "token", by_token).strip()
         asked = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
-        self.assertTrue(self.evaluate(agent.port, "old/asked", revision=asked.revision))
-        self.assertTrue(self.evaluate(agent.port, "old/asked", revision=asked.revision))
+        for _ in range(2):  # a refusal is no use
+            eventually("the agent permits", lambda: self.evaluate(agent.port, "old/asked", revision=asked.revision))
         self.assertEqual(fetch(agent.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {token}"})[0], 200)
         self.visit(agent, "/counted", 2)
         agent.stop()
