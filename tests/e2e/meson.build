@@ -12,18 +12,10 @@ test('scim', python, args: [files('scim/test_scim.py')], suite: 'e2e', timeout: 
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 test('scim beside another server', find_program('../../scripts/check-scim'), suite: 'once', timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('mcp gateway', python, args: [files('mcp/test_gateway.py')], suite: 'e2e', timeout: 1800,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('mcp access', python, args: [files('mcp/test_access.py')], suite: 'e2e', timeout: 1800,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('mcp calls', python, args: [files('mcp/test_calls.py')], suite: 'e2e', timeout: 1800,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('mcp tasks', python, args: [files('mcp/test_tasks.py')], suite: 'e2e', timeout: 1800,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('mcp helpers', python, args: [files('mcp/test_helpers.py')], suite: 'e2e', timeout: 1800,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('mcp guide', python, args: [files('mcp/test_guide.py')], suite: 'once', timeout: 1800,
-  env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
+foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'guide']
+  test('mcp ' + name, python, args: [files('mcp/test_@0@.py'.format(name))], suite: name == 'guide' ? 'once' : 'e2e', timeout: 1800,
+    env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
+endforeach
 subdir('grpc_echo')
 # An enforcement point whose every permit is on record.
 guard_probe = executable('guard-probe', 'guard_probe.c', dependencies: [client_dep, jansson_dep, threads_dep])

@@ -92,9 +92,12 @@ class Sessions(unittest.TestCase):
         refused = cli(self.cluster, "dev2", "sessions", "end", session)
         self.assertEqual(refused.returncode, 2, refused.stderr)
         self.second.ask("hold")
-        late = cli(self.cluster, "operator", "sessions", "end", session, "--timeout", "3s")
-        self.assertEqual(late.returncode, 4, late.stderr)
-        self.assertRegex(late.stderr, "PENDING: edge-2|no answer within")  # which comes first: see test_barrier.py
+
+        def answer():
+            late = cli(self.cluster, "operator", "sessions", "end", session, "--timeout", "3s")
+            self.assertEqual(late.returncode, 4, late.stderr)
+            return "no answer within" not in late.stderr and late.stderr
+        self.assertIn("PENDING: edge-2", eventually("the node answers before the command's own deadline", answer))
         self.assertIn(session, self.lapse("operator", "sessions"))
 
     def test_of_a_point_that_dies_it_is_told_whether_the_session_may_go_on(self):

@@ -232,7 +232,7 @@ class Use(unittest.TestCase):
         token = self.cluster.said("dev1", "token", by_token).strip()
         asked = self.cluster.request_active(subject="user:dev1", resource="old/asked", actions=["read"])
         for _ in range(2):  # a refusal is no use
-            eventually("the agent permits", lambda: self.evaluate(agent.port, "old/asked", revision=asked.revision))
+            eventually("the agent permits", lambda: self.evaluate(agent.port, "old/asked"))
         self.assertEqual(fetch(agent.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {token}"})[0], 200)
         self.visit(agent, "/counted", 2)
         agent.stop()
@@ -266,8 +266,8 @@ class Use(unittest.TestCase):
         eventually("the child's end lies before the period", is_long_ago, pause_s=0.5)
         self.assertEqual(self.verdicts("family/", "--since", "1s"), [("NEVER_USED", planted)])
 
-    def evaluate(self, port, resource, **context):
-        question = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "page", "id": resource}, "action": {"name": "read"}, "context": context}
+    def evaluate(self, port, resource):
+        question = {"subject": {"type": "user", "id": "dev1"}, "resource": {"type": "page", "id": resource}, "action": {"name": "read"}}
         return json.loads(fetch(port, "/access/v1/evaluation", {"Content-Type": "application/json"}, "POST", json.dumps(question))[2])["decision"]
 
     def test_a_node_records_the_checks_of_doors_and_not_those_of_people_who_ask(self):
