@@ -355,6 +355,7 @@ struct lapse_policy_rule {
     struct lapse_task_budget budget; /* a request outside any task begins one with this */
     bool in_task;                    /* only for requests within a task */
     const char *purpose;
+    bool approve_together; /* the console offers to approve several of its requests at once */
 };
 
 struct lapse_policy {

@@ -28,6 +28,7 @@ static const struct yaml_key step_keys[] = {
 static const struct yaml_key approval_keys[] = {
     {"automatic", NULL, YAML_FLAG, RULE(automatic)},
     {"self", "self_approval", YAML_FLAG, RULE(self_approval)},
+    {"together", "approve_together", YAML_FLAG, RULE(approve_together)},
     {"steps", NULL, YAML_STEPS, RULE(steps), .keys = step_keys, .size = sizeof(struct policy_step), .n_offset = RULE(n_steps), .max = LIMIT_STEPS},
     END};
 #define TEXT_KEYS(name_) \

@@ -50,7 +50,7 @@ struct policy_rule {
     struct policy_patterns login_by;
     bool outlives_basis;
     struct task_budget budget;
-    bool in_task;
+    bool in_task, approve_together;
     struct slice purpose;
     struct policy_patterns responsible, claims;
     enum token_rule token;

@@ -248,6 +248,8 @@ static lapse_result check_approval(struct site *site, const struct policy_rule *
     lapse_result result = check_steps(site, rule);
     if (lapse_is_ok(result) && rule->automatic && rule->n_steps > 0)
         result = REFUSE(site, "automatic", -1, "contradicts the steps of approval; leave one of them out");
+    if (lapse_is_ok(result) && rule->automatic && rule->approve_together)
+        result = REFUSE(site, "approve_together", -1, "contradicts automatic, by which nobody approves; leave one out");
     if (lapse_is_ok(result) && rule->automatic && rule->self_approval)
         result = REFUSE(site, "self_approval", -1, "contradicts automatic, by which nobody approves; leave one out");
     if (lapse_is_ok(result))
@@ -318,6 +320,7 @@ static const char *beyond_deny(const struct policy_rule *rule)
         {rule->eligibility, "eligibility"},
         {rule->automatic, "automatic"},
         {rule->self_approval, "self_approval"},
+        {rule->approve_together, "approve_together"},
         {rule->n_steps > 0, "steps"},
         {rule->decide_within_ms != 0, "decide_within_ms"},
         {rule->justification.required || rule->justification.min_length > 0 || rule->justification.pattern.len > 0,

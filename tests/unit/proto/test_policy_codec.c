@@ -330,6 +330,8 @@ Test(policy_validate, the_patterns_of_a_step_are_kept_with_each_grant_and_are_sh
 Test(policy_validate, contradictions_are_refused)
 {
     EXPECT_RULE((rule->automatic = true, rule->n_steps = 1), "automatic", -1, "contradicts the steps");
+    EXPECT_RULE((rule->automatic = true, rule->approve_together = true), "approve_together", -1,
+                "contradicts automatic");
     EXPECT_RULE((rule->automatic = true, rule->self_approval = true), "self_approval", -1, "contradicts automatic");
     EXPECT_RULE(rule->review_within_ms = 1000, "review_within_ms", -1, "only break-glass is reviewed");
     EXPECT_RULE(rule->reviewers = PATTERNS(S("user:a")), "reviewers", -1, "only break-glass is reviewed");
