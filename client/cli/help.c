@@ -4,6 +4,7 @@
 #include <string.h>
 
 #define WIDTH 100
+#define NAME_WIDTH 21
 
 /* Wraps words at WIDTH. The first line begins at column `at`, the others are indented by `indent`. */
 static void print_wrapped(FILE *out, const char *text, int indent, int at)
@@ -67,15 +68,42 @@ static void print_summary(FILE *out, const struct cli_command *command)
     fprintf(out, "  %-28s  %s\n", command->name, command->summary);
 }
 
-void cli_print_overview(FILE *out)
+/* Prints the commands from `each` on whose names differ only in the last word, as one entry: "scim  add, list, rotate".
+ * Returns the last of them. */
+static const struct cli_command *const *print_family(FILE *out, const struct cli_command *const *each)
 {
-    fprintf(out, "lapse: just-in-time grants that end when they should\n\nUsage: lapse COMMAND [FLAGS] "
-                 "[ARGUMENTS]\n\nCommands:\n");
-    for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
-        print_summary(out, command);
-    print_flags(out, "Flags for all commands", cli_global_flags);
-    print_exits(out);
-    fprintf(out, "\n\"lapse help COMMAND\" says more, with examples. The manual: man lapse.\n");
+    const char *name = (*each)->name, *last = strrchr(name, ' ');
+    const size_t len = last == NULL ? 0 : (size_t)(last - name) + 1;
+    char words[512] = "", title[64];
+    int n = 0;
+    for (; len > 0 && each[n] != NULL && strncmp(each[n]->name, name, len) == 0; n++)
+        snprintf(words + strlen(words), sizeof words - strlen(words), "%s%s", n == 0 ? "" : ", ", each[n]->name + len);
+    if (n > 1)
+        snprintf(title, sizeof title, "%.*s...", (int)len, name);
+    fprintf(out, "  %-*s", NAME_WIDTH, n > 1 ? title : name);
+    print_wrapped(out, n > 1 ? words : (*each)->summary, NAME_WIDTH + 2, NAME_WIDTH + 2);
+    return n > 1 ? each + n - 1 : each;
+}
+
+void cli_print_overview(FILE *out, bool all)
+{
+    const struct cli_section *section = cli_sections;
+    fprintf(out, "lapse: just-in-time grants that end when they should\n\nUsage: lapse COMMAND [FLAGS] [ARGUMENTS]\n");
+    for (const struct cli_command *const *each = cli_commands; *each != NULL; each++) {
+        if (*each == section->first)
+            fprintf(out, "\n%s:\n", section++->title);
+        if (all)
+            print_summary(out, *each);
+        else
+            each = print_family(out, each);
+    }
+    if (all) {
+        print_flags(out, "Flags for all commands", cli_global_flags);
+        print_exits(out);
+    }
+    fprintf(out,
+            "\n\"lapse help COMMAND\" says more, with examples; \"lapse help --all\" has a line for each command.\n"
+            "The manual: man lapse.\n");
 }
 
 bool cli_print_group(FILE *out, const char *const *words, int n)
@@ -100,6 +128,10 @@ void cli_print_command(FILE *out, const struct cli_command *command)
         fputc('\n', out);
         print_wrapped(out, command->details, 0, 0);
     }
+    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
+        if (alias->command == command)
+            fprintf(out, "\nThe older \"lapse %s\" still works%s%s.\n", alias->name,
+                    alias->flag == NULL ? "" : ": it means --", alias->flag == NULL ? "" : alias->flag);
     print_flags(out, "Flags", command->flags);
     if (command->remote) {
         print_flags(out, "Flags for all commands", cli_global_flags);

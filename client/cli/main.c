@@ -50,7 +50,7 @@ int main(int argc, char **argv)
     if (!lapse_is_ok(result))
         return cli_usage_error(&cli, "%s", error.message);
     if (cli.command == NULL && cli.n_operands == 0)
-        cli_print_overview(stdout);
+        cli_print_overview(stdout, false);
     else if (cli.command == NULL)
         (void)cli_print_group(stdout, cli.operands, cli.n_operands);
     else if (cli.help)

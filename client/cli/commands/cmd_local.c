@@ -17,7 +17,7 @@ static int cmd_help(struct cli *cli)
     } else if (cli_given(cli, "examples")) {
         cli_print_examples(cli->out);
     } else if (cli->n_operands == 0) {
-        cli_print_overview(cli->out);
+        cli_print_overview(cli->out, cli_given(cli, "all"));
     } else {
         const struct cli_command *command = cli_find(cli->operands, cli->n_operands, &used);
         if (command != NULL && used == cli->n_operands)
@@ -201,6 +201,7 @@ const struct cli_command command_completion = {
     "completion", "SHELL", 1, 1, "print a completion script for bash, zsh or fish", NULL, NULL, completion_examples, cmd_completion, false};
 
 static const struct cli_flag help_flags[] = {
+    {.name = "all", .kind = CLI_SWITCH, .help = "a line for each command, the flags for all commands, and the exit codes"},
     {.name = "man", .kind = CLI_SWITCH, .help = "print the manual page, in mdoc format"},
     {.name = "examples", .kind = CLI_SWITCH, .help = "print all examples, one per line: who runs it, the state of $GRANT, the exit code, the command, separated by tabs"},
     END};
