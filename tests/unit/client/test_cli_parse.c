@@ -447,7 +447,7 @@ Test(cli, bash_completes_commands_flags_and_values)
     static const struct {
         const char *line, *offers;
     } cases[] = {{"lapse re", "request revoke revoke-matching report review\n"},
-                 {"lapse cluster ''", "status domains roles register-certificate set-time transfer add-node "
+                 {"lapse cluster ''", "roles domains status register-certificate set-time transfer add-node "
                                       "set-address remove-node open backup upgrade\n"},
                  {"lapse cluster roles s", "set\n"},
                  {"lapse --output json clu", "cluster\n"},
