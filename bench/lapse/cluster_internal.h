@@ -13,7 +13,7 @@
 #define CLUSTER_ULID_SIZE 27
 
 /* For people: ends everything that a run has made in a running cluster. */
-#define END_COMMAND "lapse revoke-matching --label " CLUSTER_LABEL "=%s --reason \"the benchmark is over\""
+#define END_COMMAND "lapse revoke --label " CLUSTER_LABEL "=%s --reason \"the benchmark is over\""
 
 typedef char cluster_id[CLUSTER_ULID_SIZE];
 

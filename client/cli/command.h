@@ -22,7 +22,7 @@
      .help = "its private key, PEM"}, \
     {.name = "ca", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_AUTHORITIES", .setting = PROFILE_AUTHORITIES, .required = true, \
      .help = "certificates of the authorities to trust, PEM"}
-/* Select grants: list, watch and revoke-matching. */
+/* Select grants: list, watch and revoke. */
 #define FILTER_FLAGS \
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only grants of this subject"}, \
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource, or everything below it when it ends in /*"}, \
@@ -74,21 +74,16 @@ extern const struct cli_command command_connect;
 extern const struct cli_command command_extend;
 extern const struct cli_command command_approve;
 extern const struct cli_command command_deny;
-extern const struct cli_command command_cancel;
-extern const struct cli_command command_complete;
+extern const struct cli_command command_drop;
 extern const struct cli_command command_use;
 extern const struct cli_command command_revoke;
-extern const struct cli_command command_revoke_matching;
-extern const struct cli_command command_lock_subject;
-extern const struct cli_command command_lock_resource;
-extern const struct cli_command command_lock_point;
+extern const struct cli_command command_lock;
 extern const struct cli_command command_unlock;
 extern const struct cli_command command_locks;
 extern const struct cli_command command_task_list;
 extern const struct cli_command command_task_show;
 extern const struct cli_command command_lifecycle_show;
 extern const struct cli_command command_lifecycle_set;
-extern const struct cli_command command_lifecycle_holds;
 extern const struct cli_command command_lifecycle_confirm;
 extern const struct cli_command command_lifecycle_dismiss;
 extern const struct cli_command command_offboard;
@@ -114,7 +109,6 @@ extern const struct cli_command command_break_glass_close;
 extern const struct cli_command command_review;
 extern const struct cli_command command_watch;
 extern const struct cli_command command_audit_query;
-extern const struct cli_command command_audit_tail;
 extern const struct cli_command command_audit_head;
 extern const struct cli_command command_audit_keys;
 extern const struct cli_command command_audit_export;
@@ -146,7 +140,6 @@ extern const struct cli_command command_scim_rotate;
 extern const struct cli_command command_scim_remove;
 extern const struct cli_command command_scim_check;
 extern const struct cli_command command_scim_leavers;
-extern const struct cli_command command_scim_receipts;
 extern const struct cli_command command_scim_enable;
 extern const struct cli_command command_login;
 extern const struct cli_command command_logout;
@@ -164,7 +157,6 @@ extern const struct cli_command command_cluster_domains_remove;
 extern const struct cli_command command_cluster_roles_list;
 extern const struct cli_command command_cluster_roles_set;
 extern const struct cli_command command_cluster_roles_certify;
-extern const struct cli_command command_cluster_roles_terms;
 extern const struct cli_command command_cluster_register_certificate;
 extern const struct cli_command command_cluster_set_time;
 extern const struct cli_command command_cluster_transfer;
@@ -188,5 +180,8 @@ extern const struct cli_command command_pki_recovery_key;
 extern const struct cli_command command_completion;
 extern const struct cli_command command_help;
 extern const struct cli_command command_version;
+
+/* Runs `lapse cluster roles list --terms`. Returns an exit code. */
+int cmd_role_terms(struct cli *cli);
 
 #endif

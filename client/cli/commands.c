@@ -2,7 +2,8 @@
 #include "base/limits.h"
 #include "client/cli/command.h"
 
-/* An empty line stands where a section of cli_sections begins. The first has ten commands, and no more. */
+/* An empty line stands where a section of cli_sections begins. The first has ten commands, and no more.
+ * A test runs the examples in this order, and some use the files of earlier ones. */
 /* clang-format off */
 const struct cli_command *const cli_commands[] = {
     &command_login,
@@ -17,23 +18,19 @@ const struct cli_command *const cli_commands[] = {
     &command_console,
 
     &command_extend,
-    &command_cancel,
-    &command_complete,
+    &command_drop,
     &command_get,
     &command_token,
     &command_use,
     &command_check,
-    &command_whoami,
-    &command_logout,
     &command_profile_add,
     &command_profile_use,
     &command_profile_list,
     &command_profile_remove,
+    &command_whoami,
+    &command_logout,
 
-    &command_revoke_matching,
-    &command_lock_subject,
-    &command_lock_resource,
-    &command_lock_point,
+    &command_lock,
     &command_unlock,
     &command_locks,
     &command_offboard,
@@ -59,7 +56,6 @@ const struct cli_command *const cli_commands[] = {
     &command_cluster_roles_list,
     &command_cluster_roles_set,
     &command_cluster_roles_certify,
-    &command_cluster_roles_terms,
     &command_cluster_domains_list,
     &command_cluster_domains_add,
     &command_cluster_domains_remove,
@@ -78,20 +74,13 @@ const struct cli_command *const cli_commands[] = {
     &command_scim_remove,
     &command_scim_check,
     &command_scim_leavers,
-    &command_scim_receipts,
     &command_scim_enable,
     &command_lifecycle_show,
     &command_lifecycle_set,
-    &command_lifecycle_holds,
     &command_lifecycle_confirm,
     &command_lifecycle_dismiss,
 
-    &command_evidence,
-    &command_report,
-    &command_review,
-    &command_watch,
     &command_audit_query,
-    &command_audit_tail,
     &command_audit_head,
     &command_audit_keys,
     &command_audit_export,
@@ -99,6 +88,10 @@ const struct cli_command *const cli_commands[] = {
     &command_audit_verify,
     &command_audit_undo,
     &command_audit_who,
+    &command_evidence,
+    &command_report,
+    &command_review,
+    &command_watch,
     &command_campaign_start,
     &command_campaign_list,
     &command_campaign_show,
@@ -138,15 +131,22 @@ const struct cli_command *const cli_commands[] = {
 const struct cli_section cli_sections[] = {
     {"Every day", &command_login},
     {"If you ask for access", &command_extend},
-    {"If access must end now", &command_revoke_matching},
+    {"If access must end now", &command_lock},
     {"If you decide who may ask for what", &command_policy_example},
-    {"If you review or audit", &command_evidence},
+    {"If you review or audit", &command_audit_query},
     {"If you guard a resource", &command_agent},
     {"If you run the cluster", &command_cluster_status},
     {"About this program", &command_completion},
     {NULL, NULL}};
 
 const struct cli_alias cli_aliases[] = {
+    {"revoke-matching", &command_revoke},
+    {"cancel", &command_drop},
+    {"complete", &command_drop},
+    {"scim receipts", &command_barrier},
+    {"audit tail", &command_audit_query, "follow"},
+    {"cluster roles terms", &command_cluster_roles_list, "terms"},
+    {"lifecycle holds", &command_lifecycle_show, "holds"},
     END};
 
 const struct cli_exit_text cli_exit_texts[] = {

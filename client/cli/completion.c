@@ -6,6 +6,22 @@
 
 #include <string.h>
 
+#define GROUP_SIZE 64
+
+/* Writes all but the last word of a command's name: "cluster roles". True if no command before it has these words, and
+ * they are not a command themselves. */
+static bool begins_group(const struct cli_command *const *each, char group[GROUP_SIZE])
+{
+    const char *name = (*each)->name, *last = strrchr(name, ' ');
+    const size_t len = last == NULL ? 0 : (size_t)(last - name);
+    snprintf(group, GROUP_SIZE, "%.*s", (int)len, name);
+    for (const struct cli_command *const *other = cli_commands; *other != NULL; other++)
+        if (strcmp((*other)->name, group) == 0 || (other < each && strncmp((*other)->name, name, len + 1) == 0 &&
+                                                   strchr((*other)->name + len + 1, ' ') == NULL))
+            return false;
+    return len > 0;
+}
+
 static void print_flag_names(FILE *out, const struct cli_flag *flags)
 {
     for (; flags != NULL && flags->name != NULL; flags++)
@@ -16,17 +32,16 @@ static void print_flag_names(FILE *out, const struct cli_flag *flags)
  * ... */
 static void print_next_words(FILE *out, const char *prefix)
 {
-    size_t len = strlen(prefix);
-    char last[64] = "";
-    for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++) {
-        if (strncmp(command->name, prefix, len) != 0 || (len > 0 && command->name[len] != ' '))
+    const size_t len = strlen(prefix), at = len + (len > 0);
+    for (const struct cli_command *const *each = cli_commands, *const *first; *each != NULL; each++) {
+        const char *name = (*each)->name;
+        if (strncmp(name, prefix, len) != 0 || (len > 0 && name[len] != ' '))
             continue;
-        const char *word = command->name + len + (len > 0);
-        int n = (int)strcspn(word, " ");
-        if ((int)strlen(last) == n && strncmp(last, word, (size_t)n) == 0)
-            continue;
-        fprintf(out, " %.*s", n, word);
-        snprintf(last, sizeof last, "%.*s", n, word);
+        const size_t end = at + strcspn(name + at, " ");
+        for (first = cli_commands; strncmp((*first)->name, name, end) != 0 || (*first)->name[end] > ' ';)
+            first++;
+        if (first == each)
+            fprintf(out, " %.*s", (int)(end - at), name + at);
     }
 }
 
@@ -85,7 +100,12 @@ static void print_bash_words(FILE *out)
 
 static void print_bash_case(FILE *out, const struct cli_command *command)
 {
-    fprintf(out, "    \"%s\"|\"%s \"*) offer=\"", command->name, command->name);
+    fputs("    ", out);
+    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
+        if (alias->command == command)
+            fprintf(out, "\"%s\"|\"%s \"*|", alias->name, alias->name);
+    fprintf(out, "\"%s\"|\"%s \"*) offer=\"", command->name, command->name);
+    print_next_words(out, command->name);
     if (strcmp(command->name, "completion") == 0)
         fputs("bash zsh fish", out);
     else if (strcmp(command->name, "cluster roles set") == 0)
@@ -123,12 +143,16 @@ static void print_bash(FILE *out)
     fputs("    esac\n", out);
     fputs("    local offer=\"\"\n    case \"$words\" in\n", out);
     print_bash_group(out, "");
-    print_bash_group(out, "cluster");
-    print_bash_group(out, "cluster roles");
-    print_bash_group(out, "pki");
-    print_bash_group(out, "profile");
-    for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
-        print_bash_case(out, command);
+    fputs("    lock) offer=\"subject resource point\" ;;\n", out);
+    char group[GROUP_SIZE];
+    for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
+        if (begins_group(each, group))
+            print_bash_group(out, group);
+    /* The first case that matches counts: "sessions end" must stand before "sessions". */
+    for (int has_group = 1; has_group >= 0; has_group--)
+        for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
+            if ((strchr(command->name, ' ') != NULL) == has_group)
+                print_bash_case(out, command);
     fputs("    esac\n    COMPREPLY=($(compgen -W \"$offer\" -- \"$cur\"))\n}\ncomplete -F _lapse lapse\n", out);
 }
 
@@ -158,19 +182,22 @@ static void print_fish_flag(FILE *out, const char *condition, const struct cli_f
     fputc('\n', out);
 }
 
-static void print_fish_command(FILE *out, const struct cli_command *command)
+/* Offers the last word of `name` behind the words before it. */
+static void print_fish_word(FILE *out, const char *name, const char *description)
 {
-    char condition[256], parent[64];
-    const char *last = strrchr(command->name, ' ');
-    snprintf(parent, sizeof parent, "%.*s", last == NULL ? 0 : (int)(last - command->name), command->name);
-    last = last == NULL ? command->name : last + 1;
-    if (*parent == '\0')
-        fprintf(out, "complete -c lapse -n __fish_use_subcommand -a %s -d ", last);
+    const char *last = strrchr(name, ' ');
+    if (last == NULL)
+        fprintf(out, "complete -c lapse -n __fish_use_subcommand -a %s -d ", name);
     else
-        fprintf(out, "complete -c lapse -n '__lapse_words %s' -a %s -d ", parent, last);
-    print_fish_text(out, command->summary);
+        fprintf(out, "complete -c lapse -n '__lapse_words %.*s' -a %s -d ", (int)(last - name), name, last + 1);
+    print_fish_text(out, description);
     fputc('\n', out);
-    snprintf(condition, sizeof condition, " -n '__lapse_words %s'", command->name);
+}
+
+static void print_fish_flags(FILE *out, const char *name, const struct cli_command *command)
+{
+    char condition[256];
+    snprintf(condition, sizeof condition, " -n '__lapse_words %s'", name);
     for (const struct cli_flag *flag = command->flags; flag != NULL && flag->name != NULL; flag++)
         print_fish_flag(out, condition, flag);
 }
@@ -184,16 +211,20 @@ static void print_fish(FILE *out)
           "    string match -q -- \"$argv*\" (string join ' ' -- (string match -v -- '-*' $words))\n"
           "end\n"
           "complete -c lapse -f\n"
-          "complete -c lapse -n __fish_use_subcommand -a 'cluster' -d 'the cluster itself'\n"
-          "complete -c lapse -n __fish_use_subcommand -a 'pki' -d 'certificates'\n"
-          "complete -c lapse -n __fish_use_subcommand -a 'profile' -d 'clusters by name'\n"
-          "complete -c lapse -n '__lapse_words cluster' -a roles -d 'who may do what'\n"
+          "complete -c lapse -n '__lapse_words lock' -a 'subject resource point'\n"
           "complete -c lapse -n '__lapse_words completion' -a 'bash zsh fish'\n",
           out);
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL; flag++)
         print_fish_flag(out, "", flag);
-    for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
-        print_fish_command(out, command);
+    for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++) {
+        char group[GROUP_SIZE];
+        if (begins_group(each, group))
+            print_fish_word(out, group, "a group of commands");
+        print_fish_word(out, command->name, command->summary);
+        print_fish_flags(out, command->name, command);
+    }
+    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
+        print_fish_flags(out, alias->name, alias->command);
 }
 
 bool cli_print_completion(FILE *out, const char *shell)

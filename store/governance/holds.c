@@ -139,7 +139,7 @@ void holds_update(struct apply *apply, enum hold_kind kind, struct slice name, s
 lapse_result holds_validate(const struct command *command, struct lapse_error *error)
 {
     if (command->name.len == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse lifecycle holds` has it");
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; `lapse lifecycle show` has it");
     return printable_validate(command->name, LIMIT_HOLD_NAME, "name", error);
 }
 
@@ -151,7 +151,7 @@ lapse_result holds_apply(struct apply *apply)
     bool confirms = command->type == COMMAND_CONFIRM_HOLD;
     if (!holds_find(store, command->name, &hold))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no hold %.*s: it may be resolved; look at `lapse lifecycle holds`", SHOWN(command->name));
+                          "no hold %.*s: it may be resolved; look at `lapse lifecycle show`", SHOWN(command->name));
     if (confirms && command->count > 0 && hold.people > command->count)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "this hold lists %u people, not %u; look at them again (lapse lifecycle show)", hold.people,

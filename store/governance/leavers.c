@@ -417,7 +417,7 @@ lapse_result leavers_have_room(struct apply *apply, const struct scim_sender *se
                   LIMIT_LEAVERS / 2;
     return fits ? lapse_ok()
                 : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                             "too many accounts are disabled or held: an operator looks at `lapse lifecycle holds`, "
+                             "too many accounts are disabled or held: an operator looks at `lapse lifecycle show`, "
                              "and forgets those who left long ago (lapse scim enable)");
 }
 

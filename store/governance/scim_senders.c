@@ -117,7 +117,7 @@ lapse_result scim_senders_apply(struct apply *apply)
                           SHOWN(asked.name));
     if (removes && leavers_are_held(apply->store, asked.name))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "leavers of %.*s are held: confirm or dismiss that first (lapse lifecycle holds). To shut "
+                          "leavers of %.*s are held: confirm or dismiss that first (lapse lifecycle show). To shut "
                           "the sender out now, rotate its token with --now",
                           SHOWN(asked.name));
     if (!removes)

@@ -219,7 +219,7 @@ class BenchTest(unittest.TestCase):
                 said = process.communicate()[1]
                 if sent == signal.SIGKILL:
                     self.assertNotEqual(len(self.live(cluster)), 0)
-                    command = re.search("lapse (revoke-matching --label .*)", said)[1]
+                    command = re.search("lapse (revoke --label .*)", said)[1]
                     cluster.said("operator", *shlex.split(command))
                 self.assertEqual(len(self.live(cluster)), 0, sent)
 

@@ -145,7 +145,7 @@ class DocumentsTest(unittest.TestCase):
         def ends(resource, more, subject="user:dev1"):
             reader.grant("dev1", resource, more)
             self.permitted(point, subject, resource)
-            reader.does("lapse revoke-matching")
+            reader.does("lapse revoke")
             self.denied(point, subject, resource)
         ends("db/ticket", "--ticket INC-1")
         ends("db/approver", "")
@@ -206,7 +206,7 @@ class DocumentsTest(unittest.TestCase):
         reader.shell("operator", f"lapse revoke {grant} --reason 'found it'")
         for _ in range(3):
             self.assertIn(grant, reader.does("lapse audit query", "auditor"))
-        tail = reader.begins("lapse audit tail", "auditor")
+        tail = reader.begins("lapse audit query --follow", "auditor")
 
         def tells():
             return reader.grant("dev1", "db/staging/orders") in tail()
@@ -369,13 +369,13 @@ class DocumentsTest(unittest.TestCase):
         reader.does("lapse approve", "oncall")
         self.assertRegex(reader.does("lapse whoami", "dev1"), "roles .*operator")
         reader.shell("dev1", "lapse locks")
-        reader.does("lapse complete", "dev1")
+        reader.does("lapse drop", "dev1")
         reader.shell("dev1", "lapse locks", code=2)
         reader.does("lapse cluster roles set")
-        self.assertRegex(reader.does("lapse cluster roles terms"), r"user:lead1 +approver +user:oncall .*in (89|90)d")
+        self.assertRegex(reader.does("lapse cluster roles list --terms"), r"user:lead1 +approver +user:oncall .*in (89|90)d")
         reader.does("lapse cluster roles certify")
         reader.does("lapse campaign start")
-        self.assertRegex(reader.shell("auditor", "lapse cluster roles terms"), "user:lead1 .* campaign roles-2027 waits")
+        self.assertRegex(reader.shell("auditor", "lapse cluster roles list --terms"), "user:lead1 .* campaign roles-2027 waits")
         reader.is_through()
 
     def test_every_document_with_commands_has_a_story(self):

@@ -100,7 +100,7 @@ class Incidents(unittest.TestCase):
         reader.does("lapse lock point")
         reader.does("lapse cluster roles set")
         eventually("it gets no promise any more", lambda: point.ask("GET", "/readyz")[0] != 200)
-        reader.does("lapse revoke-matching", code=None)
+        reader.does("lapse revoke", code=None)
         self.assertEqual(reader.shell("operator", "lapse list --state ACTIVE --output id").split(), [])
         reader.does("lapse pki revoke")
         reader.revoked("proxy1")

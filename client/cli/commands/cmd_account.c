@@ -208,7 +208,7 @@ EXAMPLES(account_remove_examples) = {
     {"the account is no longer theirs", "lapse account remove corp 00u1abcd --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_account_remove = {
     "account remove", "ISSUER ID", 2, 2, "remove a person's account at an issuer",
-    "Its logins end at once. Grants that needed its groups end just after, unless they are held (lapse lifecycle holds); the person keeps all other access, and their other accounts. Needs the role operator.",
+    "Its logins end at once. Grants that needed its groups end just after, unless they are held (lapse lifecycle show); the person keeps all other access, and their other accounts. Needs the role operator.",
     remove_flags, account_remove_examples, cmd_account_remove, true};
 
 static const struct cli_flag move_flags[] = {

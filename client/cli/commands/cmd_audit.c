@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "client/auditor/audit_archive.h"
@@ -156,22 +157,10 @@ static int query_all(struct cli *cli, struct lapse_audit_filter *filter, bool in
     return lapse_is_ok(result) ? CLI_OK : cli_fail_records(&error);
 }
 
-static int cmd_audit_query(struct cli *cli)
-{
-    struct audit_terms terms;
-    size_t limit = cli_given(cli, "limit") ? (size_t)cli_number(cli, "limit") : SIZE_MAX;
-    bool in_force = cli_given(cli, "resource") || cli_given(cli, "subject") || cli_given(cli, "grant");
-    int code = take_terms(cli, &terms);
-    if (code != CLI_OK)
-        return code;
-    return record_flags_given(cli) ? query_all(cli, &terms.filter, in_force, limit)
-                                   : query_cluster(cli, &terms.filter, in_force, limit);
-}
-
 struct tail {
     struct cli *cli;
     uint64_t next; /* revision */
-    int64_t left;  /* records left of --count; negative: no limit */
+    int64_t left;  /* records left of --limit; negative: no limit */
 };
 
 static void tail_record(void *arg, const struct lapse_audit_record *record)
@@ -209,25 +198,46 @@ static int tail_begin(struct cli *cli, uint64_t *next)
     return CLI_OK;
 }
 
-/* A call ends at its deadline, a tail doesn't: call again behind the last record. With --count the calls are short,
+/* A call ends at its deadline, a tail doesn't: call again behind the last record. With --limit the calls are short,
  * since a callback can't end them. */
-static int cmd_audit_tail(struct cli *cli)
+static int follow(struct cli *cli, const struct lapse_audit_filter *filter, int64_t limit)
 {
     static const struct lapse_audit_callbacks callbacks = {tail_record, tail_head};
-    struct tail tail = {.cli = cli, .left = cli_given(cli, "count") ? cli_number(cli, "count") : -1};
-    struct audit_terms terms;
+    struct tail tail = {.cli = cli, .left = limit};
     struct lapse_error error;
-    int code = take_terms(cli, &terms);
-    if (code == CLI_OK)
-        code = tail_begin(cli, &tail.next);
+    int code = tail_begin(cli, &tail.next);
     while (code == CLI_OK && tail.left != 0 && !ferror(cli->out)) {
-        struct lapse_audit_tail_args args = {.filter = terms.filter, .from_revision = tail.next};
+        struct lapse_audit_tail_args args = {.filter = *filter, .from_revision = tail.next};
         lapse_result result =
             lapse_audit_tail(cli->client, &args, tail.left > 0 ? 1000 : 3600000, &callbacks, &tail, &error);
         if (!lapse_is_ok(result) && result.code != LAPSE_DEADLINE_EXCEEDED)
             code = cli_fail(&error);
     }
     return code;
+}
+
+static int cmd_audit_query(struct cli *cli)
+{
+    static const char *const of_the_past[] = {"from", "to", "newest-first", "export", "archive", "keys", "stale"};
+    struct audit_terms terms;
+    const bool follows = cli_given(cli, "follow");
+    const char *counted = cli_given(cli, "limit") ? "limit" : "count";
+    const int64_t limit = cli_given(cli, counted) ? cli_number(cli, counted) : -1;
+    for (size_t i = 0; follows && i < ARRAY_LEN(of_the_past); i++)
+        if (cli_given(cli, of_the_past[i]))
+            return cli_usage_error(cli, "--follow prints the cluster's records in order: leave out --%s",
+                                   of_the_past[i]);
+    if (!follows && cli_given(cli, "from-revision"))
+        return cli_usage_error(cli, "--from-revision needs --follow; a time is given with --from");
+    int code = take_terms(cli, &terms);
+    if (code != CLI_OK)
+        return code;
+    if (follows)
+        return follow(cli, &terms.filter, limit);
+    const bool in_force = cli_given(cli, "resource") || cli_given(cli, "subject") || cli_given(cli, "grant");
+    const size_t most = limit < 0 ? SIZE_MAX : (size_t)limit;
+    return record_flags_given(cli) ? query_all(cli, &terms.filter, in_force, most)
+                                   : query_cluster(cli, &terms.filter, in_force, most);
 }
 
 /* ---- export */
@@ -492,22 +502,16 @@ static const struct cli_flag audit_query_flags[] = {
     {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "before this moment"},
     {.name = "newest-first", .kind = CLI_SWITCH, .help = "newest first"},
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after so many records; otherwise all"},
+    {.name = "count", .value = "N", .kind = CLI_NUMBER, .help = "the older name of --limit"},
+    {.name = "follow", .kind = CLI_SWITCH, .help = "print records as they are written, until interrupted; with --output json signed heads, too"},
+    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "with --follow: begin with this record; otherwise with the next new one"},
     EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};
 EXAMPLES(audit_query_examples) = {
     {"what was revoked or locked, the newest first", "lapse audit query --type REVOKED,LOCKED --newest-first --limit 20", OPERATOR, "REVOKED", 0},
-    {"everything about one grant, as JSON", "lapse audit query --grant $GRANT --output json", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {"everything about one grant, as JSON", "lapse audit query --grant $GRANT --output json", OPERATOR, "ACTIVE", 0},
+    {"follow from the first record on, and end after three", "lapse audit query --follow --from-revision 1 --limit 3", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_audit_query = {
-    "audit query", "", 0, 0, "print audit records", "All flags that are given must match. With --from and --resource, --subject or --grant, what was in force when the period began comes first, as its ACTIVATED. Auditors and operators see all records, others those of grants that they requested, are the subject of or are responsible for; with --grant also its sessions. Types of events: lapse-audit(5).", audit_query_flags, audit_query_examples, cmd_audit_query, true, "export", .reads = true};
-
-static const struct cli_flag audit_tail_flags[] = {
-    RECORD_FLAGS,
-    {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "begin with this record; otherwise with the next new one"},
-    {.name = "count", .value = "N", .kind = CLI_NUMBER, .help = "end after so many records"},
-    END};
-EXAMPLES(audit_tail_examples) = {
-    {"the first records, then end", "lapse audit tail --from-revision 1 --count 3", OPERATOR, NULL, 0}, NO_EXAMPLES};
-const struct cli_command command_audit_tail = {
-    "audit tail", "", 0, 0, "print audit records as they are written", "Runs until it is interrupted. With --output json it prints signed heads, too.", audit_tail_flags, audit_tail_examples, cmd_audit_tail, true};
+    "audit query", "", 0, 0, "print audit records, or follow them as they are written", "All flags that are given must match. With --from and --resource, --subject or --grant, what was in force when the period began comes first, as its ACTIVATED. Auditors and operators see all records, others those of grants that they requested, are the subject of or are responsible for; with --grant also its sessions. Types of events: lapse-audit(5).", audit_query_flags, audit_query_examples, cmd_audit_query, true, "export", .reads = true};
 
 EXAMPLES(audit_head_examples) = {
     {"keep proof that no record was lost", "lapse audit head >head.json", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};

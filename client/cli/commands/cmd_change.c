@@ -183,16 +183,26 @@ static int cmd_decide(struct cli *cli)
     return finish(cli, result, &done, &error);
 }
 
-/* Runs `lapse cancel` and `lapse complete`. */
-static int cmd_end(struct cli *cli)
+/* The older names each make one of the two calls, whatever the state. */
+static int cmd_drop(struct cli *cli)
 {
     const struct lapse_end_args args = {
         .request_id = cli_text(cli, "request-id"), .grant_id = cli->operands[0], .reason = cli_text(cli, "reason")};
     struct lapse_mutation done;
     struct lapse_error error;
-    lapse_result result = cli->command == &command_cancel
-                              ? lapse_cancel(cli->client, &args, cli->timeout_ms, &done, &error)
-                              : lapse_complete(cli->client, &args, cli->timeout_ms, &done, &error);
+    bool cancels = cli->alias != NULL && strcmp(cli->alias->name, "cancel") == 0;
+    if (cli->alias == NULL) {
+        struct lapse_grant_view view;
+        if (!lapse_is_ok(
+                lapse_get(cli->client, &(struct lapse_get_args){args.grant_id}, cli->timeout_ms, &view, &error)))
+            return cli_fail(&error);
+        const enum lapse_grant_state state = view.grant.state;
+        /* CANCELLED: a repetition with the same --request-id must be the same call. */
+        cancels = state == LAPSE_STATE_PENDING || state == LAPSE_STATE_APPROVED || state == LAPSE_STATE_CANCELLED;
+        lapse_grant_view_free(&view);
+    }
+    lapse_result result = cancels ? lapse_cancel(cli->client, &args, cli->timeout_ms, &done, &error)
+                                  : lapse_complete(cli->client, &args, cli->timeout_ms, &done, &error);
     return finish(cli, result, &done, &error);
 }
 
@@ -277,16 +287,14 @@ EXAMPLES(deny_examples) = {
 const struct cli_command command_deny = {
     "deny", GRANT_ID, 1, 1, "deny a pending grant", "Needs the role approver.", decision_flags, deny_examples, cmd_decide, true};
 
-EXAMPLES(cancel_examples) = {
-    {"not needed after all", "lapse cancel $GRANT --reason \"found another way\"", DEV, "PENDING", 0}, NO_EXAMPLES};
-static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
-const struct cli_command command_cancel = {
-    "cancel", GRANT_ID, 1, 1, "withdraw a request, or an approved grant before it begins", NULL, reason_flags, cancel_examples, cmd_end, true};
-
-EXAMPLES(complete_examples) = {
-    {"done before the deadline", "lapse complete $GRANT --reason \"index added\"", DEV, "ACTIVE", 0}, NO_EXAMPLES};
-const struct cli_command command_complete = {
-    "complete", GRANT_ID, 1, 1, "end your active grant: the task is done", "Grants that extend it, or that it extends, end too.", reason_flags, complete_examples, cmd_end, true};
+static const struct cli_flag drop_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
+EXAMPLES(drop_examples) = {
+    {"done before the deadline", "lapse drop $GRANT --reason \"index added\"", DEV, "ACTIVE", 0},
+    {"not needed after all", "lapse drop $GRANT --reason \"found another way\"", DEV, "PENDING", 0}, NO_EXAMPLES};
+const struct cli_command command_drop = {
+    "drop", GRANT_ID, 1, 1, "give back your grant, or withdraw your request",
+    "An active grant is then COMPLETED; grants that extend it, or that it extends, end too. A request, or an approved grant that has not begun, is CANCELLED. To end somebody else's access, and wait until it has ended everywhere, use `lapse revoke`.",
+    drop_flags, drop_examples, cmd_drop, true};
 
 static const struct cli_flag use_flags[] = {
     {.name = "count", .value = "N", .kind = CLI_NUMBER, .fallback = "1", .help = "how many uses"},

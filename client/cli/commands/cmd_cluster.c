@@ -279,6 +279,8 @@ static int cmd_roles_list(struct cli *cli)
 {
     struct lapse_role_list list;
     struct lapse_error error;
+    if (cli_given(cli, "terms"))
+        return cmd_role_terms(cli);
     if (!lapse_is_ok(lapse_list_roles(cli->client, NULL, cli->timeout_ms, &list, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON) {
@@ -611,10 +613,15 @@ const struct cli_command command_cluster_domains_remove = {
     "cluster domains remove", "DOMAIN", 1, 1, "make a domain foreign again",
     "From then on its people are different people, without the roles and grants of user:NAME. Needs the role operator.", request_id_flags, domains_remove_examples, cmd_set_domain, true};
 
+static const struct cli_flag roles_list_flags[] = {
+    {.name = "terms", .kind = CLI_SWITCH, .help = "only the standing approvers, operators and auditors, with owner and end"}, END};
 EXAMPLES(roles_list_examples) = {
-    {"everybody's roles", "lapse cluster roles list", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"everybody's roles", "lapse cluster roles list", OPERATOR, NULL, 0},
+    {"who has standing power, and until when", "lapse cluster roles list --terms", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_list = {
-    "cluster roles list", "", 0, 0, "list everybody's roles", NULL, NULL, roles_list_examples, cmd_roles_list, true, .reads = true};
+    "cluster roles list", "", 0, 0, "list everybody's roles",
+    "With --terms, ENDS is the binding's own end, or that of a campaign which waits for its certification. Who has a role for a few hours: lapse list --resource 'lapse/roles/*'. Needs the role operator or auditor.",
+    roles_list_flags, roles_list_examples, cmd_roles_list, true, .reads = true};
 
 #define ROLES "requester approver operator auditor enforcer prober"
 #define TERM_FLAGS \
@@ -634,7 +641,7 @@ EXAMPLES(roles_set_examples) = {
     {"the team is dissolved", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_set = {
     "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
-    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles terms). From feature level 4 on, who loses the role requester loses their grants just after this command, unless they are held (lapse lifecycle holds). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
+    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles list --terms). From feature level 4 on, who loses the role requester loses their grants just after this command, unless they are held (lapse lifecycle show). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
 
 static const struct cli_flag roles_certify_flags[] = {TERM_FLAGS, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_certify_examples) = {

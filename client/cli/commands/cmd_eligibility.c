@@ -102,7 +102,7 @@ static int cmd_campaign_start(struct cli *cli)
     (void)output_change(cli, cli->operands[0], "has begun", &change);
     if (takes_roles)
         fputs("Note: approvers, operators and auditors in its scope lose these roles unless they are certified: see "
-              "`lapse cluster roles terms`.\n",
+              "`lapse cluster roles list --terms`.\n",
               stderr);
     return check_scope(cli);
 }
@@ -205,7 +205,7 @@ EXAMPLES(eligibility_remove_examples) = {
     {"not needed any more", "lapse eligibility remove orders-dev1 --reason \"moved to another team\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_eligibility_remove = {
-    "eligibility remove", "NAME", 1, 1, "end somebody's eligibility", "Grants that were requested with it end just after this command, unless something else allows them or they are held (lapse lifecycle holds). Needs the role operator.", reason_flags, eligibility_remove_examples, cmd_end, true};
+    "eligibility remove", "NAME", 1, 1, "end somebody's eligibility", "Grants that were requested with it end just after this command, unless something else allows them or they are held (lapse lifecycle show). Needs the role operator.", reason_flags, eligibility_remove_examples, cmd_end, true};
 
 static const struct cli_flag campaign_start_flags[] = {
     {.name = "due", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "eligibility that is not certified by then ends"},

@@ -1,4 +1,4 @@
-/* Revocations and their enforcement: revoke, revoke-matching, barrier, points. */
+/* Revocations and their enforcement: revoke, barrier, points. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -36,11 +36,48 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
     output_table_free(table);
 }
 
+struct leaver_search {
+    const char *person;
+    uint64_t barrier;
+    bool found, ending;
+};
+
+static lapse_result look_for_leaver(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct leaver_search *search = arg;
+    const struct lapse_leaver *leaver = item;
+    (void)now_ms, (void)error;
+    if (strcmp(leaver->person, search->person) == 0 && leaver->barrier >= search->barrier)
+        *search = (struct leaver_search){search->person, leaver->barrier, true, leaver->ending};
+    return lapse_ok();
+}
+
+/* The newest revocation of a person whom an identity provider has disabled. */
+static lapse_result find_leaver(struct cli *cli, const char *person, struct lapse_get_barrier_args *barrier,
+                                struct lapse_error *error)
+{
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    struct leaver_search search = {person};
+    lapse_result result = cli_list_each(cli, &cli_leavers, &args, look_for_leaver, &search, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (!search.found)
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%.200s is not disabled; look at `lapse scim leavers`", person);
+    if (search.barrier == 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%.200s has no receipts yet: %s", person,
+                          search.ending ? "their revocation waits for its turn" : "`lapse scim leavers` says why");
+    *barrier = (struct lapse_get_barrier_args){.barrier = search.barrier};
+    return lapse_ok();
+}
+
 static int cmd_barrier(struct cli *cli)
 {
-    const struct lapse_get_barrier_args args = cli_barrier_named(cli->operands[0]);
+    struct lapse_get_barrier_args args = cli_barrier_named(cli->operands[0]);
     struct lapse_barrier_view view;
     struct lapse_error error;
+    const bool is_person = cli->alias != NULL || strchr(cli->operands[0], ':') != NULL;
+    if (is_person && !lapse_is_ok(find_leaver(cli, cli->operands[0], &args, &error)))
+        return cli_fail(&error);
     if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_JSON) {
@@ -59,7 +96,7 @@ static int cmd_barrier(struct cli *cli)
     return code;
 }
 
-/* ---- revoke and revoke-matching */
+/* ---- revoke */
 
 struct following {
     struct cli *cli;
@@ -135,6 +172,25 @@ static int follow(struct cli *cli, struct lapse_follow_args *args)
 
 static int cmd_revoke(struct cli *cli)
 {
+    static const char *const selects[] = {"subject", "resource", "requester", "approver", "ticket",      "policy",
+                                          "binding", "label",    "person",    "parent",   "responsible", "task-id"};
+    bool matches = false;
+    for (size_t i = 0; i < ARRAY_LEN(selects); i++)
+        matches = matches || cli_given(cli, selects[i]);
+    if (cli->n_operands == 0 && !matches)
+        return cli_usage_error(
+            cli, "say which grants: a GRANT-ID, or --subject, --resource, --requester, --approver, "
+                 "--ticket, --policy, --binding, --label, --person, --responsible, --task-id or --parent");
+    if (cli->n_operands > 0 && (matches || cli_given(cli, "state") || cli_given(cli, "policy-version")))
+        return cli_usage_error(cli, "give a GRANT-ID or flags that select grants, not both");
+    if (matches) {
+        struct cli_filter filter;
+        cli_filter_take(cli, &filter);
+        return follow(cli, &(struct lapse_follow_args){.revoke_matching = {.request_id = cli_text(cli, "request-id"),
+                                                                           .filter = filter.filter,
+                                                                           .reason = cli_text(cli, "reason"),
+                                                                           .wait = cli_wait(cli)}});
+    }
     const struct lapse_end_args args = {.request_id = cli_text(cli, "request-id"),
                                         .grant_id = cli->operands[0],
                                         .reason = cli_text(cli, "reason"),
@@ -154,26 +210,6 @@ static int cmd_revoke(struct cli *cli)
         output_barrier(cli->out, &done.barrier);
     lapse_mutation_free(&done);
     return CLI_OK;
-}
-
-static int cmd_revoke_matching(struct cli *cli)
-{
-    struct cli_filter filter;
-    cli_filter_take(cli, &filter);
-    struct lapse_follow_args args = {.revoke_matching = {.request_id = cli_text(cli, "request-id"),
-                                                         .filter = filter.filter,
-                                                         .reason = cli_text(cli, "reason"),
-                                                         .wait = cli_wait(cli)}};
-    const struct lapse_filter *f = &filter.filter;
-    const char *texts[] = {f->subject, f->resource, f->requester, f->approver, f->ticket, f->policy,
-                           f->parent,  f->binding,  f->label,     f->person,   f->task_id};
-    size_t given = 0;
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
-        given += texts[i] != NULL;
-    if (given == 0)
-        return cli_usage_error(cli, "say which grants: --subject, --resource, --requester, --approver, --ticket, "
-                                    "--policy, --binding, --label, --person, --task-id or --parent");
-    return follow(cli, &args);
 }
 
 /* ---- points */
@@ -207,37 +243,26 @@ static int cmd_points(struct cli *cli)
 /* --- what the commands take, and what help says ------------------------------------------------------------------- */
 
 /* clang-format off */
-#define WAIT_FLAGS(fallback_) \
-    {.name = "until", .value = "LEVEL", .kind = CLI_CHOICE, .choices = "committed received enforced", .fallback = (fallback_), \
-     .help = "what to wait for: the commit; until every enforcement point denies; until every session has ended, too"}, \
-    {.name = "progress", .kind = CLI_SWITCH, .help = "show which enforcement points have confirmed, and which have not yet"}
 static const struct cli_flag revoke_flags[] = {
-    REASON_FLAG,
-    WAIT_FLAGS("enforced"), REQUEST_ID_FLAG, END};
+    REASON_FLAG, UNTIL_FLAG,
+    {.name = "progress", .kind = CLI_SWITCH, .help = "show which enforcement points have confirmed, and which have not yet"},
+    REQUEST_ID_FLAG, FILTER_FLAGS, END};
 EXAMPLES(revoke_examples) = {
     {"at once and everywhere: returns when no enforcement point permits it any more", "lapse revoke $GRANT --reason \"laptop lost\"", OPERATOR, "ACTIVE", 0},
     {"the same, showing which points confirm", "lapse revoke $GRANT --reason \"laptop lost\" --progress", OPERATOR, "ACTIVE", 0},
-    {"only wait for the commit", "lapse revoke $GRANT --until committed", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
+    {"only wait for the commit", "lapse revoke $GRANT --until committed", OPERATOR, "ACTIVE", 0},
+    {"all grants of somebody who changes teams", "lapse revoke --person user:dev1 --reason \"moved to another team\"", OPERATOR, "ACTIVE", 0},
+    {"all grants below db/prod for one ticket", "lapse revoke --resource 'db/prod/*' --ticket INC-1 --reason \"incident closed\"", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_revoke = {
-    "revoke", GRANT_ID, 1, 1, "end an approved or active grant, or a whole task, everywhere",
-    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The first grant of a task has the task's id: then all grants of the agent and its helpers end, and nothing more is requested in the task. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point could not end a session. It is 7 when all access is denied, but connections that were already open may go on at the named points, which can't end them or went away before ending them. So it is with a call to an MCP server that was only asked to stop; `lapse sessions --ended-by` has the verdict of each call.",
+    "revoke", "[" GRANT_ID "]", 0, 1, "end a grant, a task, or all grants that match, everywhere",
+    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The first grant of a task has the task's id: then all grants of the agent and its helpers end, and nothing more is requested in the task. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nWithout GRANT-ID it ends, in one step, all live grants and requests that match every flag that is given; at least one beside --state is needed. Later grants are not affected. That needs the role operator, and the exit code is 6 when nothing matches.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point could not end a session. It is 7 when all access is denied, but connections that were already open may go on at the named points, which can't end them or went away before ending them. So it is with a call to an MCP server that was only asked to stop; `lapse sessions --ended-by` has the verdict of each call.",
     revoke_flags, revoke_examples, cmd_revoke, true};
 
-static const struct cli_flag revoke_matching_flags[] = {
-    FILTER_FLAGS,
-    REASON_FLAG,
-    WAIT_FLAGS("enforced"), REQUEST_ID_FLAG, END};
-EXAMPLES(revoke_matching_examples) = {
-    {"all grants of somebody who changes teams", "lapse revoke-matching --person user:dev1 --reason \"moved to another team\"", OPERATOR, "ACTIVE", 0},
-    {"all grants below db/prod for one ticket", "lapse revoke-matching --resource 'db/prod/*' --ticket INC-1 --reason \"incident closed\"", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
-const struct cli_command command_revoke_matching = {
-    "revoke-matching", "", 0, 0, "end all matching live grants in one step", "All flags that are given must match, and at least one beside --state is needed. Later grants are not affected. Needs the role operator. The exit codes are those of revoke, and 6 when nothing matches.",
-    revoke_matching_flags, revoke_matching_examples, cmd_revoke_matching, true};
-
 EXAMPLES(barrier_examples) = {
-    {"which enforcement point stopped honouring a grant, and when", "lapse barrier $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {"which enforcement point stopped honouring a grant, and when", "lapse barrier $GRANT", OPERATOR, "REVOKED", 0},
+    {"whether a leaver's sessions have ended; here nobody has left", "lapse barrier user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_barrier = {
-    "barrier", "GRANT-ID|REVISION", 1, 1, "show how far a revocation has reached, with every enforcement point's receipt", "Give a grant for its newest revocation, or the revision that revoke printed. The exit code is 0 when the revocation is enforced everywhere, 5 when it is still under way or failed somewhere, and 7 when all points deny but some connections may still be open.",
+    "barrier", "GRANT-ID|REVISION|PRINCIPAL", 1, 1, "show how far a revocation has reached, with every enforcement point's receipt", "Give a grant for its newest revocation, the revision that revoke printed, or a person whom an identity provider has disabled (for operators and auditors). The exit code is 0 when the revocation is enforced everywhere, 5 when it is still under way or failed somewhere, and 7 when all points deny but some connections may still be open.",
     NULL, barrier_examples, cmd_barrier, true, .reads = true};
 
 EXAMPLES(points_examples) = {

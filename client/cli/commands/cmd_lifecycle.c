@@ -1,4 +1,4 @@
-/* lapse lifecycle show, set, holds, confirm, dismiss: changes that would hit too many people wait for an operator. */
+/* lapse lifecycle show, set, confirm, dismiss: changes that would hit too many people wait for an operator. */
 #include <inttypes.h>
 
 #include "base/duration.h"
@@ -29,6 +29,23 @@ static int show_settings(struct cli *cli)
     return CLI_OK;
 }
 
+static void add_hold(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_hold *hold = item;
+    char people[16], since[96];
+    snprintf(people, sizeof people, "%" PRIu32, hold->people);
+    value_format_time(hold->opened_ms, now_ms, since, sizeof since);
+    output_table_texts(table, hold->name, hold->kind == LAPSE_HOLD_MOVERS ? "movers" : "leavers", people, since,
+                       hold->reason, NULL);
+}
+
+static int show_holds(struct cli *cli)
+{
+    static const char *const titles[] = {"HOLD", "KIND", "PEOPLE", "SINCE", "REASON"};
+    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    return cli_list_print(cli, &cli_holds, &args, &(struct cli_table){5, titles, add_hold, "Nothing is held."});
+}
+
 static void add_person(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_held_person *person = item;
@@ -44,8 +61,15 @@ static int cmd_show(struct cli *cli)
     char prefix[LIMIT_HOLD_NAME + 3];
     struct lapse_held_person_list first;
     struct lapse_error error;
-    if (cli->n_operands == 0)
-        return show_settings(cli);
+    if (cli_given(cli, "holds"))
+        return cli->n_operands == 0 ? show_holds(cli) : cli_usage_error(cli, "give HOLD or --holds, not both");
+    if (cli->n_operands == 0) {
+        int code = show_settings(cli);
+        if (code != CLI_OK || cli_output(cli) != CLI_TABLE)
+            return code;
+        fputc('\n', cli->out);
+        return show_holds(cli);
+    }
     snprintf(prefix, sizeof prefix, "%s ", cli->operands[0]);
     struct lapse_list_objects_args args = {.page_size = 1, .page_token = cli->page_token, .prefix = prefix};
     if (!lapse_is_ok(lapse_list_held(cli->client, &args, cli->timeout_ms, &first, &error)))
@@ -54,7 +78,7 @@ static int cmd_show(struct cli *cli)
     lapse_held_person_list_free(&first);
     lapse_result result =
         exists ? lapse_ok()
-               : lapse_fail(&error, LAPSE_NOT_FOUND, "no hold %s; look at `lapse lifecycle holds`", cli->operands[0]);
+               : lapse_fail(&error, LAPSE_NOT_FOUND, "no hold %s; look at `lapse lifecycle show`", cli->operands[0]);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     args.page_size = LIMIT_PAGE;
@@ -81,23 +105,6 @@ static int cmd_set(struct cli *cli)
     if (!lapse_is_ok(lapse_set_lifecycle(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
     return output_change(cli, "lifecycle", "is set", &done);
-}
-
-static void add_hold(struct output_table *table, const void *item, int64_t now_ms)
-{
-    const struct lapse_hold *hold = item;
-    char people[16], since[96];
-    snprintf(people, sizeof people, "%" PRIu32, hold->people);
-    value_format_time(hold->opened_ms, now_ms, since, sizeof since);
-    output_table_texts(table, hold->name, hold->kind == LAPSE_HOLD_MOVERS ? "movers" : "leavers", people, since,
-                       hold->reason, NULL);
-}
-
-static int cmd_holds(struct cli *cli)
-{
-    static const char *const titles[] = {"HOLD", "KIND", "PEOPLE", "SINCE", "REASON"};
-    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    return cli_list_print(cli, &cli_holds, &args, &(struct cli_table){5, titles, add_hold, "Nothing is held."});
 }
 
 static int cmd_confirm(struct cli *cli)
@@ -128,12 +135,15 @@ static int cmd_dismiss(struct cli *cli)
 /* --- what the commands take, and what help says ------------------------------------------------------------------- */
 
 /* clang-format off */
+static const struct cli_flag show_flags[] = {
+    {.name = "holds", .kind = CLI_SWITCH, .help = "only the holds; without it, JSON has only the settings"}, END};
 EXAMPLES(show_examples) = {
-    {"the settings", "lapse lifecycle show", OPERATOR, NULL, 0},
+    {"the settings, and what waits for an operator", "lapse lifecycle show", OPERATOR, NULL, 0},
+    {"the holds, for a program", "lapse lifecycle show --holds --output json", OPERATOR, NULL, 0},
     {"whom a hold would hit; here there is none", "lapse lifecycle show group:dba", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
 const struct cli_command command_lifecycle_show = {
-    "lifecycle show", "[HOLD]", 0, 1, "show the lifecycle settings, or who and what a hold would hit",
-    "HOLD is as `lapse lifecycle holds` shows it. Needs the role operator or auditor.", NULL, show_examples, cmd_show, true, .reads = true};
+    "lifecycle show", "[HOLD]", 0, 1, "show the settings and the changes that are held, or whom one of them would hit",
+    "A change that would hit too many people is held until an operator confirms it. A hold ends by itself when its cause is put right. Needs the role operator or auditor.", show_flags, show_examples, cmd_show, true, .reads = true};
 
 static const struct cli_flag set_flags[] = {
     {.name = "movers", .value = "PEOPLE", .kind = CLI_NUMBER, .help = "how many people's access one cause may end within an hour; at first 5"},
@@ -145,11 +155,6 @@ EXAMPLES(set_examples) = {
 const struct cli_command command_lifecycle_set = {
     "lifecycle set", "", 0, 0, "set how much the cluster ends by itself, before it waits for an operator",
     "What you leave out stays as it is. Holds that are open stay open. Needs the role operator.", set_flags, set_examples, cmd_set, true};
-
-EXAMPLES(holds_examples) = {{"what waits for an operator", "lapse lifecycle holds", OPERATOR, NULL, 0}, NO_EXAMPLES};
-const struct cli_command command_lifecycle_holds = {
-    "lifecycle holds", "", 0, 0, "list the changes that wait because they would hit too many people",
-    "A hold ends by itself when its cause is put right. Needs the role operator or auditor.", NULL, holds_examples, cmd_holds, true, .reads = true};
 
 static const struct cli_flag confirm_flags[] = {
     {.name = "people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "how many you have seen in it; refused if there are more by now"},

@@ -20,7 +20,7 @@ static int cmd_help(struct cli *cli)
         cli_print_overview(cli->out, cli_given(cli, "all"));
     } else {
         const struct cli_command *command = cli_find(cli->operands, cli->n_operands, &used);
-        if (command != NULL && used == cli->n_operands)
+        if (command != NULL && (used == cli->n_operands || command->operands_max > 0))
             cli_print_command(cli->out, command);
         else if (!cli_print_group(cli->out, cli->operands, cli->n_operands))
             return cli_usage_error(cli, "no such command; \"lapse help\" lists them");

@@ -11,12 +11,16 @@
 #include "client/lib/schema.h"
 #include "client/text/value.h"
 
-/* Runs `lapse lock subject`, `lock resource` and `lock point`. */
 static int cmd_lock(struct cli *cli)
 {
-    enum lapse_lock_kind kind = cli->command == &command_lock_subject    ? LAPSE_LOCK_SUBJECT
-                                : cli->command == &command_lock_resource ? LAPSE_LOCK_RESOURCE
-                                                                         : LAPSE_LOCK_POINT;
+    const char *what = cli->operands[0];
+    const enum lapse_lock_kind kind = strcmp(what, "subject") == 0    ? LAPSE_LOCK_SUBJECT
+                                      : strcmp(what, "resource") == 0 ? LAPSE_LOCK_RESOURCE
+                                                                      : LAPSE_LOCK_POINT;
+    if (kind == LAPSE_LOCK_POINT && strcmp(what, "point") != 0)
+        return cli_usage_error(cli, "\"%s\" is not one of: subject resource point", what);
+    if (kind == LAPSE_LOCK_POINT && cli_given(cli, "until"))
+        return cli_usage_error(cli, "a point that is locked confirms nothing: leave out --until");
     char target[CLI_TARGET_SIZE];
     struct lapse_lock_args args = {
         .request_id = cli_text(cli, "request-id"),
@@ -28,7 +32,7 @@ static int cmd_lock(struct cli *cli)
         .wait = kind == LAPSE_LOCK_POINT ? LAPSE_WAIT_COMMITTED : cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
-    int code = nobody_check(cli, kind, cli->operands[0], target);
+    int code = nobody_check(cli, kind, cli->operands[1], target);
     if (code != CLI_OK)
         return code;
     if (!lapse_is_ok(lapse_lock(cli->client, &args, cli->timeout_ms, &done, &error)))
@@ -71,32 +75,22 @@ static int cmd_locks(struct cli *cli)
 /* --- what the commands take, and what help says ------------------------------------------------------------------- */
 
 /* clang-format off */
-#define LOCK_FLAGS \
-    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why; shown to whoever is refused"}, \
-    {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "how long it lasts; otherwise until it is lifted"}, \
-    YES_FLAG
-static const struct cli_flag lock_flags[] = {LOCK_FLAGS, UNTIL_FLAG, REQUEST_ID_FLAG, END};
-EXAMPLES(lock_subject_examples) = {
+static const struct cli_flag lock_flags[] = {
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why; shown to whoever is refused"},
+    {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "how long it lasts; otherwise until it is lifted"},
+    YES_FLAG, UNTIL_FLAG, REQUEST_ID_FLAG, END};
+EXAMPLES(lock_examples) = {
     {"at once and everywhere, while you investigate", "lapse lock subject user:dev2 --reason \"laptop stolen\"", OPERATOR, NULL, 0},
-    {"for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --for 1h --until committed", OPERATOR, NULL, 0}, NO_EXAMPLES};
-const struct cli_command command_lock_subject = {
-    "lock subject", "PRINCIPAL", 1, 1, "deny a person or workload everything, at once, until you lift the lock",
-    "The lock holds for all its names: \"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same person. Grants stay, and work again when the lock is lifted or expires; to end them use offboard or revoke-matching --person. But the grants of workloads for which the person is responsible are revoked. Locking again replaces the lock. You can't lock yourself. Needs the role operator. The exit codes are those of revoke.",
-    lock_flags, lock_subject_examples, cmd_lock, true};
-
-EXAMPLES(lock_resource_examples) = {
-    {"deny everything below db/staging for now", "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --for 30m", OPERATOR, NULL, 0}, NO_EXAMPLES};
-const struct cli_command command_lock_resource = {
-    "lock resource", "RESOURCE", 1, 1, "deny everybody a resource, at once, until you lift the lock", "RESOURCE is a path, or a subtree that ends in /*. Needs the role operator. The exit codes are those of revoke.",
-    lock_flags, lock_resource_examples, cmd_lock, true};
-
-static const struct cli_flag lock_point_flags[] = {LOCK_FLAGS, REQUEST_ID_FLAG, END};
-EXAMPLES(lock_point_examples) = {
+    {"for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --for 1h --until committed", OPERATOR, NULL, 0},
+    {"deny everything below db/staging for now", "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --for 30m", OPERATOR, NULL, 0},
     {"an enforcement point whose key was stolen, even while it is offline", "lapse lock point edge-eu-9 --reason \"key lost\" --yes", OPERATOR, NULL, 0}, NO_EXAMPLES};
-const struct cli_command command_lock_point = {
-    "lock point", "POINT-ID", 1, 1, "shut out an enforcement point, until you lift the lock",
-    "Its instances get no new lease: each denies everything once its current lease has run out. No new instance with this id can register. After the lock is lifted, restart the program of each instance that was shut out. Needs the role operator.",
-    lock_point_flags, lock_point_examples, cmd_lock, true};
+const struct cli_command command_lock = {
+    "lock", "subject|resource|point NAME", 2, 2, "shut out a subject, a resource or a point, until you lift the lock",
+    "Locking again replaces the lock. Needs the role operator. The exit codes are those of revoke.\n\n"
+    "subject: denies a person or workload everything. The lock holds for all its names: \"user:dev1\" and \"spiffe://DOMAIN/user/dev1\" are the same person. Grants stay, and work again when the lock is lifted or expires; to end them use offboard or revoke --person. But the grants of workloads for which the person is responsible are revoked. You can't lock yourself.\n\n"
+    "resource: denies everybody a path, or a subtree that ends in /*.\n\n"
+    "point: the instances of this enforcement point get no new lease, and each denies everything once its current lease has run out. No new instance with this id can register. After the lock is lifted, restart the program of each instance that was shut out.",
+    lock_flags, lock_examples, cmd_lock, true};
 
 EXAMPLES(unlock_examples) = {
     {"the lost laptop was found", "lapse lock subject user:dev2 --reason \"laptop stolen\"; lapse unlock subject:user:dev2 --reason \"found again\"", OPERATOR, NULL, 0}, NO_EXAMPLES};

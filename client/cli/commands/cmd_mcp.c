@@ -78,7 +78,7 @@ EXAMPLES(mcp_examples) = {
      "lapse mcp --name files --listen http://127.0.0.1:7490 --check-config -- env node server.js", PROXY, NULL, 0},
     NO_EXAMPLES};
 const struct cli_command command_mcp = {
-    "mcp", "[FILE] [-- COMMAND...]", 0, 1, "run a gateway between agents and an MCP server that stops calls when access ends",
+    "mcp", "[FILE] [-- COMMAND...]", 0, 1, "run a gateway to an MCP server that stops agents' calls when access ends",
     "An enforcement point for the Model Context Protocol. Agents connect to the path /mcp, and show a client certificate or a grant's token (Authorization: Bearer). Each call of a tool needs a grant on mcp/NAME/TOOL. When access ends, running calls are cancelled and their results are dropped.\n\nWith COMMAND the gateway starts the server itself, once for each session, and kills all its processes when a running call loses its access. Without --listen it then serves one agent on its own standard input and output, who shows its token in LAPSE_TOKEN.\n\nSettings come from FILE, see lapse-mcp(5), and from flags, which go first. Runs until SIGTERM (lets calls finish) or SIGINT (stops them); SIGHUP reads the settings, the secret and the certificates again. Logs to standard error.",
     mcp_flags, mcp_examples, cmd_mcp, false, .program = true};
 /* clang-format on */

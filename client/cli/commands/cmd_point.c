@@ -125,7 +125,7 @@ static const struct cli_flag agent_flags[] = {
 EXAMPLES(agent_examples) = {
     {"settings to begin with", "lapse agent --example >agent.conf", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_agent = {
-    "agent", "", 0, 0, "run an agent that decides for proxies and programs on this machine, from memory",
+    "agent", "", 0, 0, "run an agent that decides for proxies and programs on this machine",
     "An enforcement point for nginx (auth_request), HAProxy, Envoy (ext_authz) and programs. Runs until SIGTERM; SIGHUP reads the settings again. Logs to standard error.\n\nWith --check the exit code is 1 when something is wrong.",
     agent_flags, agent_examples, cmd_agent, false};
 

@@ -91,7 +91,7 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, stru
     if (lapse_is_ok(result))
         tell(cli, name, did[what], change.revision);
     if (lapse_is_ok(result) && what == APPLY_CHANGED && policy->end_disallowed && cli_output(cli) == CLI_TABLE)
-        fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle holds`.\n", stderr);
+        fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
     lapse_change_free(&change);
     return result;
 }

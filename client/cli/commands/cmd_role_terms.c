@@ -1,4 +1,4 @@
-/* lapse cluster roles terms: who answers for the standing roles approver, operator and auditor, and when they end. */
+/* lapse cluster roles list --terms: who answers for the standing roles approver, operator and auditor, and when they end. */
 #include <string.h>
 
 #include "base/check.h"
@@ -54,7 +54,7 @@ static lapse_result add_term(void *arg, const void *item, int64_t now_ms, struct
     return lapse_ok();
 }
 
-static int cmd_terms(struct cli *cli)
+int cmd_role_terms(struct cli *cli)
 {
     static const char *const titles[] = {"MEMBER", "ROLES", "OWNER", "ENDS", "CERTIFIED", "NOTE"};
     const struct lapse_list_objects_args args = {.page_token = cli->page_token}, all = {.page_size = LIMIT_PAGE};
@@ -73,12 +73,3 @@ static int cmd_terms(struct cli *cli)
     lapse_campaign_list_free(&listing.campaigns);
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
-
-/* clang-format off */
-EXAMPLES(terms_examples) = {
-    {"who has standing power, and until when", "lapse cluster roles terms", OPERATOR, NULL, 0}, NO_EXAMPLES};
-const struct cli_command command_cluster_roles_terms = {
-    "cluster roles terms", "", 0, 0, "list owner and end of the standing approvers, operators and auditors",
-    "ENDS is the binding's own end, or that of a campaign which waits for its certification. Who has one of these roles for a few hours: lapse list --resource 'lapse/roles/*'. Needs the role operator or auditor.",
-    NULL, terms_examples, cmd_terms, true, .reads = true};
-/* clang-format on */

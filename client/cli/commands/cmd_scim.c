@@ -119,46 +119,7 @@ static int cmd_scim_leavers(struct cli *cli)
     return cli_list_print(cli, &cli_leavers, &args, &(struct cli_table){7, titles, add_leaver, "Nobody is disabled."});
 }
 
-/* ---- receipts, enable */
-
-struct search {
-    const char *person;
-    uint64_t barrier;
-    const char *state; /* NULL: not found */
-};
-
-static lapse_result look_for_person(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
-{
-    struct search *search = arg;
-    const struct lapse_leaver *leaver = item;
-    (void)now_ms, (void)error;
-    if (strcmp(leaver->person, search->person) == 0 && leaver->barrier >= search->barrier) {
-        search->barrier = leaver->barrier;
-        search->state = leaver->ending ? "their revocation waits for its turn" : state_of(leaver);
-    }
-    return lapse_ok();
-}
-
-static int cmd_scim_receipts(struct cli *cli)
-{
-    const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
-    const char *person = cli->operands[0];
-    char barrier[24];
-    struct search search = {person};
-    struct lapse_error error;
-    lapse_result result = cli_list_each(cli, &cli_leavers, &args, look_for_person, &search, &error);
-    if (lapse_is_ok(result) && search.state == NULL)
-        result = lapse_fail(&error, LAPSE_NOT_FOUND, "%.200s is not disabled; look at `lapse scim leavers`", person);
-    else if (lapse_is_ok(result) && search.barrier == 0)
-        result = lapse_fail(&error, LAPSE_FAILED_PRECONDITION, "%.200s has no receipts yet (%s)", person, search.state);
-    if (!lapse_is_ok(result))
-        return cli_fail(&error);
-    (void)snprintf(barrier, sizeof barrier, "%" PRIu64, search.barrier);
-    cli->operands[0] = barrier;
-    int code = command_barrier.run(cli);
-    cli->operands[0] = person;
-    return code;
-}
+/* ---- enable */
 
 static int cmd_scim_enable(struct cli *cli)
 {
@@ -370,13 +331,6 @@ const struct cli_command command_scim_leavers = {
     "scim leavers", "", 0, 0, "list the accounts that senders have disabled",
     "At ROLES GO a person loses roles and eligibility, and is retired. An account without a PERSON has never logged in, and can't. Needs the role operator or auditor.",
     NULL, scim_leavers_examples, cmd_scim_leavers, true, .reads = true};
-
-EXAMPLES(scim_receipts_examples) = {
-    {"whether a leaver's sessions have ended", "lapse scim receipts user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
-const struct cli_command command_scim_receipts = {
-    "scim receipts", "PRINCIPAL", 1, 1, "show each enforcement point's receipt for somebody who was disabled",
-    "Output and exit codes are those of `lapse barrier`. Older receipts are in the audit log. Needs the role operator or auditor.",
-    NULL, scim_receipts_examples, cmd_scim_receipts, true, .reads = true};
 
 EXAMPLES(scim_enable_examples) = {
     {"the directory has deleted somebody by mistake", "lapse scim enable corp 00u1abcd --reason \"still works here\"", OPERATOR, NULL, 3}, NO_EXAMPLES};

@@ -47,7 +47,7 @@ static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
                 upgrade->wanted, upgrade->level);
     if (upgrade->wanted >= LEVEL_POWER)
         fputs("The roles approver, operator and auditor end 365 days after the upgrade to level 4, also those of "
-              "groups and workloads, unless they are certified: `lapse cluster roles terms` lists them.\n",
+              "groups and workloads, unless they are certified: `lapse cluster roles list --terms` lists them.\n",
               out);
 }
 

@@ -115,7 +115,7 @@ class Power(unittest.TestCase):
         cluster = self.cluster
         self.assertEqual({"user:operator", "user:oncall", "user:auditor"} - set(self.terms()), set())
         started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
-        self.assertIn("cluster roles terms", started.stderr)
+        self.assertIn("cluster roles list --terms", started.stderr)
         self.assertRegex(cluster.said("auditor", "cluster", "roles", "terms"), r"user:oncall .* campaign q1 waits")
         eventually("the metric warns", lambda: self.node.metric("lapse_role_terms_ending") == 1)
         cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--for", "90d", "--owner", "user:dev1")

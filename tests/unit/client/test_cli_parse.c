@@ -142,7 +142,7 @@ Test(cli, help_is_shown_whatever_else_is_missing)
 Test(cli, a_group_of_commands_has_help)
 {
     static const char *const lines[] = {"lapse cluster --help", "lapse --help audit", "lapse cluster roles -h",
-                                        "lapse --output json lock --help"};
+                                        "lapse --output json scim --help"};
     struct cli cli;
     struct lapse_error error;
     char *text;
@@ -398,6 +398,44 @@ Test(cli, every_command_can_be_found_and_has_examples_that_parse)
     }
 }
 
+Test(cli, older_names_lead_to_the_command_that_took_them_in)
+{
+    struct cli cli;
+    struct lapse_error error;
+    clear_environment();
+    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++) {
+        char line[128];
+        snprintf(line, sizeof line, "lapse --output json %s --help", alias->name);
+        expect(lapse_is_ok(parse(&cli, line, &error)), "%s: %s", line, error.message);
+        expect_eq(cli.command, alias->command, "%s", line);
+        expect(alias->flag == NULL || cli_given(&cli, alias->flag), "%s", line);
+        for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
+            expect(strcmp((*each)->name, alias->name) != 0, "%s is a command, too", alias->name);
+    }
+}
+
+static void print_overview(FILE *out, const void *all)
+{
+    cli_print_overview(out, all != NULL);
+}
+
+Test(cli, help_begins_with_ten_commands_and_leaves_none_out)
+{
+    char *brief = captured(print_overview, NULL), *all = captured(print_overview, ""), line[80];
+    expect_eq(cli_sections[0].first, cli_commands[0]);
+    expect_eq(cli_sections[1].first, cli_commands[10]);
+    for (const struct cli_section *section = cli_sections; section->title != NULL; section++)
+        expect_not_null(strstr(brief, section->title), "%s: is its first command in its place?", section->title);
+    for (const struct cli_command *const *each = cli_commands; *each != NULL; each++) {
+        const char *last = strrchr((*each)->name, ' ');
+        expect_not_null(strstr(brief, last != NULL ? last : (*each)->name), "%s", (*each)->name);
+        snprintf(line, sizeof line, "\n  %s ", (*each)->name);
+        expect_not_null(strstr(all, line), "%s", (*each)->name);
+    }
+    free(brief);
+    free(all);
+}
+
 static void print_man(FILE *out, const void *arg)
 {
     (void)arg;
@@ -446,7 +484,14 @@ Test(cli, bash_completes_commands_flags_and_values)
 {
     static const struct {
         const char *line, *offers;
-    } cases[] = {{"lapse re", "request revoke revoke-matching report review\n"},
+    } cases[] = {{"lapse re", "request revoke report review\n"},
+                 {"lapse clu", "cluster\n"},
+                 {"lapse audit ex", "export\n"},
+                 {"lapse lock ''", "subject resource point\n"},
+                 {"lapse sessions e", "end\n"},
+                 {"lapse sessions end S --rea", "--reason\n"},
+                 {"lapse revoke-matching --tick", "--ticket\n"},
+                 {"lapse audit tail --fol", "--follow\n"},
                  {"lapse cluster ''", "roles domains status register-certificate set-time transfer add-node "
                                       "set-address remove-node open backup upgrade\n"},
                  {"lapse cluster roles s", "set\n"},
@@ -455,7 +500,7 @@ Test(cli, bash_completes_commands_flags_and_values)
                  {"lapse --output ''", "table json id\n"},
                  {"lapse list --state EX", "EXPIRED EXHAUSTED\n"},
                  {"lapse revoke G --rea", "--reason\n"},
-                 {"lapse revoke G --reason x --req", "--request-id\n"},
+                 {"lapse revoke G --reason x --request-", "--request-id\n"},
                  {"lapse revoke G --until e", "enforced\n"},
                  {"lapse request --reason ''", "\n"},
                  {"lapse completion z", "zsh\n"}};
