@@ -151,6 +151,7 @@ extern const struct cli_command command_profile_remove;
 extern const struct cli_command command_whoami;
 extern const struct cli_command command_console;
 extern const struct cli_command command_cluster_status;
+extern const struct cli_command command_cluster_check;
 extern const struct cli_command command_cluster_domains_list;
 extern const struct cli_command command_cluster_domains_add;
 extern const struct cli_command command_cluster_domains_remove;

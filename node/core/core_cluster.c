@@ -137,6 +137,8 @@ void core_cluster_status(struct core_call *call)
     fill_certificates(call, message);
     message->disk_free_bytes = log_free_bytes(call->core->log);
     message->disk_is_low = metric_get(METRIC_LOW_ON_SPACE) != 0;
+    message->last_backup_ms = metric_get(METRIC_LAST_BACKUP_S) * 1000;
+    message->certificates_end_ms = tls_time_ms() + metric_get(METRIC_CERTIFICATE_LEFT_S) * 1000;
     char who[REPLICA_SPACE_SIZE];
     if (replica_short_of_space(call->core->replica, who, sizeof who))
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],

@@ -9,19 +9,14 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
-#include "base/wire.h"
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
+#include "client/cli/status.h"
 #include "client/include/lapse_governance.h"
 #include "client/lib/call.h"
 #include "client/text/value.h"
 #include "proto/policy/login.h"
-
-/* the field StatusResponse.warnings */
-#define STATUS_WARNINGS 36u
-/* Synchronised clocks differ by less. */
-#define CLOCK_DIFFERS_MS 2000
 
 /* The id for `lapsed join`: the cluster's name and, after a restore, its epoch. */
 #define CLUSTER_ID_SIZE (LIMIT_CLUSTER + 18)
@@ -39,7 +34,7 @@ static void print_clock(FILE *out, const struct lapse_cluster_status *status)
 {
     char by[VALUE_TIME_SIZE], moment[VALUE_TIME_SIZE];
     int64_t ahead_ms = status->time_ms - status->wall_ms;
-    bool differs = status->time_ms != 0 && llabs(ahead_ms) > CLOCK_DIFFERS_MS;
+    bool differs = status->time_ms != 0 && llabs(ahead_ms) > STATUS_CLOCK_DIFFERS_MS;
     fprintf(out, "time       %s", value_format_moment(status->time_ms, false, moment));
     duration_format(llabs(ahead_ms), by, sizeof by);
     if (status->cluster_time.in_doubt)
@@ -106,34 +101,6 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     output_table_free(table);
 }
 
-/* Decodes the message twice: the public struct has no member for warnings, and must not grow. */
-static lapse_result read_status(struct cli *cli, struct lapse_cluster_status *status, struct lapse_error *error)
-{
-    static const struct call_method method = {
-        "/lapse.v1.Cluster/Status", &schema_cluster_status_args, &call_message_codec, CALL_NO_REQUEST_ID, false, false};
-    struct call_message message;
-    lapse_result result = call_blocking(cli->client, &method, NULL, cli->timeout_ms, &message, error);
-    if (!lapse_is_ok(result))
-        return result;
-    struct slice bytes = slice_of(message.bytes.data, message.bytes.len);
-    result = codec_decode(&schema_cluster_status, bytes, status, error);
-    if (lapse_is_ok(result)) {
-        /* On standard error, so that the output keeps its form. */
-        struct wire_reader reader = wire_reader(bytes);
-        struct wire_field field;
-        char warning[LAPSE_ERROR_MESSAGE_SIZE];
-        while (wire_next(&reader, &field)) {
-            if (field.number != STATUS_WARNINGS || !slice_to_cstr(field.bytes, warning, sizeof warning))
-                continue;
-            fputs("WARNING: ", stderr);
-            output_text(stderr, warning);
-            fputc('\n', stderr);
-        }
-    }
-    codec_release(&call_message_codec, &message);
-    return result;
-}
-
 static int64_t voters_there(const struct lapse_cluster_status *status)
 {
     int64_t n = 0;
@@ -164,13 +131,20 @@ static lapse_result wait_for_voters(struct cli *cli, int64_t wanted, struct laps
 static int cmd_cluster_status(struct cli *cli)
 {
     struct lapse_cluster_status status;
+    struct status_more more;
     struct lapse_error error;
     int64_t wanted = cli_number(cli, "voters"), there;
     lapse_result result = wanted == 0 ? lapse_ok() : wait_for_voters(cli, wanted, &error);
     if (lapse_is_ok(result))
-        result = read_status(cli, &status, &error);
+        result = status_read(cli->client, cli->timeout_ms, &status, &more, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
+    /* On standard error, so that the output keeps its form. */
+    for (size_t i = 0; i < more.n_warnings; i++) {
+        fputs("WARNING: ", stderr);
+        output_text(stderr, more.warnings[i]);
+        fputc('\n', stderr);
+    }
     if (cli_output(cli) == CLI_JSON)
         output_json_message(cli->out, &schema_cluster_status, &status);
     else

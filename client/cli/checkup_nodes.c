@@ -1,0 +1,265 @@
+/* Asks each endpoint alone, and compares the answers. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/duration.h"
+#include "base/minmax.h"
+#include "client/cli/checkup.h"
+#include "client/text/value.h"
+
+#define DAY_MS (24 * 3600 * 1000LL)
+/* As the alert LapseCertificateEnds. */
+#define CERTIFICATE_WARNING_MS (30 * DAY_MS)
+/* Too short for a weekend. */
+#define CERTIFICATE_FAILED_MS (3 * DAY_MS)
+
+static const struct checkup_node *node_with_id(const struct checkup *checkup, uint64_t id)
+{
+    for (size_t i = 0; i < checkup->n_nodes; i++)
+        if (checkup->nodes[i].status.node_id == id)
+            return &checkup->nodes[i];
+    return NULL;
+}
+
+/* The node read its clock at some moment of the call. So a slow call can hide a difference, but never invent one. */
+static lapse_result ask_status(struct checkup_node *node, uint32_t timeout_ms, struct lapse_error *error)
+{
+    int64_t before_ms = clock_wall_ms();
+    lapse_result result = status_read(node->client, timeout_ms, &node->status, &node->more, error);
+    int64_t after_ms = clock_wall_ms(), its_ms = node->status.wall_ms;
+    node->clock_ahead_ms = its_ms > after_ms ? its_ms - after_ms : its_ms < before_ms ? its_ms - before_ms : 0;
+    return result;
+}
+
+/* A node answers a read only when a quorum has confirmed the leader, and it has applied all that was committed. */
+static void try_endpoint(struct checkup *checkup, const char *endpoint)
+{
+    const struct cli *cli = checkup->cli;
+    const struct lapse_client_options options = {.endpoints = endpoint,
+                                                 .certificate = cli_text(cli, "cert"),
+                                                 .key = cli_text(cli, "key"),
+                                                 .authorities = cli_text(cli, "ca")};
+    struct checkup_node node = {0};
+    struct lapse_found me;
+    struct lapse_error error;
+    checkup_about(checkup, "node", "%s", endpoint);
+    lapse_result result = lapse_client_new(&options, &node.client, &error);
+    if (lapse_is_ok(result))
+        result = ask_status(&node, cli->timeout_ms, &error);
+    if (!lapse_is_ok(result)) {
+        checkup_say(checkup, CHECKUP_FAILED,
+                    checkup_port_is_open(checkup, endpoint)
+                        ? "The port is open. Look for the reason on that machine: journalctl -u lapsed"
+                        : "The port is closed. On that machine: systemctl status lapsed. Then look at listen.client "
+                          "and at firewalls.",
+                    "%s", error.message);
+        lapse_client_free(node.client);
+        return;
+    }
+    const struct lapse_cluster_status *status = &node.status, *first = &checkup->nodes[0].status;
+    if (checkup->n_nodes > 0 && (strcmp(status->cluster, first->cluster) != 0 || status->epoch != first->epoch)) {
+        checkup_say(checkup, CHECKUP_FAILED,
+                    "Correct your endpoints, or stop the node that is left from another cluster: "
+                    "docs/operations/replace-node.md",
+                    "is of cluster %s, epoch %" PRIu64 ", but %s is of %s, epoch %" PRIu64, status->cluster,
+                    status->epoch, checkup->nodes[0].endpoint, first->cluster, first->epoch);
+        lapse_cluster_status_free(&node.status);
+        lapse_client_free(node.client);
+        return;
+    }
+    node.serves = lapse_is_ok(lapse_find(node.client, NULL, cli->timeout_ms, &me, &error));
+    if (node.serves) {
+        checkup_say(checkup, CHECKUP_OK, NULL, "node %" PRIu64 " is caught up, at revision %" PRIu64, status->node_id,
+                    me.revision);
+        lapse_found_free(&me);
+    } else {
+        checkup_say(checkup, CHECKUP_FAILED,
+                    "Start the other nodes, or connect this one to them. If they are lost: "
+                    "docs/operations/incidents.md#a-majority-is-gone",
+                    "node %" PRIu64 " answers, but can't read by a quorum: %s", status->node_id, error.message);
+    }
+    node.endpoint = mem_strdup(endpoint);
+    checkup->nodes[checkup->n_nodes++] = node;
+}
+
+static void check_voters(struct checkup *checkup)
+{
+    const struct lapse_cluster_status *status = &checkup->best->status;
+    size_t voters = 0, serving = 0;
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        const struct lapse_node_status *member = &status->nodes[i];
+        const struct checkup_node *node = node_with_id(checkup, member->id);
+        bool votes = strcmp(member->role, "voter") == 0;
+        voters += votes;
+        serving += votes && node != NULL && node->serves;
+        checkup_about(checkup, "voters", "node %" PRIu64, member->id);
+        if (node == NULL)
+            checkup_say(checkup, votes ? CHECKUP_FAILED : CHECKUP_WARNING,
+                        "Start it, or add its client port to your endpoints. If it is lost: "
+                        "docs/operations/replace-node.md",
+                        "this %s (%s) answers at none of your endpoints", member->role, member->address);
+    }
+    checkup_about(checkup, "voters", "%s", "");
+    if (serving > voters / 2 + 1)
+        checkup_say(checkup, CHECKUP_OK, NULL, "%zu of %zu serve: %zu may fail", serving, voters,
+                    serving - voters / 2 - 1);
+    else
+        checkup_say(checkup, serving > voters / 2 ? CHECKUP_WARNING : CHECKUP_FAILED,
+                    serving < voters ? "Bring the others back, or replace them: docs/operations/replace-node.md"
+                                     : "For production use three nodes: docs/operations/install.md",
+                    "%zu of %zu serve: %s", serving, voters,
+                    serving > voters / 2 ? "if one fails, all access ends" : "that is no majority");
+    if (status->epoch_start.epoch != 0 && status->epoch_start.opened_ms == 0)
+        checkup_say(checkup, CHECKUP_FAILED, "When the old nodes are off: lapse cluster open",
+                    "the cluster was restored, and serves only operators");
+}
+
+/* Peer ports let only nodes in, so each node is asked. A knock from here tells a closed port from a firewall. */
+static void check_peers(struct checkup *checkup, const struct checkup_node *node)
+{
+    size_t connected = 0;
+    checkup_about(checkup, "peers", "node %" PRIu64, node->status.node_id);
+    for (size_t i = 0; i < node->status.n_nodes; i++) {
+        const struct lapse_node_status *peer = &node->status.nodes[i];
+        connected += strcmp(peer->link, "connected") == 0;
+        if (strcmp(peer->link, "unreachable") != 0)
+            continue;
+        checkup_say(checkup, CHECKUP_FAILED,
+                    checkup_port_is_open(checkup, peer->address)
+                        ? "That port is open from here. Look for a firewall between the two, and for a refused "
+                          "certificate: journalctl -u lapsed"
+                        : "That port is closed from here, too. Start that node, or look at its listen.peer and at "
+                          "firewalls.",
+                    "doesn't reach node %" PRIu64 " at %s", peer->id, peer->address);
+    }
+    if (connected > 0 && connected + 1 == node->status.n_nodes)
+        checkup_say(checkup, CHECKUP_OK, NULL, "reaches all others");
+}
+
+static void check_clock(struct checkup *checkup, const struct checkup_node *node)
+{
+    char by[VALUE_TIME_SIZE];
+    checkup_about(checkup, "clock", "node %" PRIu64, node->status.node_id);
+    duration_format(llabs(node->clock_ahead_ms), by, sizeof by);
+    if (node->status.cluster_time.in_doubt)
+        checkup_say(checkup, CHECKUP_FAILED, "Set the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
+                    "cluster time is in doubt, so all access is denied");
+    else if (llabs(node->clock_ahead_ms) > STATUS_CLOCK_DIFFERS_MS)
+        checkup_say(checkup, CHECKUP_WARNING, "On both machines: timedatectl set-ntp true",
+                    "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
+    else
+        checkup_say(checkup, CHECKUP_OK, NULL, "agrees with this machine's");
+}
+
+static void say_end(struct checkup *checkup, const char *what, int64_t end_ms, const char *remedy)
+{
+    char when[96];
+    int64_t now_ms = checkup->best->status.wall_ms, left_ms = end_ms - now_ms;
+    value_format_time(end_ms, now_ms, when, sizeof when);
+    if (left_ms >= CERTIFICATE_WARNING_MS)
+        checkup_say(checkup, CHECKUP_OK, NULL, "%s ends %s", what, when);
+    else
+        checkup_say(checkup, left_ms < CERTIFICATE_FAILED_MS ? CHECKUP_FAILED : CHECKUP_WARNING, remedy, "%s ends %s",
+                    what, when);
+}
+
+static void check_certificates(struct checkup *checkup)
+{
+    static const char renew[] = "Renew it: docs/operations/certificates.md";
+    const struct lapse_cluster_status *status = &checkup->best->status;
+    int64_t authority_ms = INT64_MAX;
+    for (size_t i = 0; i < checkup->n_nodes; i++) {
+        const struct checkup_node *node = &checkup->nodes[i];
+        int64_t end_ms = node->more.certificates_end_ms;
+        for (size_t j = 0; end_ms == 0 && j < node->status.n_nodes; j++) /* an older release */
+            if (node->status.nodes[j].id == node->status.node_id)
+                end_ms = node->status.nodes[j].certificate_ends_ms;
+        checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
+        say_end(checkup, "its first", end_ms, renew);
+        authority_ms = MIN(authority_ms, node->status.authority_ends_ms);
+    }
+    checkup_about(checkup, "certificate", "authorities");
+    say_end(checkup, "the first", authority_ms, "Replace it: docs/operations/certificates.md#replace-the-authority");
+    for (size_t i = 0; i < status->n_certificates; i++) {
+        checkup_about(checkup, "certificate", "%s", status->certificates[i].name);
+        say_end(checkup, "the offline one", status->certificates[i].ends_ms, renew);
+    }
+}
+
+static void check_versions(struct checkup *checkup)
+{
+    static const char upgrade[] = "Finish the upgrade: docs/operations/upgrade.md";
+    const struct lapse_cluster_status *status = &checkup->best->status;
+    uint32_t level = UINT32_MAX;
+    checkup_about(checkup, "version", "%s", "");
+    for (size_t i = 0; i < status->n_nodes; i++) {
+        const struct lapse_node_status *member = &status->nodes[i];
+        level = MIN(level, member->level);
+        if (member->version[0] != '\0' && strcmp(member->version, status->version) != 0) {
+            checkup_say(checkup, CHECKUP_WARNING, upgrade, "node %" PRIu64 " runs %s, node %" PRIu64 " runs %s",
+                        status->node_id, status->version, member->id, member->version);
+            return;
+        }
+    }
+    if (level > status->level)
+        checkup_say(checkup, CHECKUP_WARNING, "Turn the new features on: lapse cluster upgrade",
+                    "all nodes know feature level %" PRIu32 ", but the cluster is at %" PRIu32, level, status->level);
+    else
+        checkup_say(checkup, CHECKUP_OK, NULL, "%s, feature level %" PRIu32, status->version, status->level);
+}
+
+static bool was_said_before(const struct checkup *checkup, const struct checkup_node *node, const char *warning)
+{
+    for (const struct checkup_node *other = checkup->nodes; other < node; other++)
+        for (size_t i = 0; i < other->more.n_warnings; i++)
+            if (strcmp(other->more.warnings[i], warning) == 0)
+                return true;
+    return false;
+}
+
+/* What a node says of itself. */
+static void check_health(struct checkup *checkup, const struct checkup_node *node)
+{
+    checkup_about(checkup, "health", "node %" PRIu64, node->status.node_id);
+    if (node->more.disk_is_low)
+        checkup_say(checkup, CHECKUP_FAILED, "Make room: docs/operations/incidents.md#a-disk-is-full",
+                    "its disk is nearly full");
+    for (size_t i = 0; i < node->more.n_warnings; i++)
+        if (!was_said_before(checkup, node, node->more.warnings[i]))
+            checkup_say(checkup, CHECKUP_WARNING, "See to it; this tells more: lapse cluster status", "%s",
+                        node->more.warnings[i]);
+}
+
+void checkup_nodes(struct checkup *checkup)
+{
+    char *endpoints = mem_strdup(cli_text(checkup->cli, "endpoints")), *rest = NULL;
+    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL && checkup->n_nodes < LINK_ENDPOINTS_MAX;
+         one = strtok_r(NULL, ", ", &rest))
+        try_endpoint(checkup, one);
+    free(endpoints);
+    for (size_t i = 0; i < checkup->n_nodes; i++)
+        if (checkup->best == NULL || (checkup->nodes[i].serves && !checkup->best->serves))
+            checkup->best = &checkup->nodes[i];
+    if (checkup->best == NULL)
+        return;
+    check_voters(checkup);
+    static void (*const of_each[])(struct checkup *, const struct checkup_node *) = {check_peers, check_clock,
+                                                                                     check_health};
+    for (size_t step = 0; step < ARRAY_LEN(of_each); step++)
+        for (size_t i = 0; i < checkup->n_nodes; i++)
+            of_each[step](checkup, &checkup->nodes[i]);
+    check_certificates(checkup);
+    check_versions(checkup);
+}
+
+void checkup_close(struct checkup *checkup)
+{
+    for (size_t i = 0; i < checkup->n_nodes; i++) {
+        lapse_cluster_status_free(&checkup->nodes[i].status);
+        lapse_client_free(checkup->nodes[i].client);
+        free(checkup->nodes[i].endpoint);
+    }
+}

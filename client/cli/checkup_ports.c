@@ -1,0 +1,310 @@
+/* What is around the nodes: logins, backups and monitoring. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "client/cli/checkup.h"
+#include "client/include/lapse_login.h"
+#include "client/login/login_call.h"
+#include "client/policy/yaml_tree.h"
+#include "client/text/value.h"
+#include "net/http_client.h"
+
+#define URL_SIZE 400
+/* As the alert LapseBackupOld. */
+#define BACKUP_OLD_MS (25 * 3600 * 1000LL)
+/* A node's page has some 30 KiB. */
+#define METRICS_BYTES_MAX (4u << 20)
+
+bool checkup_port_is_open(const struct checkup *checkup, const char *address)
+{
+    char url[URL_SIZE];
+    CURL *curl = curl_easy_init();
+    CHECK(curl != NULL);
+    (void)snprintf(url, sizeof url, "http://%s", address);
+    (void)curl_easy_setopt(curl, CURLOPT_URL, url);
+    (void)curl_easy_setopt(curl, CURLOPT_PROXY, "");
+    (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    (void)curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
+    (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)checkup->cli->timeout_ms);
+    bool is_open = curl_easy_perform(curl) == CURLE_OK;
+    curl_easy_cleanup(curl);
+    return is_open;
+}
+
+/* ---- Logins */
+
+/* People are sent on to the endpoints that the port names. Returns the first that is closed; NULL: none. */
+static const char *closed_endpoint(const struct checkup *checkup, char *endpoints)
+{
+    char *rest = NULL;
+    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest)) {
+        bool was_tried = false;
+        for (size_t i = 0; i < checkup->n_nodes; i++)
+            was_tried = was_tried || strcmp(checkup->nodes[i].endpoint, one) == 0;
+        if (!was_tried && !checkup_port_is_open(checkup, one))
+            return one;
+    }
+    return NULL;
+}
+
+/* Makes the first call of `lapse login`. The port's certificate may be of the cluster's authority, or of a public one.
+ */
+void checkup_login_port(struct checkup *checkup, const char *address)
+{
+    const struct login_port own = {address, cli_text(checkup->cli, "ca")}, public = {address, NULL};
+    struct lapse_error error;
+    json_t *answer = NULL;
+    checkup_about(checkup, "login", "%s", address);
+    if (!checkup_port_is_open(checkup, address)) {
+        checkup_say(checkup, CHECKUP_FAILED, "Look at listen.login on that node, and at firewalls.",
+                    "the port is closed");
+        return;
+    }
+    bool is_own = lapse_is_ok(login_call(&own, "Describe", json_object(), &answer, &error));
+    if (!is_own && !lapse_is_ok(login_call(&public, "Describe", json_object(), &answer, NULL))) {
+        checkup_say(checkup, CHECKUP_FAILED,
+                    "Its certificate must name this host. Look at [login] in lapsed.conf, and at: journalctl -u lapsed",
+                    "%s", error.message);
+        return;
+    }
+    const char *named = json_string_value(json_object_get(answer, "endpoints"));
+    char *endpoints = mem_strdup(named == NULL ? "" : named);
+    const char *closed = closed_endpoint(checkup, endpoints);
+    if (closed != NULL)
+        checkup_say(checkup, CHECKUP_FAILED, "Start that node, or correct login.endpoints in lapsed.conf.",
+                    "sends people to %s, which is closed", closed);
+    else if (json_array_size(json_object_get(answer, "issuers")) == 0)
+        checkup_say(checkup, CHECKUP_WARNING, "Connect your single sign-on: docs/login.md",
+                    "answers, but nobody can log in: there is no issuer");
+    else
+        checkup_say(checkup, CHECKUP_OK, NULL, "answers, with a certificate of %s",
+                    is_own ? "the cluster's authority" : "an authority that this machine trusts");
+    free(endpoints);
+    json_decref(answer);
+}
+
+/* Each node asks the provider itself: one may not reach it, or may have another secret. */
+static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issuer)
+{
+    static const char remedy[] = "Each node must reach the provider, and have its secret: docs/login.md";
+    const struct lapse_try_issuer_args args = {.issuer = *issuer};
+    size_t asked = 0, faults = 0;
+    checkup_about(checkup, "issuer", "%s", issuer->name);
+    for (const struct checkup_node *node = checkup->nodes; node < checkup->nodes + checkup->n_nodes; node++) {
+        struct lapse_issuer_trial trial = {0};
+        struct lapse_error error;
+        if (!node->serves)
+            continue;
+        bool answered = lapse_is_ok(lapse_try_issuer(node->client, &args, checkup->cli->timeout_ms, &trial, &error));
+        asked += trial.login;
+        if (!answered || trial.fault[0] != '\0') {
+            faults++;
+            checkup_say(checkup, CHECKUP_FAILED, remedy, "at node %" PRIu64 ": %s", node->status.node_id,
+                        answered ? trial.fault : error.message);
+        }
+        lapse_issuer_trial_free(&trial);
+    }
+    if (faults == 0 && asked == 0)
+        checkup_say(checkup, CHECKUP_FAILED, "Set listen.login in lapsed.conf: docs/login.md",
+                    "no node has a login port");
+    else if (faults == 0)
+        checkup_say(checkup, CHECKUP_OK, NULL, "answers each node that has a login port");
+}
+
+void checkup_issuers(struct checkup *checkup)
+{
+    const struct lapse_list_objects_args all = {.page_size = LIMIT_ISSUERS};
+    struct lapse_issuer_list list;
+    struct lapse_error error;
+    checkup_about(checkup, "issuer", "%s", "");
+    if (!lapse_is_ok(lapse_list_issuers(checkup->best->client, &all, checkup->cli->timeout_ms, &list, &error))) {
+        checkup_say(checkup, CHECKUP_FAILED, "Run this as an operator; who you are: lapse whoami",
+                    "the issuers can't be listed: %s", error.message);
+        return;
+    }
+    for (size_t i = 0; i < list.n_issuers; i++)
+        try_issuer(checkup, &list.issuers[i]);
+    lapse_issuer_list_free(&list);
+}
+
+/* ---- Backups */
+
+/* It has all grants in clear text. So its file has no name, and is gone when this process ends, however that is. */
+struct trial_backup {
+    FILE *file;
+    int fault; /* errno */
+    struct lapse_backup_chunk whole;
+};
+
+static bool on_chunk(void *arg, const struct lapse_backup_chunk *chunk)
+{
+    struct trial_backup *backup = arg;
+    int fd = fileno(backup->file);
+    backup->whole = *chunk;
+    errno = ENOSPC; /* of a short write */
+    if ((chunk->offset == 0 && ftruncate(fd, 0) != 0) ||
+        (chunk->data.len > 0 &&
+         pwrite(fd, chunk->data.data, chunk->data.len, (off_t)chunk->offset) != (ssize_t)chunk->data.len))
+        backup->fault = errno;
+    return backup->fault == 0;
+}
+
+static bool reads_back(const struct trial_backup *backup)
+{
+    uint8_t bytes[16384];
+    uint64_t size = 0;
+    uLong checksum = 0;
+    for (size_t n; (n = fread(bytes, 1, sizeof bytes, backup->file)) > 0; size += n)
+        checksum = crc32(checksum, bytes, (uInt)n);
+    return size > 0 && size == backup->whole.size && checksum == backup->whole.checksum;
+}
+
+/* Has `lapsed inspect` restore it into memory, which tells its reasons on standard error. Returns its wait status; -1:
+ * lapsed is not installed. */
+static int restore(const struct trial_backup *backup)
+{
+    char *const argv[] = {"lapsed", "inspect", "/dev/stdin", NULL};
+    posix_spawn_file_actions_t files;
+    pid_t pid;
+    int status = -1;
+    CHECK(posix_spawn_file_actions_init(&files) == 0 &&
+          posix_spawn_file_actions_adddup2(&files, fileno(backup->file), STDIN_FILENO) == 0 &&
+          posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0) == 0);
+    /* Only root has /usr/sbin in PATH. */
+    if (posix_spawnp(&pid, argv[0], &files, NULL, argv, environ) == 0 ||
+        posix_spawn(&pid, "/usr/sbin/lapsed", &files, NULL, argv, environ) == 0)
+        while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
+            continue;
+    (void)posix_spawn_file_actions_destroy(&files);
+    return status;
+}
+
+/* The nodes aren't told of this one, since it isn't kept. */
+static void take_backup(struct checkup *checkup)
+{
+    struct trial_backup backup = {.file = tmpfile()};
+    struct lapse_error error;
+    int status = -1;
+    backup.fault = backup.file == NULL ? errno : 0;
+    bool taken = backup.file != NULL &&
+                 lapse_is_ok(lapse_backup(checkup->best->client, checkup->cli->timeout_ms, on_chunk, &backup, &error));
+    if (backup.fault != 0)
+        checkup_say(checkup, CHECKUP_FAILED, "Make room in /tmp on this machine.", "can't be written here: %s",
+                    strerror(backup.fault));
+    else if (!taken)
+        checkup_say(checkup, CHECKUP_FAILED,
+                    error.code == LAPSE_PERMISSION_DENIED ? "Run this as an operator; who you are: lapse whoami"
+                                                          : "Look for the reason on that node: journalctl -u lapsed",
+                    "node %" PRIu64 " gives none: %s", checkup->best->status.node_id, error.message);
+    else if (!reads_back(&backup) || (status = restore(&backup)) > 0)
+        checkup_say(checkup, CHECKUP_FAILED,
+                    "lapsed on this machine must be of the nodes' release. If it is, suspect the node's disk: "
+                    "docs/operations/replace-node.md",
+                    "that of node %" PRIu64 " can't be read back", checkup->best->status.node_id);
+    else
+        checkup_say(checkup, CHECKUP_OK, NULL, "took one of %" PRIu64 " bytes, and %s", backup.whole.size,
+                    status == 0 ? "restored it into memory"
+                                : "its checksum is right (not restored: this machine has no lapsed)");
+    if (backup.file != NULL)
+        (void)fclose(backup.file);
+}
+
+void checkup_backup(struct checkup *checkup)
+{
+    static const char remedy[] = "Back up each night: docs/operations/backup.md";
+    int64_t last_ms = 0, now_ms = checkup->best->status.time_ms;
+    char when[96];
+    checkup_about(checkup, "backup", "%s", "");
+    take_backup(checkup);
+    for (size_t i = 0; i < checkup->n_nodes; i++) /* only one node is told of each */
+        last_ms = MAX(last_ms, checkup->nodes[i].more.last_backup_ms);
+    value_format_time(last_ms, now_ms, when, sizeof when);
+    if (last_ms == 0)
+        checkup_say(checkup, CHECKUP_WARNING, remedy, "the nodes know of none that is kept");
+    else if (now_ms - last_ms > BACKUP_OLD_MS)
+        checkup_say(checkup, CHECKUP_WARNING, remedy, "the newest that is kept is old: %s", when);
+    else
+        checkup_say(checkup, CHECKUP_OK, NULL, "the newest that is kept: %s", when);
+}
+
+/* ---- Prometheus */
+
+static bool has_metric(const struct buf *page, const char *line)
+{
+    return page->len > 0 && memmem(page->data, page->len, line, strlen(line)) != NULL;
+}
+
+/* A target may let only Prometheus in. So silence is a warning, and a wrong page a failure. */
+static void scrape(struct checkup *checkup, struct slice target, bool of_node)
+{
+    char url[URL_SIZE];
+    struct http_client client = {0};
+    struct buf page;
+    long status = 0;
+    checkup_about(checkup, "metrics", "%.*s", (int)target.len, (const char *)target.data);
+    (void)snprintf(url, sizeof url, "http://%s/metrics", checkup->target);
+    buf_init(&page, METRICS_BYTES_MAX);
+    http_client_open(&client, "", METRICS_BYTES_MAX, false);
+    const struct http_request get = {.url = url, .timeout_ms = checkup->cli->timeout_ms, .answer = &page};
+    CURLcode code = http_client_ask(&client, &get, &status);
+    if (code != CURLE_OK || status == 403)
+        checkup_say(checkup, CHECKUP_WARNING,
+                    of_node ? "Look at listen.http on that node. If only Prometheus may come in, run this there."
+                            : "Look at [metrics] of that service. If only Prometheus may come in, run this there.",
+                    "can't be scraped from here: %s",
+                    code == CURLE_OK ? "HTTP status 403" : http_client_fault(&client, code));
+    else if (status != 200 || !has_metric(&page, of_node ? "\nlapse_is_leader " : "\nlapse_build_info{"))
+        checkup_say(checkup, CHECKUP_FAILED, "Correct the target's address, or move it to the right job.",
+                    "answers (HTTP status %ld), but not with the metrics of %s", status, of_node ? "a node" : "Lapse");
+    else
+        checkup_say(checkup, CHECKUP_OK, NULL, "can be scraped");
+    http_client_close(&client);
+    buf_free(&page);
+}
+
+/* The first item of the list under `key`; NULL: there is none. */
+static const struct yaml_at *first_of(const struct yaml_at *map, const char *key)
+{
+    const struct yaml_at *list = map != NULL && map->kind == YAML_IS_MAP ? yaml_member(map, key) : NULL;
+    return list != NULL && list->kind == YAML_IS_LIST ? list->first : NULL;
+}
+
+void checkup_scrape_targets(struct checkup *checkup, const char *file)
+{
+    static const char remedy[] = "Compare the file with the example: docs/OPERATIONS.md#what-to-watch";
+    struct yaml_tree *tree = NULL;
+    struct lapse_error error;
+    size_t nodes = 0;
+    if (!lapse_is_ok(yaml_read_file(file, &tree, &error))) {
+        checkup_about(checkup, "metrics", "%s", "");
+        checkup_say(checkup, CHECKUP_FAILED, remedy, "%s", error.message);
+        return;
+    }
+    for (const struct yaml_at *job = first_of(yaml_root(tree), "scrape_configs"); job != NULL; job = job->next) {
+        const struct yaml_at *name = job->kind == YAML_IS_MAP ? yaml_member(job, "job_name") : NULL;
+        if (name == NULL || name->text.len < 6 || memcmp(name->text.data, "lapse-", 6) != 0)
+            continue;
+        bool of_nodes = slice_equal(name->text, slice_str("lapse-nodes"));
+        for (const struct yaml_at *group = first_of(job, "static_configs"); group != NULL; group = group->next)
+            for (const struct yaml_at *target = first_of(group, "targets"); target != NULL; target = target->next) {
+                if (target->kind != YAML_IS_TEXT || target->text.len == 0)
+                    continue;
+                scrape(checkup, target->text, of_nodes);
+                nodes += of_nodes;
+            }
+    }
+    checkup_about(checkup, "metrics", "%s", file);
+    if (nodes < checkup->best->status.n_nodes)
+        checkup_say(checkup, CHECKUP_WARNING, remedy, "the job lapse-nodes has %zu static targets for %zu nodes", nodes,
+                    checkup->best->status.n_nodes);
+    yaml_tree_free(tree);
+}
