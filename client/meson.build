@@ -105,7 +105,7 @@ proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 
 # Programs that end with their access.
-program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/keeper.c', 'program/program.c'),
+program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/init.c', 'program/keeper.c', 'program/program.c'),
   implicit_include_directories: false, dependencies: client_dep))
 
 # The MCP gateway, a subcommand, too.

@@ -25,7 +25,7 @@ struct checkup_node {
     struct lapse_client *client; /* speaks to this node alone */
     struct lapse_cluster_status status;
     struct status_more more;
-    bool serves;           /* it has answered a read that a quorum confirmed */
+    bool serves;            /* it has answered a read that a quorum confirmed */
     int64_t clock_ahead_ms; /* of this machine's, at least; negative: behind */
 };
 

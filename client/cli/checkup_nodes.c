@@ -179,7 +179,7 @@ static void check_certificates(struct checkup *checkup)
                 end_ms = node->status.nodes[j].certificate_ends_ms;
         checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
         say_end(checkup, "its first", end_ms, renew);
-        authority_ms = MIN(authority_ms, node->status.authority_ends_ms);
+        authority_ms = min_i64(authority_ms, node->status.authority_ends_ms);
     }
     checkup_about(checkup, "certificate", "authorities");
     say_end(checkup, "the first", authority_ms, "Replace it: docs/operations/certificates.md#replace-the-authority");
@@ -197,7 +197,7 @@ static void check_versions(struct checkup *checkup)
     checkup_about(checkup, "version", "%s", "");
     for (size_t i = 0; i < status->n_nodes; i++) {
         const struct lapse_node_status *member = &status->nodes[i];
-        level = MIN(level, member->level);
+        level = member->level < level ? member->level : level;
         if (member->version[0] != '\0' && strcmp(member->version, status->version) != 0) {
             checkup_say(checkup, CHECKUP_WARNING, upgrade, "node %" PRIu64 " runs %s, node %" PRIu64 " runs %s",
                         status->node_id, status->version, member->id, member->version);

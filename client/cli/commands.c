@@ -106,6 +106,7 @@ const struct cli_command *const cli_commands[] = {
     &command_probe,
 
     &command_cluster_status,
+    &command_cluster_check,
     &command_cluster_register_certificate,
     &command_cluster_set_time,
     &command_cluster_transfer,

@@ -1,6 +1,7 @@
 /* lapse: the command line client. See cli.h for how it hangs together. */
 #include "client/cli/cli.h"
 #include "client/mcp/server_keeper.h"
+#include "client/program/init.h"
 
 #include <poll.h>
 #include <signal.h>
@@ -40,6 +41,7 @@ int main(int argc, char **argv)
     static struct cli cli;
     static char version[] = "version";
     struct lapse_error error;
+    init_stand_in_front();
     signal(SIGPIPE, SIG_IGN);
     if (argc > 0 && strcmp(argv[0], SERVER_KEEPER_NAME) == 0)
         return server_keeper_main(argv + 1);

@@ -3,6 +3,7 @@
 
 #include "base/wire.h"
 #include "client/lib/call.h"
+#include "client/lib/schema.h"
 
 /* Fields of StatusResponse. */
 enum { DISK_IS_LOW = 35, WARNINGS = 36, LAST_BACKUP_MS = 37, CERTIFICATES_END_MS = 38 };
@@ -30,7 +31,8 @@ lapse_result status_read(struct lapse_client *client, uint32_t timeout_ms, struc
             else if (field.number == CERTIFICATES_END_MS)
                 more->certificates_end_ms = (int64_t)field.value;
             else if (field.number == WARNINGS && more->n_warnings < STATUS_WARNINGS_MAX)
-                more->n_warnings += slice_to_cstr(field.bytes, more->warnings[more->n_warnings], sizeof *more->warnings);
+                more->n_warnings +=
+                    slice_to_cstr(field.bytes, more->warnings[more->n_warnings], sizeof *more->warnings);
         }
     }
     codec_release(&call_message_codec, &message);

@@ -1,0 +1,146 @@
+#!/usr/bin/python3
+"""`lapse cluster check` says ok to a cluster that is in order, and finds each fault that is planted."""
+
+import contextlib
+import json
+import os
+import shutil
+import unittest
+
+from login_cluster import Issuer, LoginCluster  # first: it finds the others
+from harness import BUILD, FAKETIME, IS_LONG, LAPSE, LAPSED, Cluster, eventually, free_ports, run
+
+
+class Check(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cluster = cls.enterClassContext(LoginCluster(nodes=3))
+        cls.plan = cluster.dir / "plan"
+        for node, port in zip(cluster.nodes, cluster.login_ports):
+            (cls.plan / f"node{node.id}").mkdir(parents=True)
+            (cls.plan / f"node{node.id}/lapsed.conf").write_text(f"[node]\nid = {node.id}\n[listen]\nlogin = 0.0.0.0:{port}\n")
+        cls.scrape(cls.plan / "prometheus.yml", [f"127.0.0.1:{node.http_port}" for node in cluster.nodes])
+        cls.issuer = cls.enterClassContext(Issuer())
+        cls.new = cls.check(cls.plan, "--strict")
+        cluster.apply_issuer(cls.issuer)
+        cluster.lapse("operator", "cluster", "backup", cluster.dir / "kept.backup")
+
+    @staticmethod
+    def scrape(file, targets):
+        file.write_text(json.dumps({"scrape_configs": [{"job_name": "lapse-nodes", "static_configs": [{"targets": targets}]},
+                                                       {"job_name": "other", "static_configs": [{"targets": ["127.0.0.1:1"]}]}]}))
+        return file
+
+    @classmethod
+    def check(cls, *args, user="operator", lapsed=LAPSED.parent, clock=()):
+        """The exit code, and the findings as "RESULT CHECK TARGET: FOUND -- REMEDY"."""
+        environment = cls.cluster.environment(user)
+        environment["PATH"] = f"{lapsed}:{environment['PATH']}"
+        done = run(*clock, LAPSE, "cluster", "check", "--output", "json", *args, check=False, env=environment)
+        findings = [json.loads(line) for line in done.stdout.splitlines()]
+        assert findings and all(("remedy" in each) == (each["result"] != "ok") for each in findings), done
+        return done.returncode, "\n".join(f"{f['result']} {f['check']} {f['target']}: {f['found']} -- {f.get('remedy', '')}" for f in findings)
+
+    def finds(self, checked, code, *patterns):
+        for pattern in patterns:
+            self.assertRegex(checked[1], f"(?m)^{pattern}")
+        self.assertEqual(checked[0], code, checked[1])
+
+    def finds_soon(self, code, patterns, *args):
+        """With a short --timeout, which a busy machine may miss for a node that is well."""
+        def attempt():
+            with contextlib.suppress(AssertionError):
+                self.finds(self.check("--timeout", "1s", *args), code, *patterns)
+                return True
+        eventually(f"it finds {patterns}", attempt)
+
+    def is_well_again(self):
+        self.cluster.wait_ready()
+        eventually("all are connected", lambda: all(
+            member.link != "unreachable" for node in self.cluster.nodes for member in self.cluster.status(node).nodes))
+
+    def test_a_cluster_in_order(self):
+        checked = self.check(self.plan)
+        self.finds(checked, 0, "ok voters : 3 of 3 serve: 1 may fail", "ok issuer corp", "ok backup : took one .* restored it into memory",
+                   "ok backup : the newest that is kept", "ok certificate authorities", "ok version")
+        for check in "node", "peers", "clock", "login", "metrics", "certificate node":
+            self.assertEqual(checked[1].count(f"ok {check} "), 3, checked[1])
+        table = self.cluster.said("operator", "cluster", "check")
+        self.assertRegex(table, r"ok +voters +3 of 3 serve(?s:.*) 0 failed.\nNot tried: login ports.*\nNot tried: scrape targets")
+
+    def test_a_new_cluster_lacks_an_issuer_and_a_backup_and_the_trial_does_not_count(self):
+        self.finds(self.new, 1, "warning login .*no issuer", "ok backup : took one", "warning backup : the nodes know of none")
+        self.assertNotRegex(self.new[1], "(?m)^failed")
+
+    def test_wrong_ports_and_a_provider_that_is_broken(self):
+        one, closed = self.cluster.nodes[0], f"127.0.0.1:{free_ports(1)[0]}"
+        other = self.issuer.url.removeprefix("http://")
+        self.issuer.status = 500
+        self.addCleanup(setattr, self.issuer, "status", None)
+        self.finds(self.check("--login", f"{closed},{one.endpoint}", "--scrape", self.scrape(self.cluster.dir / "wrong.yml", [closed, other])), 1,
+                   f"failed login {closed}: the port is closed", f"failed login {one.endpoint}: .* -- Its certificate", "failed issuer corp: at node 3",
+                   f"warning metrics {closed}: can't be scraped", f"failed metrics {other}: .* not with the metrics of a node",
+                   "warning metrics .*2 static targets for 3 nodes")
+
+    def test_a_backup_that_cannot_be_restored_and_a_voter_that_is_left_out(self):
+        fake = self.cluster.dir / "bin/lapsed"
+        fake.parent.mkdir()
+        fake.write_text(f'#!/bin/sh\nhead -c -1 "$2" >{fake}.short\nexec {LAPSED} inspect {fake}.short\n')
+        fake.chmod(0o755)
+        self.finds(self.check("--endpoints", ",".join(node.endpoint for node in self.cluster.nodes[:2]), lapsed=fake.parent), 1,
+                   "failed backup .*can't be read back", "failed voters node 3: .*none of your endpoints", "warning voters : 2 of 3")
+
+    def test_wrong_uses(self):
+        self.finds(self.check("--scrape", self.plan / "none.yml", user="dev1"), 1, "failed backup .* -- Run this as an operator", "failed metrics .*none.yml")
+        self.assertIn("has no prometheus.yml", self.cluster.said("operator", "cluster", "check", self.cluster.dir, code=64))
+        self.finds(self.check("--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "100ms"), 4, "failed node .* -- The port is closed")
+
+    @unittest.skipUnless(FAKETIME, "faketime is not installed")
+    def test_a_clock_that_is_off(self):
+        self.finds(self.check(clock=["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=+2h", "FAKETIME_DONT_FAKE_MONOTONIC=1"]), 0,
+                   r"warning clock node 2: is (1h59m|2h\S*) behind this machine's")
+
+    def test_a_login_signer_that_ends_soon(self):
+        cluster, node = self.cluster, self.cluster.nodes[1]
+
+        def renew(days):
+            for suffix in "pem", "key":
+                cluster.signer(node, suffix).unlink()
+            run(LAPSE, "pki", "login-signer", node.id, "--dir", cluster.pki.dir, "--days", days)
+            node.process.send_signal(1)
+            eventually("the node has read it", lambda: days - 1 < node.metric("lapse_certificate_left_seconds") / 86400 <= days)
+        self.addCleanup(renew, 300)
+        for days, code, result in (20, 0, "warning"), (2, 1, "failed"):
+            renew(days)
+            self.finds(self.check(), code, f"{result} certificate node 2", "ok certificate node 1")
+
+    def test_nodes_that_are_gone_or_hang(self):
+        one, two, three = self.cluster.nodes
+        self.addCleanup(self.is_well_again)
+        three.kill()
+        self.addCleanup(three.start)
+        self.finds_soon(1, [f"failed node {three.endpoint}: .* -- The port is closed", "failed peers node 1: doesn't reach node 3 .*closed from here",
+                            "warning voters : 2 of 3 serve: if one fails", f"failed login .*sends people to {three.endpoint}"], self.plan)
+        two.pause()
+        self.addCleanup(two.resume)
+        self.finds_soon(1, [f"failed node {one.endpoint}: .*can't read by a quorum", f"failed node {two.endpoint}: .* -- The port is open",
+                            "failed voters : 0 of 3"], "--endpoints", f"{one.endpoint},{two.endpoint}")
+
+    @unittest.skipUnless(IS_LONG and FAKETIME, "needs a second cluster, and faketime")
+    def test_another_cluster_an_old_backup_a_full_disk_and_an_upgrade_that_is_not_finished(self):
+        other = Cluster(nodes=1, name="other")
+        other.issued = lambda: self.cluster.pki
+        with other:
+            node = other.nodes[0]
+            other.call("operator", "Cluster", "ConfirmBackup", time_ms=other.status(node).time_ms - 26 * 3600 * 1000)
+            node.kill(15)
+            node.program = BUILD / "tests/next/lapsed-next"
+            other.settings["raft-disk-reserve-bytes"] = "64GiB"
+            node.start()
+            other.wait_ready()
+            self.finds(self.check("--endpoints", f"{node.endpoint},{self.cluster.nodes[0].endpoint}"), 1, "failed node .*is of cluster test",
+                       "warning voters : 1 of 1", "warning backup .* is old", "warning version .* -- .*lapse cluster upgrade")
+
+
+if __name__ == "__main__":
+    unittest.main()
