@@ -29,6 +29,7 @@ class Restore(unittest.TestCase):
         self.refused(cluster, node, "dev1", "Request", subject=principal("dev1"), resource="db/x", actions=["read"], justification="x", duration_ms=60000)
         self.assertIn(state, cluster.said("operator", "get", grant.id))
         self.assertIn("nothing was changed", cluster.said("operator", "cluster", "open", code=5))
+        self.assertIn("serves only operators", cluster.lapse("operator", "cluster", "check", "--endpoints", node.endpoint, code=1).stdout)
         self.refused(cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
         cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", *since)
         self.check(cluster, node, False)

@@ -57,6 +57,7 @@ class WrongClocks(unittest.TestCase):
             revoked, kept = cluster.request_active(), cluster.request_active()
             cluster.reboot("-1d")
             self.assertTrue(cluster.status(cluster.nodes[0]).cluster_time.in_doubt)
+            self.assertRegex(cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* in doubt")
             self.assertEqual((cluster.check().allowed, cluster.check().verdict), (False, "LOCKED"))
             cluster.grants("operator", "Revoke", grant_id=revoked.id, reason="left")
             with self.assertRaises(grpc.RpcError) as refused:

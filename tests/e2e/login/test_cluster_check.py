@@ -3,8 +3,8 @@
 
 import contextlib
 import json
-import os
 import shutil
+import signal
 import unittest
 
 from login_cluster import Issuer, LoginCluster  # first: it finds the others
@@ -107,7 +107,7 @@ class Check(unittest.TestCase):
             for suffix in "pem", "key":
                 cluster.signer(node, suffix).unlink()
             run(LAPSE, "pki", "login-signer", node.id, "--dir", cluster.pki.dir, "--days", days)
-            node.process.send_signal(1)
+            node.process.send_signal(signal.SIGHUP)
             eventually("the node has read it", lambda: days - 1 < node.metric("lapse_certificate_left_seconds") / 86400 <= days)
         self.addCleanup(renew, 300)
         for days, code, result in (20, 0, "warning"), (2, 1, "failed"):
@@ -133,13 +133,14 @@ class Check(unittest.TestCase):
         with other:
             node = other.nodes[0]
             other.call("operator", "Cluster", "ConfirmBackup", time_ms=other.status(node).time_ms - 26 * 3600 * 1000)
-            node.kill(15)
+            node.kill(signal.SIGTERM)
             node.program = BUILD / "tests/next/lapsed-next"
             other.settings["raft-disk-reserve-bytes"] = "64GiB"
             node.start()
             other.wait_ready()
             self.finds(self.check("--endpoints", f"{node.endpoint},{self.cluster.nodes[0].endpoint}"), 1, "failed node .*is of cluster test",
-                       "warning voters : 1 of 1", "warning backup .* is old", "warning version .* -- .*lapse cluster upgrade")
+                       "warning voters : 1 of 1", "warning backup .* is old", "warning version .* -- .*lapse cluster upgrade",
+                       *["failed health node 1: its disk is nearly full"] * (shutil.disk_usage(node.dir).free < 64 << 30))
 
 
 if __name__ == "__main__":
