@@ -154,6 +154,7 @@ audit_lib = static_library('lapse-audit',
 audit_dep = declare_dependency(link_with: audit_lib, dependencies: audit_deps)
 
 subdir('cli')
+subdir('plan')
 subdir('console/pages')
 console_page_table = custom_target('console pages',
   input: ['console/embed_pages.py', openapi, console_pages], output: 'console_pages.c',
@@ -177,6 +178,7 @@ cli_sources = [
   'console/feed.c', 'console/http.c', 'console/info.c', 'console/methods.c', 'console/nodes.c', 'console/person.c', 'console/routes.c', 'console/sessions.c', 'console/watches.c'),
   console_page_table,
   files('cli/checkup.c', 'cli/checkup_nodes.c', 'cli/checkup_ports.c', 'cli/status.c', 'cli/commands/cmd_cluster_check.c'),
+  plan_sources, files('cli/passphrase.c', 'cli/commands/cmd_plan.c'),
   files('connect/relay.c', 'connect/relay_connection.c'),
   files('login/browser.c', 'login/login.c', 'login/login_call.c'),
   files('records/audit_export.c', 'records/audit_source.c', 'records/record_search.c', 'records/record_source.c', 'records/review_analysis.c', 'records/signed_records.c',

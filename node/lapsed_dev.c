@@ -118,7 +118,7 @@ static lapse_result make_certificates(const struct dev *dev, struct lapse_error 
 {
     static const char *const hosts[] = {"localhost", "127.0.0.1", "::1", NULL};
     const struct pki_request node = {"lapse/node/1", "node1", hosts, DEV_DAYS};
-    lapse_result result = unless_there(pki_init(dev->pki, DEV_DOMAIN, DEV_DAYS, error));
+    lapse_result result = unless_there(pki_init(dev->pki, DEV_DOMAIN, DEV_DAYS, NULL, error));
     if (lapse_is_ok(result))
         result = unless_there(pki_issue(dev->pki, &node, error));
     for (size_t i = 0; i < ARRAY_LEN(users) && lapse_is_ok(result); i++) {

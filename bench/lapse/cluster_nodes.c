@@ -65,7 +65,7 @@ static lapse_result certificates_make(struct cluster *cluster, struct lapse_erro
 {
     static const char *const hosts[] = {"127.0.0.1", "localhost", NULL};
     char name[16], principal[32];
-    lapse_result result = pki_init(cluster->pki, "bench.lapse", CERTIFICATE_DAYS, error);
+    lapse_result result = pki_init(cluster->pki, "bench.lapse", CERTIFICATE_DAYS, NULL, error);
     for (size_t i = 0; i < ARRAY_LEN(users) && lapse_is_ok(result); i++)
         result =
             pki_issue(cluster->pki, &(struct pki_request){users[i].path, users[i].name, NULL, CERTIFICATE_DAYS}, error);

@@ -109,7 +109,7 @@ static lapse_result tls_set_up(struct fan *fan, struct lapse_error *error)
     snprintf(pki, sizeof pki, "%.200s/pki-%u", fan->run->dir, fan->n);
     snprintf(certificate, sizeof certificate, "%.230s/sender.pem", pki);
     snprintf(key, sizeof key, "%.230s/sender.key", pki);
-    lapse_result result = pki_init(pki, "bench.lapse", 1, error);
+    lapse_result result = pki_init(pki, "bench.lapse", 1, NULL, error);
     if (lapse_is_ok(result))
         result = pki_issue(pki, &(struct pki_request){"sender", "sender", NULL, 1}, error);
     if (!lapse_is_ok(result))

@@ -164,6 +164,7 @@ extern const struct cli_command command_cluster_transfer;
 extern const struct cli_command command_cluster_add_node;
 extern const struct cli_command command_cluster_set_address;
 extern const struct cli_command command_cluster_remove_node;
+extern const struct cli_command command_cluster_plan;
 extern const struct cli_command command_cluster_open;
 extern const struct cli_command command_cluster_backup;
 extern const struct cli_command command_cluster_upgrade;

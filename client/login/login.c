@@ -128,7 +128,7 @@ static lapse_result make_key(struct login_attempt *attempt, struct lapse_error *
     if (attempt->key == NULL)
         return pki_failed(error, "no key can be made");
     (void)unlink(login_file(attempt->options.directory, "key.new.pem", path));
-    return pki_key_write(path, attempt->key, error);
+    return pki_key_write(path, attempt->key, NULL, error);
 }
 
 /* A certificate request for the key: PKCS #10, DER, in base64. The caller frees it. */

@@ -16,9 +16,6 @@
 
 /* For clocks that are a little slow. */
 #define BACKDATE_S 60
-/* Larger keys cost the node more than they protect. */
-#define RSA_BITS_MIN 2048
-#define RSA_BITS_MAX 4096
 
 _Static_assert(LOGIN_KEY_BYTES == sizeof((struct stream_peer *)NULL)->key_sha256, "the same hash");
 
@@ -96,35 +93,6 @@ struct validity login_signer_validity(const struct login_signer *signer)
 
 /* ---- The request */
 
-static bool key_is_good(const EVP_PKEY *key)
-{
-    char curve[32];
-    size_t len;
-    int bits = EVP_PKEY_get_bits(key);
-    if (EVP_PKEY_is_a(key, "ED25519"))
-        return true;
-    if (EVP_PKEY_is_a(key, "RSA"))
-        return bits >= RSA_BITS_MIN && bits <= RSA_BITS_MAX;
-    return EVP_PKEY_is_a(key, "EC") && EVP_PKEY_get_group_name(key, curve, sizeof curve, &len) == 1 &&
-           (strcmp(curve, "prime256v1") == 0 || strcmp(curve, "secp384r1") == 0);
-}
-
-static lapse_result check_request(X509_REQ *request, EVP_PKEY **key, struct lapse_error *error)
-{
-    EVP_PKEY *found = request == NULL ? NULL : X509_REQ_get0_pubkey(request);
-    if (found == NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "request: not a PKCS #10 certificate request in DER");
-    if (!key_is_good(found))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "request: its key must be P-256, P-384, Ed25519, or RSA with %d to %d bits", RSA_BITS_MIN,
-                          RSA_BITS_MAX);
-    if (X509_REQ_verify(request, found) != 1)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "request: it is not signed with the key that it is for");
-    CHECK(EVP_PKEY_up_ref(found) == 1);
-    *key = found;
-    return lapse_ok();
-}
-
 /* The caller frees the key. */
 static lapse_result read_request(struct slice bytes, EVP_PKEY **key, struct lapse_error *error)
 {
@@ -135,7 +103,7 @@ static lapse_result read_request(struct slice bytes, EVP_PKEY **key, struct laps
         X509_REQ_free(request);
         request = NULL;
     }
-    lapse_result result = check_request(request, key, error);
+    lapse_result result = pki_request_key(request, key, error);
     X509_REQ_free(request);
     ERR_clear_error();
     return result;

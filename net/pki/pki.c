@@ -48,19 +48,20 @@ static lapse_result write_certificate(const char *path, X509 *certificate, struc
     return result;
 }
 
-static lapse_result write_pair(const char *dir, const char *name, EVP_PKEY *key, X509 *certificate,
-                               struct lapse_error *error)
+/* `key` is NULL when it is on another machine. */
+static lapse_result write_pair(const char *dir, const char *name, EVP_PKEY *key, const char *passphrase,
+                               X509 *certificate, struct lapse_error *error)
 {
     char key_path[PKI_PATH_SIZE], certificate_path[PKI_PATH_SIZE];
     lapse_result result = pki_file_path(dir, name, ".key", key_path, error);
     if (lapse_is_ok(result))
         result = pki_file_path(dir, name, ".pem", certificate_path, error);
-    if (lapse_is_ok(result))
-        result = pki_key_write(key_path, key, error);
+    if (lapse_is_ok(result) && key != NULL)
+        result = pki_key_write(key_path, key, passphrase, error);
     if (!lapse_is_ok(result))
         return result;
     result = write_certificate(certificate_path, certificate, error);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(result) && key != NULL)
         (void)unlink(key_path);
     return result;
 }
@@ -203,7 +204,7 @@ static lapse_result refuse_existing(const char *dir, const char *name, const cha
 }
 
 static lapse_result make_authority(const char *dir, const struct pki_kind *kind, const char *domain, const char *uri,
-                                   uint32_t days, struct lapse_error *error)
+                                   uint32_t days, const char *passphrase, struct lapse_error *error)
 {
     char name[NAME_MAX_BYTES + 1]; /* a common name has no more */
     lapse_result result;
@@ -213,14 +214,14 @@ static lapse_result make_authority(const char *dir, const struct pki_kind *kind,
     if (key == NULL || certificate == NULL || !fill_authority(certificate, key, kind, uri, name, days))
         result = pki_failed(error, "cannot make the authority's certificate");
     else
-        result = write_pair(dir, kind->file, key, certificate, error);
+        result = write_pair(dir, kind->file, key, passphrase, certificate, error);
     X509_free(certificate);
     EVP_PKEY_free(key);
     return result;
 }
 
 static lapse_result init(const char *dir, const struct pki_kind *kind, const char *domain, uint32_t days,
-                         struct lapse_error *error)
+                         const char *passphrase, struct lapse_error *error)
 {
     char uri[LIMIT_PRINCIPAL + 1];
     lapse_result result = domain_uri(domain, uri, error);
@@ -230,17 +231,19 @@ static lapse_result init(const char *dir, const struct pki_kind *kind, const cha
         result = make_dir(dir, error);
     if (lapse_is_ok(result))
         result = refuse_existing(dir, kind->file, ".pem", error);
-    return lapse_is_ok(result) ? make_authority(dir, kind, domain, uri, days, error) : result;
+    return lapse_is_ok(result) ? make_authority(dir, kind, domain, uri, days, passphrase, error) : result;
 }
 
-lapse_result pki_init(const char *dir, const char *domain, uint32_t days, struct lapse_error *error)
+lapse_result pki_init(const char *dir, const char *domain, uint32_t days, const char *passphrase,
+                      struct lapse_error *error)
 {
-    return init(dir, &pki_general, domain, days, error);
+    return init(dir, &pki_general, domain, days, passphrase, error);
 }
 
-lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days, struct lapse_error *error)
+lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days, const char *passphrase,
+                             struct lapse_error *error)
 {
-    return init(dir, &pki_logins, domain, days, error);
+    return init(dir, &pki_logins, domain, days, passphrase, error);
 }
 
 static lapse_result full_principal(const struct pki_authority *authority, const char *principal,
@@ -259,16 +262,41 @@ static lapse_result full_principal(const struct pki_authority *authority, const 
     return result;
 }
 
+/* The key that is to be certified: that of the signing request, or a new one. The caller frees it. */
+static lapse_result subject_key(const struct pki_request *request, EVP_PKEY **key, struct lapse_error *error)
+{
+    struct buf bytes;
+    struct lapse_error inner;
+    if (request->key_from == NULL) {
+        *key = EVP_EC_gen("P-256");
+        return *key == NULL ? pki_failed(error, "cannot make a key") : lapse_ok();
+    }
+    lapse_result result = pem_file_read(request->key_from, false, &bytes, error);
+    if (lapse_is_ok(result)) {
+        BIO *bio = pem_bio(&bytes);
+        X509_REQ *found = PEM_read_bio_X509_REQ(bio, NULL, pem_no_passphrase, NULL);
+        if (!lapse_is_ok(pki_request_key(found, key, &inner)))
+            result = lapse_fail(error, inner.code, "%s: %s", request->key_from, inner.message);
+        X509_REQ_free(found);
+        BIO_free(bio);
+        ERR_clear_error();
+    }
+    buf_free(&bytes);
+    return result;
+}
+
 static lapse_result issue_leaf(const char *dir, const struct pki_authority *authority, const char *uri,
                                const struct pki_request *request, struct lapse_error *error)
 {
-    lapse_result result;
-    EVP_PKEY *key = EVP_EC_gen("P-256");
+    EVP_PKEY *key = NULL;
+    lapse_result result = subject_key(request, &key, error);
+    if (!lapse_is_ok(result))
+        return result;
     X509 *leaf = X509_new();
-    if (key == NULL || leaf == NULL || !fill_leaf(leaf, key, authority, uri, request))
+    if (leaf == NULL || !fill_leaf(leaf, key, authority, uri, request))
         result = pki_failed(error, "cannot make the certificate");
     else
-        result = write_pair(dir, request->name, key, leaf, error);
+        result = write_pair(dir, request->name, request->key_from == NULL ? key : NULL, NULL, leaf, error);
     X509_free(leaf);
     EVP_PKEY_free(key);
     return result;
@@ -280,7 +308,7 @@ lapse_result pki_issue(const char *dir, const struct pki_request *request, struc
     struct pki_authority authority = {0};
     lapse_result result = check_request(request, error);
     if (lapse_is_ok(result))
-        result = pki_authority_load(dir, &pki_general, &authority, error);
+        result = pki_authority_load(dir, &pki_general, request->passphrase, &authority, error);
     if (lapse_is_ok(result))
         result = full_principal(&authority, request->principal, uri, error);
     if (lapse_is_ok(result))
@@ -291,33 +319,36 @@ lapse_result pki_issue(const char *dir, const struct pki_request *request, struc
     return result;
 }
 
-static lapse_result issue_signer(const char *dir, const struct pki_authority *authority, uint64_t node, uint32_t days,
-                                 struct lapse_error *error)
+static lapse_result issue_signer(const char *dir, const struct pki_authority *authority, uint64_t node,
+                                 const struct pki_request *request, struct lapse_error *error)
 {
     char name[NAME_MAX_BYTES + 1];
     (void)snprintf(name, sizeof name, "login-signer-%" PRIu64, node);
+    EVP_PKEY *key = NULL;
     lapse_result result = refuse_existing(dir, name, ".pem", error);
+    if (lapse_is_ok(result))
+        result = subject_key(request, &key, error);
     if (!lapse_is_ok(result))
         return result;
-    EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *signer = X509_new();
-    if (key == NULL || signer == NULL || !fill_signer(signer, key, authority, node, days))
+    if (signer == NULL || !fill_signer(signer, key, authority, node, request->days))
         result = pki_failed(error, "cannot make the signer's certificate");
     else
-        result = write_pair(dir, name, key, signer, error);
+        result = write_pair(dir, name, request->key_from == NULL ? key : NULL, NULL, signer, error);
     X509_free(signer);
     EVP_PKEY_free(key);
     return result;
 }
 
-lapse_result pki_issue_login_signer(const char *dir, uint64_t node, uint32_t days, struct lapse_error *error)
+lapse_result pki_issue_login_signer(const char *dir, uint64_t node, const struct pki_request *request,
+                                    struct lapse_error *error)
 {
     struct pki_authority authority = {0};
-    lapse_result result = check_days(days, error);
+    lapse_result result = check_days(request->days, error);
     if (lapse_is_ok(result))
-        result = pki_authority_load(dir, &pki_logins, &authority, error);
+        result = pki_authority_load(dir, &pki_logins, request->passphrase, &authority, error);
     if (lapse_is_ok(result))
-        result = issue_signer(dir, &authority, node, days, error);
+        result = issue_signer(dir, &authority, node, request, error);
     pki_authority_release(&authority);
     return result;
 }

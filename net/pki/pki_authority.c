@@ -5,7 +5,6 @@
 
 #include "net/pki/pki_file.h"
 #include "net/tls/certificate.h"
-#include "net/tls/pem_file.h"
 
 const struct pki_kind pki_general = {"ca", "Lapse CA", "critical,CA:TRUE,pathlen:0", "lapse pki init"};
 const struct pki_kind pki_logins = {"login-ca", "Lapse login authority", "critical,CA:TRUE,pathlen:1",
@@ -32,8 +31,8 @@ static lapse_result check_authority(const struct pki_kind *kind, struct pki_auth
     const char *file = kind->file;
     if (authority->certificate == NULL || authority->key == NULL) {
         ERR_clear_error();
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s.pem or %s.key is damaged or has a passphrase", file,
-                          file);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s.pem or %s.key is damaged, or the passphrase is wrong",
+                          file, file);
     }
     if (X509_check_private_key(authority->certificate, authority->key) != 1) {
         ERR_clear_error();
@@ -47,8 +46,8 @@ static lapse_result check_authority(const struct pki_kind *kind, struct pki_auth
     return lapse_ok();
 }
 
-lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, struct pki_authority *authority,
-                                struct lapse_error *error)
+lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, const char *passphrase,
+                                struct pki_authority *authority, struct lapse_error *error)
 {
     BIO *certificate = NULL, *key = NULL;
     lapse_result result = open_authority_file(dir, kind, ".pem", &certificate, error);
@@ -56,7 +55,7 @@ lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, st
         result = open_authority_file(dir, kind, ".key", &key, error);
     if (lapse_is_ok(result)) {
         authority->certificate = PEM_read_bio_X509(certificate, NULL, NULL, NULL);
-        authority->key = PEM_read_bio_PrivateKey(key, NULL, pem_no_passphrase, NULL);
+        authority->key = PEM_read_bio_PrivateKey(key, NULL, NULL, (void *)passphrase);
         result = check_authority(kind, authority, error);
     }
     BIO_free(certificate);

@@ -20,9 +20,9 @@ struct pki_authority {
 };
 
 /* Loads an authority from its files in DIR. FAILED_PRECONDITION: there is none, or it can't sign. Release it also on
- * failure. */
-lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, struct pki_authority *authority,
-                                struct lapse_error *error) LAPSE_MUST_USE;
+ * failure. `passphrase`: see pki.h. */
+lapse_result pki_authority_load(const char *dir, const struct pki_kind *kind, const char *passphrase,
+                                struct pki_authority *authority, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts a zeroed struct. */
 void pki_authority_release(struct pki_authority *authority);
 

@@ -1,10 +1,17 @@
 #include "net/pki/pki_certificate.h"
 
+#include <string.h>
+
 #include <openssl/err.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 
+#include "base/check.h"
+
 #define SERIAL_BYTES 16
+/* Larger keys cost the node more than they protect. */
+#define RSA_BITS_MIN 2048
+#define RSA_BITS_MAX 4096
 
 static bool set_serial(X509 *certificate)
 {
@@ -133,4 +140,33 @@ bool pki_certificate_sign(X509 *certificate, X509 *issuer, EVP_PKEY *key)
            pki_certificate_extend(certificate, issuer, NID_subject_key_identifier, "hash") &&
            pki_certificate_extend(certificate, issuer, NID_authority_key_identifier, "keyid:always") &&
            X509_sign(certificate, key, EVP_sha256()) > 0;
+}
+
+static bool key_is_good(const EVP_PKEY *key)
+{
+    char curve[32];
+    size_t len;
+    int bits = EVP_PKEY_get_bits(key);
+    if (EVP_PKEY_is_a(key, "ED25519"))
+        return true;
+    if (EVP_PKEY_is_a(key, "RSA"))
+        return bits >= RSA_BITS_MIN && bits <= RSA_BITS_MAX;
+    return EVP_PKEY_is_a(key, "EC") && EVP_PKEY_get_group_name(key, curve, sizeof curve, &len) == 1 &&
+           (strcmp(curve, "prime256v1") == 0 || strcmp(curve, "secp384r1") == 0);
+}
+
+lapse_result pki_request_key(X509_REQ *request, EVP_PKEY **key, struct lapse_error *error)
+{
+    EVP_PKEY *found = request == NULL ? NULL : X509_REQ_get0_pubkey(request);
+    if (found == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "request: not a PKCS #10 certificate request");
+    if (!key_is_good(found))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "request: its key must be P-256, P-384, Ed25519, or RSA with %d to %d bits", RSA_BITS_MIN,
+                          RSA_BITS_MAX);
+    if (X509_REQ_verify(request, found) != 1)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "request: it is not signed with the key that it is for");
+    CHECK(EVP_PKEY_up_ref(found) == 1);
+    *key = found;
+    return lapse_ok();
 }

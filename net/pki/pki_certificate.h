@@ -19,4 +19,9 @@ bool pki_certificate_exclude_hosts(X509 *authority);
 /* The last step. `issuer` is `certificate` itself for a root. */
 bool pki_certificate_sign(X509 *certificate, X509 *issuer, EVP_PKEY *key);
 
+/* The key of a signing request, which the caller frees. Nothing else of a request is ever used: its sender chooses it.
+ * INVALID_ARGUMENT: `request` is NULL, is not signed with that key, or the key is not one of P-256, P-384, Ed25519 and
+ * RSA with 2048 to 4096 bits. */
+lapse_result pki_request_key(X509_REQ *request, EVP_PKEY **key, struct lapse_error *error) LAPSE_MUST_USE;
+
 #endif

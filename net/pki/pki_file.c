@@ -8,6 +8,12 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/pkcs12.h>
+
+/* What one guess at a passphrase costs: 16 MiB, five times over. OpenSSL refuses to read keys that need 32 MiB. */
+#define SCRYPT_N 16384
+#define SCRYPT_R 8
+#define SCRYPT_P 5
 
 lapse_result pki_failed(struct lapse_error *error, const char *what)
 {
@@ -58,12 +64,28 @@ lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lap
     return result;
 }
 
+/* PKCS #8 with scrypt: OpenSSL's default, 2,048 rounds of PBKDF2, hardly slows down somebody who guesses. */
+static bool write_encrypted(BIO *bio, EVP_PKEY *key, const char *passphrase)
+{
+    PKCS8_PRIV_KEY_INFO *plain = EVP_PKEY2PKCS8(key);
+    X509_ALGOR *scheme = PKCS5_pbe2_set_scrypt(EVP_aes_256_cbc(), NULL, 16, NULL, SCRYPT_N, SCRYPT_R, SCRYPT_P);
+    X509_SIG *encrypted =
+        plain == NULL || scheme == NULL ? NULL : PKCS8_set0_pbe(passphrase, (int)strlen(passphrase), plain, scheme);
+    bool done = encrypted != NULL && PEM_write_bio_PKCS8(bio, encrypted) == 1;
+    if (encrypted == NULL)
+        X509_ALGOR_free(scheme);
+    X509_SIG_free(encrypted);
+    PKCS8_PRIV_KEY_INFO_free(plain);
+    return done;
+}
+
 /* The private copy of the key is in a secure-memory BIO, which wipes it. */
-lapse_result pki_key_write(const char *path, EVP_PKEY *key, struct lapse_error *error)
+lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphrase, struct lapse_error *error)
 {
     lapse_result result;
     BIO *bio = BIO_new(BIO_s_secmem());
-    if (bio == NULL || PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) != 1)
+    if (bio == NULL || !(passphrase != NULL ? write_encrypted(bio, key, passphrase)
+                                            : PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) == 1))
         result = pki_failed(error, "cannot encode a private key");
     else
         result = pki_file_create(path, 0600, bio, error);

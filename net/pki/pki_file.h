@@ -18,7 +18,8 @@ lapse_result pki_file_path(const char *dir, const char *name, const char *suffix
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* Creates `path` with the contents of `bio`; leaves no file behind when it fails. ALREADY_EXISTS, INTERNAL. */
 lapse_result pki_file_create(const char *path, mode_t mode, BIO *bio, struct lapse_error *error) LAPSE_MUST_USE;
-/* Likewise, with 0600. */
-lapse_result pki_key_write(const char *path, EVP_PKEY *key, struct lapse_error *error) LAPSE_MUST_USE;
+/* Likewise, with 0600. The key is encrypted with `passphrase`, unless that is NULL. */
+lapse_result pki_key_write(const char *path, EVP_PKEY *key, const char *passphrase,
+                           struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -158,11 +158,11 @@ static lapse_result revoke_in(const char *ca, const struct pki_authority *author
     return result;
 }
 
-lapse_result pki_revoke(const char *dir, const char *path, struct lapse_error *error)
+lapse_result pki_revoke(const char *dir, const char *path, const char *passphrase, struct lapse_error *error)
 {
     char ca[PKI_PATH_SIZE];
     struct pki_authority authority = {0};
-    lapse_result result = pki_authority_load(dir, &pki_general, &authority, error);
+    lapse_result result = pki_authority_load(dir, &pki_general, passphrase, &authority, error);
     if (lapse_is_ok(result))
         result = pki_file_path(dir, "ca", ".pem", ca, error);
     if (lapse_is_ok(result))

@@ -31,7 +31,7 @@ static lapse_result write_public(const char *path, EVP_PKEY *pair, struct lapse_
 }
 
 /* The public half first: a private key that nobody knows the other half of is worse than none. */
-static lapse_result write_both(const char *dir, EVP_PKEY *pair, struct lapse_error *error)
+static lapse_result write_both(const char *dir, EVP_PKEY *pair, const char *passphrase, struct lapse_error *error)
 {
     char path[PKI_PATH_SIZE], public_path[PKI_PATH_SIZE];
     lapse_result result = pki_file_path(dir, "recovery", ".key", path, error);
@@ -41,26 +41,27 @@ static lapse_result write_both(const char *dir, EVP_PKEY *pair, struct lapse_err
         result = write_public(public_path, pair, error);
     if (!lapse_is_ok(result))
         return result;
-    result = pki_key_write(path, pair, error);
+    result = pki_key_write(path, pair, passphrase, error);
     if (!lapse_is_ok(result))
         (void)unlink(public_path);
     return result;
 }
 
-lapse_result recovery_key_make(const char *dir, struct lapse_error *error)
+lapse_result recovery_key_make(const char *dir, const char *passphrase, struct lapse_error *error)
 {
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return lapse_fail(error, LAPSE_INTERNAL, "cannot create the directory %s: %s", dir, strerror(errno));
     EVP_PKEY *pair = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
-    lapse_result result = pair == NULL ? pki_failed(error, "cannot make a key") : write_both(dir, pair, error);
+    lapse_result result =
+        pair == NULL ? pki_failed(error, "cannot make a key") : write_both(dir, pair, passphrase, error);
     EVP_PKEY_free(pair);
     return result;
 }
 
 typedef EVP_PKEY *(*pem_reader)(BIO *bio, EVP_PKEY **key, pem_password_cb *ask, void *arg);
 
-static lapse_result read_key(const char *path, pem_reader read, const char *half, EVP_PKEY **out,
-                             struct lapse_error *error)
+static lapse_result read_key(const char *path, pem_reader read, const char *half, const char *passphrase,
+                             EVP_PKEY **out, struct lapse_error *error)
 {
     errno = 0;
     BIO *file = BIO_new_file(path, "r");
@@ -68,7 +69,7 @@ static lapse_result read_key(const char *path, pem_reader read, const char *half
         ERR_clear_error();
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "cannot read %s: %s", path, strerror(errno));
     }
-    EVP_PKEY *key = read(file, NULL, NULL, NULL);
+    EVP_PKEY *key = read(file, NULL, NULL, (void *)passphrase);
     BIO_free(file);
     ERR_clear_error();
     if (key == NULL || EVP_PKEY_get_id(key) != EVP_PKEY_ED25519) {
@@ -86,7 +87,7 @@ lapse_result recovery_key_read_public(const char *path, uint8_t out[RECOVERY_KEY
 {
     EVP_PKEY *key = NULL;
     size_t len = RECOVERY_KEY_BYTES;
-    lapse_result result = read_key(path, PEM_read_bio_PUBKEY, "public", &key, error);
+    lapse_result result = read_key(path, PEM_read_bio_PUBKEY, "public", NULL, &key, error);
     if (!lapse_is_ok(result))
         return result;
     CHECK(EVP_PKEY_get_raw_public_key(key, out, &len) == 1 && len == RECOVERY_KEY_BYTES);
@@ -110,7 +111,7 @@ static size_t statement_text(const struct epoch_statement *statement, char out[S
     return (size_t)len;
 }
 
-lapse_result epoch_sign(const struct epoch_statement *statement, const char *key_path,
+lapse_result epoch_sign(const struct epoch_statement *statement, const char *key_path, const char *passphrase,
                         uint8_t signature[EPOCH_SIGNATURE_BYTES], struct lapse_error *error)
 {
     char text[STATEMENT_SIZE];
@@ -119,7 +120,7 @@ lapse_result epoch_sign(const struct epoch_statement *statement, const char *key
     if (len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "not the name of a cluster: longer than %d bytes, or two lines", LIMIT_CLUSTER);
-    lapse_result result = read_key(key_path, PEM_read_bio_PrivateKey, "private", &key, error);
+    lapse_result result = read_key(key_path, PEM_read_bio_PrivateKey, "private", passphrase, &key, error);
     if (!lapse_is_ok(result))
         return result;
     EVP_MD_CTX *context = EVP_MD_CTX_new();

@@ -13,8 +13,9 @@
 #define EPOCH_HASH_BYTES 32
 #define EPOCH_SIGNATURE_BYTES 64
 
-/* Writes DIR/recovery.key (0600) and DIR/recovery.pub; DIR is made 0700 if absent. ALREADY_EXISTS, INTERNAL. */
-lapse_result recovery_key_make(const char *dir, struct lapse_error *error) LAPSE_MUST_USE;
+/* Writes DIR/recovery.key (0600) and DIR/recovery.pub; DIR is made 0700 if absent. `passphrase` encrypts the
+ * private half; NULL: nothing does. ALREADY_EXISTS, INTERNAL. */
+lapse_result recovery_key_make(const char *dir, const char *passphrase, struct lapse_error *error) LAPSE_MUST_USE;
 /* Reads the public key. FAILED_PRECONDITION: the file can't be read, or has no Ed25519 public key. */
 lapse_result recovery_key_read_public(const char *path, uint8_t out[RECOVERY_KEY_BYTES],
                                       struct lapse_error *error) LAPSE_MUST_USE;
@@ -26,10 +27,10 @@ struct epoch_statement {
     uint8_t hash[EPOCH_HASH_BYTES];
 };
 
-/* Signs with the private key in `key_path`; asks for its passphrase on the terminal if it has one. The signature is
- * over the text "lapse epoch 1\nCLUSTER\nEPOCH\nREVISION\nHASH\n", numbers in decimal, the hash in lower-case hex.
+/* Signs with the private key in `key_path`. If it is encrypted and `passphrase` is NULL, asks on the terminal.
+ * The signature is over the text "lapse epoch 1\nCLUSTER\nEPOCH\nREVISION\nHASH\n", numbers in decimal, the hash in lower-case hex.
  * FAILED_PRECONDITION: no private Ed25519 key there; INVALID_ARGUMENT: the cluster's name is invalid. */
-lapse_result epoch_sign(const struct epoch_statement *statement, const char *key_path,
+lapse_result epoch_sign(const struct epoch_statement *statement, const char *key_path, const char *passphrase,
                         uint8_t signature[EPOCH_SIGNATURE_BYTES], struct lapse_error *error) LAPSE_MUST_USE;
 /* False also for a signature or key of another length: an epoch that nobody signed has an empty one. */
 bool epoch_signature_verifies(const struct epoch_statement *statement, struct slice signature, struct slice public_key);

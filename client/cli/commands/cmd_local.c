@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "client/cli/cli.h"
 #include "client/cli/command.h"
+#include "client/cli/passphrase.h"
 #include "net/pki/pki.h"
 #include "net/pki/recovery_key.h"
 
@@ -44,11 +45,21 @@ static int cmd_version(struct cli *cli)
 static int cmd_pki_init(struct cli *cli)
 {
     struct lapse_error error;
-    const char *dir = cli_text(cli, "dir"), *domain = cli_text(cli, "domain");
-    if (!lapse_is_ok(pki_init(dir, domain, (uint32_t)cli_number(cli, "days"), &error)))
+    const char *dir = cli_text(cli, "dir"), *domain = cli_text(cli, "domain"), *passphrase;
+    if (!lapse_is_ok(cli_passphrase(cli, true, &passphrase, &error)) ||
+        !lapse_is_ok(pki_init(dir, domain, (uint32_t)cli_number(cli, "days"), passphrase, &error)))
         return cli_fail(&error);
     fprintf(cli->out, "Made %s/ca.pem (give it to all nodes and clients) and %s/ca.key (keep it safe).\n", dir, dir);
     return CLI_OK;
+}
+
+static void print_made(struct cli *cli, const char *name, const char *whom)
+{
+    const char *dir = cli_text(cli, "dir");
+    if (cli_given(cli, "request"))
+        fprintf(cli->out, "Made %s/%s.pem for %s.\n", dir, name, whom);
+    else
+        fprintf(cli->out, "Made %s/%s.pem and %s/%s.key for %s.\n", dir, name, dir, name, whom);
 }
 
 static int cmd_pki_issue(struct cli *cli)
@@ -64,21 +75,24 @@ static int cmd_pki_issue(struct cli *cli)
     struct pki_request request = {.principal = cli->operands[0],
                                   .name = name,
                                   .hosts = (const char *const *)hosts,
-                                  .days = (uint32_t)cli_number(cli, "days")};
-    lapse_result result = pki_issue(cli_text(cli, "dir"), &request, &error);
+                                  .days = (uint32_t)cli_number(cli, "days"),
+                                  .key_from = cli_text(cli, "request")};
+    lapse_result result = cli_passphrase(cli, false, &request.passphrase, &error);
+    if (lapse_is_ok(result))
+        result = pki_issue(cli_text(cli, "dir"), &request, &error);
     cli_list_free(hosts, n);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    fprintf(cli->out, "Made %s/%s.pem and %s/%s.key for %s.\n", cli_text(cli, "dir"), name, cli_text(cli, "dir"), name,
-            cli->operands[0]);
+    print_made(cli, name, cli->operands[0]);
     return CLI_OK;
 }
 
 static int cmd_pki_login_authority(struct cli *cli)
 {
     struct lapse_error error;
-    const char *dir = cli_text(cli, "dir"), *domain = cli_text(cli, "domain");
-    if (!lapse_is_ok(pki_init_logins(dir, domain, (uint32_t)cli_number(cli, "days"), &error)))
+    const char *dir = cli_text(cli, "dir"), *domain = cli_text(cli, "domain"), *passphrase;
+    if (!lapse_is_ok(cli_passphrase(cli, true, &passphrase, &error)) ||
+        !lapse_is_ok(pki_init_logins(dir, domain, (uint32_t)cli_number(cli, "days"), passphrase, &error)))
         return cli_fail(&error);
     fprintf(cli->out,
             "Made %s/login-ca.pem (add it to the authorities of all nodes and enforcement points) and %s/login-ca.key "
@@ -91,22 +105,25 @@ static int cmd_pki_login_signer(struct cli *cli)
 {
     struct lapse_error error;
     uint64_t node;
-    const char *dir = cli_text(cli, "dir");
+    char name[48], whom[32];
+    struct pki_request request = {.days = (uint32_t)cli_number(cli, "days"), .key_from = cli_text(cli, "request")};
     if (!cli_node_id(cli, &node))
         return CLI_USAGE;
-    if (!lapse_is_ok(pki_issue_login_signer(dir, node, (uint32_t)cli_number(cli, "days"), &error)))
+    if (!lapse_is_ok(cli_passphrase(cli, false, &request.passphrase, &error)) ||
+        !lapse_is_ok(pki_issue_login_signer(cli_text(cli, "dir"), node, &request, &error)))
         return cli_fail(&error);
-    fprintf(cli->out,
-            "Made %s/login-signer-%" PRIu64 ".pem and %s/login-signer-%" PRIu64 ".key for node %" PRIu64 ".\n", dir,
-            node, dir, node, node);
+    (void)snprintf(name, sizeof name, "login-signer-%" PRIu64, node);
+    (void)snprintf(whom, sizeof whom, "node %" PRIu64, node);
+    print_made(cli, name, whom);
     return CLI_OK;
 }
 
 static int cmd_pki_revoke(struct cli *cli)
 {
     struct lapse_error error;
-    const char *dir = cli_text(cli, "dir");
-    if (!lapse_is_ok(pki_revoke(dir, cli->operands[0], &error)))
+    const char *dir = cli_text(cli, "dir"), *passphrase;
+    if (!lapse_is_ok(cli_passphrase(cli, false, &passphrase, &error)) ||
+        !lapse_is_ok(pki_revoke(dir, cli->operands[0], passphrase, &error)))
         return cli_fail(&error);
     fprintf(cli->out,
             "Revoked, in %s/ca.pem. Put that file in the place of the old one on all nodes, enforcement points and "
@@ -118,8 +135,9 @@ static int cmd_pki_revoke(struct cli *cli)
 static int cmd_pki_recovery_key(struct cli *cli)
 {
     struct lapse_error error;
-    const char *dir = cli_text(cli, "dir");
-    if (!lapse_is_ok(recovery_key_make(dir, &error)))
+    const char *dir = cli_text(cli, "dir"), *passphrase;
+    if (!lapse_is_ok(cli_passphrase(cli, true, &passphrase, &error)) ||
+        !lapse_is_ok(recovery_key_make(dir, passphrase, &error)))
         return cli_fail(&error);
     fprintf(cli->out,
             "Made %s/recovery.pub (give it to lapsed init on every node) and %s/recovery.key (keep it offline: who has "
@@ -131,11 +149,14 @@ static int cmd_pki_recovery_key(struct cli *cli)
 /* --- what the commands take, and what help says ------------------------------------------------------------------- */
 
 /* clang-format off */
+#define REQUEST_FLAG \
+    {.name = "request", .value = "FILE", .kind = CLI_FILE, .help = "certify the key of this signing request (PEM) instead of making one; the names in the request are ignored"}
+
 static const struct cli_flag pki_init_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "where ca.pem and ca.key go"},
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .required = true, .help = "the SPIFFE trust domain, for example example.org"},
     {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "how long the authority is valid"},
-    END};
+    NEW_PASSPHRASE_FLAGS, END};
 EXAMPLES(pki_init_examples) = {
     {"an authority of your own, in ./pki", "lapse pki init --domain example.org", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_init = {
@@ -146,7 +167,7 @@ static const struct cli_flag pki_issue_flags[] = {
     {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "name the files NAME.pem and NAME.key; otherwise the last part of the principal"},
     {.name = "host", .value = "HOST", .kind = CLI_LIST, .help = "a name or address of a server, for its certificate"},
     {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "how long the certificate is valid"},
-    END};
+    REQUEST_FLAG, PASSPHRASE_FLAG, END};
 EXAMPLES(pki_issue_examples) = {
     {"a person", "lapse pki issue user/dev2 --days 30", "", NULL, 0},
     {"a node, with the addresses that it is reached by",
@@ -158,7 +179,7 @@ static const struct cli_flag pki_login_authority_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "where login-ca.pem and login-ca.key go"},
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .required = true, .help = "the SPIFFE trust domain, for example example.org"},
     {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "3650", .help = "how long the authority is valid"},
-    END};
+    NEW_PASSPHRASE_FLAGS, END};
 EXAMPLES(pki_login_authority_examples) = {
     {"on a machine that is offline, into ./pki", "lapse pki login-authority --domain example.org", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_login_authority = {
@@ -169,7 +190,7 @@ const struct cli_command command_pki_login_authority = {
 static const struct cli_flag pki_login_signer_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "the login authority's directory, where the new files go, too"},
     {.name = "days", .value = "N", .kind = CLI_NUMBER, .fallback = "365", .help = "how long the signer is valid"},
-    END};
+    REQUEST_FLAG, PASSPHRASE_FLAG, END};
 EXAMPLES(pki_login_signer_examples) = {
     {"for node 1", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_login_signer = {
@@ -179,7 +200,7 @@ const struct cli_command command_pki_login_signer = {
 
 static const struct cli_flag pki_revoke_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "pki", .help = "where the authority is"},
-    END};
+    PASSPHRASE_FLAG, END};
 EXAMPLES(pki_revoke_examples) = {
     {"a laptop was stolen", "lapse pki issue user/dev3 && lapse pki revoke pki/dev3.pem", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_revoke = {
@@ -188,7 +209,7 @@ const struct cli_command command_pki_revoke = {
 
 static const struct cli_flag pki_recovery_key_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "recovery", .help = "where recovery.key and recovery.pub go"},
-    END};
+    NEW_PASSPHRASE_FLAGS, END};
 EXAMPLES(pki_recovery_key_examples) = {
     {"on a machine that is offline, into ./recovery", "lapse pki recovery-key", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_recovery_key = {

@@ -8,11 +8,12 @@
 #include "client/cli/after_backup.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
+#include "client/cli/passphrase.h"
 #include "client/text/value.h"
 #include "net/pki/recovery_key.h"
 
 /* Signs the new epoch, and checks the signature with the cluster's recovery key. */
-static lapse_result sign(const struct lapse_cluster_status *status, const char *key_path,
+static lapse_result sign(const struct lapse_cluster_status *status, const char *key_path, const char *passphrase,
                          uint8_t signature[EPOCH_SIGNATURE_BYTES], struct lapse_error *error)
 {
     const struct lapse_epoch_start *start = &status->epoch_start;
@@ -20,7 +21,7 @@ static lapse_result sign(const struct lapse_cluster_status *status, const char *
     if (start->hash.len != sizeof statement.hash)
         return lapse_fail(error, LAPSE_INTERNAL, "the node's answer has no hash: ask another one");
     memcpy(statement.hash, start->hash.data, sizeof statement.hash);
-    lapse_result result = epoch_sign(&statement, key_path, signature, error);
+    lapse_result result = epoch_sign(&statement, key_path, passphrase, signature, error);
     if (lapse_is_ok(result) && !epoch_signature_verifies(&statement, slice_of(signature, EPOCH_SIGNATURE_BYTES),
                                                          slice_of(status->recovery_key.data, status->recovery_key.len)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is not this cluster's recovery key", key_path);
@@ -54,7 +55,10 @@ static lapse_result open_cluster(struct cli *cli, const struct lapse_cluster_sta
     struct lapse_open_args args = {.request_id = cli_text(cli, "request-id"), .epoch = status->epoch};
     lapse_result result = lapse_ok();
     if (cli_given(cli, "recovery-key")) {
-        result = sign(status, cli_text(cli, "recovery-key"), signature, error);
+        const char *passphrase;
+        result = cli_passphrase(cli, false, &passphrase, error);
+        if (lapse_is_ok(result))
+            result = sign(status, cli_text(cli, "recovery-key"), passphrase, signature, error);
         args.signature = (struct lapse_bytes){signature, sizeof signature};
     }
     return lapse_is_ok(result) ? lapse_open(cli->client, &args, cli->timeout_ms, change, error) : result;
@@ -109,7 +113,7 @@ static const struct cli_flag open_flags[] = {
     {.name = "old-nodes-are-off", .kind = CLI_SWITCH, .help = "go ahead: no node of the old cluster runs or can start again"},
     {.name = "recovery-key", .value = "FILE", .kind = CLI_FILE, .help = "the private recovery key, so that enforcement points accept the restored cluster by themselves"},
     {.name = "export", .value = "FILE,...", .kind = CLI_LIST, .help = "audit exports that are newer than the backup: revocations, removals and locks since then are repeated"},
-    KEYS_FLAG,
+    KEYS_FLAG, PASSPHRASE_FLAG,
     {.name = "unsigned", .kind = CLI_SWITCH, .help = "the recovery key is lost: enforcement points that knew the old cluster deny everything until each is restarted without its state"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(open_examples) = {

@@ -413,7 +413,7 @@ Test(agent_map, the_clients_certificate_tells_who_it_is)
     static char dir[] = "/tmp/lapse-test-agent-XXXXXX", path[64], pem[8192], escaped[3 * sizeof pem], command[128];
     expect_not_null(mkdtemp(dir));
     (void)snprintf(path, sizeof path, "%s/dev1.pem", dir);
-    expect(lapse_is_ok(pki_init(dir, "example.org", 1, &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_init(dir, "example.org", 1, NULL, &error)), "%s", error.message);
     expect(lapse_is_ok(
         pki_issue(dir, &(struct pki_request){.principal = "user/dev1", .name = "dev1", .days = 1}, &error)));
     read_file(path, pem, sizeof pem);

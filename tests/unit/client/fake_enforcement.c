@@ -696,7 +696,7 @@ struct fake_edge *fake_edge_new(void)
     edge->pki = fixture_authority("test.lapse");
     fixture_issue(edge->pki, "lapse/node/1", "node");
     fixture_issue(edge->pki, "edge/eu-1", "edge");
-    CHECK(lapse_is_ok(recovery_key_make(edge->pki, NULL)));
+    CHECK(lapse_is_ok(recovery_key_make(edge->pki, NULL, NULL)));
     CHECK(lapse_is_ok(recovery_key_read_public(fixture_path(edge->pki, "recovery.pub"), edge->recovery_key, NULL)));
     return edge;
 }
@@ -829,7 +829,7 @@ void fake_edge_restore(struct fake_edge *edge, uint64_t epoch, uint64_t revision
                                 .hash = slice_of(statement.hash, sizeof statement.hash)};
     if (key != NULL) {
         (void)snprintf(path, sizeof path, "%s/%s", edge->pki, key);
-        CHECK(lapse_is_ok(epoch_sign(&statement, path, signature, NULL)));
+        CHECK(lapse_is_ok(epoch_sign(&statement, path, NULL, signature, NULL)));
         start.signature = slice_of(signature, sizeof signature);
     }
     struct wire_writer writer = wire_writer(&bytes);

@@ -57,7 +57,7 @@ Test(guard_history, g5_another_clusters_recovery_key_signs_nothing)
     char other[512];
     begin(&f);
     (void)snprintf(other, sizeof other, "%s/other", f.edge->pki);
-    expect(lapse_is_ok(recovery_key_make(other, NULL)));
+    expect(lapse_is_ok(recovery_key_make(other, NULL, NULL)));
     revoke_and_forget(&f, 2, "other/recovery.key");
     SET(f.edge, recovery_key[0], f.edge->recovery_key[0] ^ 1); /* and says that it was always that one */
     assert_refuses(&f, "has not signed");

@@ -13,8 +13,8 @@ static void set_up_logins(void)
 {
     struct lapse_error error = {0};
     set_up();
-    expect(lapse_is_ok(pki_init_logins(dir, "example.org", 30, &error)), "%s", error.message);
-    expect(lapse_is_ok(pki_issue_login_signer(dir, 1, 10, &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_init_logins(dir, "example.org", 30, NULL, &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_issue_login_signer(dir, 1, &(struct pki_request){.days = 10}, &error)), "%s", error.message);
     fixture_append(dir, "ca.pem", "login-ca.pem");
     expect(lapse_is_ok(
                login_signer_load(fixture_path(dir, SIGNER ".pem"), fixture_path(dir, SIGNER ".key"), &signer, &error)),

@@ -93,7 +93,7 @@ Test(pki, a_fresh_directory_is_private)
     struct stat status;
     struct lapse_error error = {0};
     (void)snprintf(path, sizeof path, "%s/new", dir);
-    expect(lapse_is_ok(pki_init(path, "example.org", 1, &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_init(path, "example.org", 1, NULL, &error)), "%s", error.message);
     expect_eq(stat(path, &status), 0);
     expect_eq(status.st_mode & 07777, 0700);
 }
@@ -116,7 +116,7 @@ Test(pki, certificates_began_five_minutes_ago_and_a_leaf_ends_with_its_authority
 Test(pki, nothing_is_overwritten)
 {
     struct lapse_error error = {0};
-    expect_eq(pki_init(dir, "example.org", 10, &error).code, LAPSE_ALREADY_EXISTS);
+    expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS);
     fixture_issue(dir, "user/dev1", "dev1");
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.pem exists already");
     /* One file of a pair is enough, and the other is not left behind. */
@@ -124,7 +124,7 @@ Test(pki, nothing_is_overwritten)
     expect_refused("user/dev1", "dev1", NULL, 1, LAPSE_ALREADY_EXISTS, "dev1.key exists already");
     expect_neq(access(fixture_path(dir, "dev1.pem"), F_OK), 0);
     expect_eq(remove(fixture_path(dir, "ca.key")), 0);
-    expect_eq(pki_init(dir, "example.org", 10, &error).code, LAPSE_ALREADY_EXISTS, "ca.pem still stands");
+    expect_eq(pki_init(dir, "example.org", 10, NULL, &error).code, LAPSE_ALREADY_EXISTS, "ca.pem still stands");
     expect_neq(access(fixture_path(dir, "ca.key"), F_OK), 0);
 }
 
@@ -152,7 +152,7 @@ Test(pki, a_trust_domain_is_checked)
     for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
         char path[300];
         (void)snprintf(path, sizeof path, "%s/bad%zu", dir, i);
-        expect_eq(pki_init(path, bad[i], 10, &error).code, LAPSE_INVALID_ARGUMENT, "\"%s\"", bad[i]);
+        expect_eq(pki_init(path, bad[i], 10, NULL, &error).code, LAPSE_INVALID_ARGUMENT, "\"%s\"", bad[i]);
         expect_neq(access(path, F_OK), 0, "\"%s\" left a directory", bad[i]);
     }
 }
@@ -174,13 +174,13 @@ Test(pki, what_was_revoked_stays_so_and_only_the_own_leafs_can_be)
     expect(lapse_is_ok(issue("user/dev1", "first", NULL, 1, &error)), "%s", error.message);
     expect(lapse_is_ok(issue("user/dev1", "second", NULL, 1, &error)), "%s", error.message);
     expect(lapse_is_ok(pki_issue(other, &request, &error)), "%s", error.message);
-    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "first.pem"), &error)), "%s", error.message);
-    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "second.pem"), &error)), "%s", error.message);
-    expect_eq(pki_revoke(dir, fixture_path(dir, "first.pem"), &error).code, LAPSE_ALREADY_EXISTS);
-    expect_eq(pki_revoke(dir, fixture_path(dir, "second.pem"), &error).code, LAPSE_ALREADY_EXISTS);
-    expect_eq(pki_revoke(dir, fixture_path(dir, "none.pem"), &error).code, LAPSE_NOT_FOUND);
-    expect_eq(pki_revoke(dir, fixture_path(dir, "ca.pem"), &error).code, LAPSE_FAILED_PRECONDITION);
-    expect_eq(pki_revoke(dir, fixture_path(other, "foreign.pem"), &error).code, LAPSE_FAILED_PRECONDITION);
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "first.pem"), NULL, &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "second.pem"), NULL, &error)), "%s", error.message);
+    expect_eq(pki_revoke(dir, fixture_path(dir, "first.pem"), NULL, &error).code, LAPSE_ALREADY_EXISTS);
+    expect_eq(pki_revoke(dir, fixture_path(dir, "second.pem"), NULL, &error).code, LAPSE_ALREADY_EXISTS);
+    expect_eq(pki_revoke(dir, fixture_path(dir, "none.pem"), NULL, &error).code, LAPSE_NOT_FOUND);
+    expect_eq(pki_revoke(dir, fixture_path(dir, "ca.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
+    expect_eq(pki_revoke(dir, fixture_path(other, "foreign.pem"), NULL, &error).code, LAPSE_FAILED_PRECONDITION);
     expect(lapse_is_ok(issue("user/dev1", "third", NULL, 1, &error)), "the authority goes on: %s", error.message);
     fixture_remove(other);
 }

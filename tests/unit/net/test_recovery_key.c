@@ -10,7 +10,7 @@ static void set_up(void)
 {
     struct lapse_error error = {0};
     dir = fixture_authority("example.org");
-    expect(lapse_is_ok(recovery_key_make(dir, &error)), "%s", error.message);
+    expect(lapse_is_ok(recovery_key_make(dir, NULL, &error)), "%s", error.message);
 }
 
 static void tear_down(void)
@@ -29,7 +29,7 @@ static struct epoch_statement a_statement(void)
 static void sign(const struct epoch_statement *statement, uint8_t signature[EPOCH_SIGNATURE_BYTES])
 {
     struct lapse_error error = {0};
-    expect(lapse_is_ok(epoch_sign(statement, fixture_path(dir, "recovery.key"), signature, &error)), "%s",
+    expect(lapse_is_ok(epoch_sign(statement, fixture_path(dir, "recovery.key"), NULL, signature, &error)), "%s",
            error.message);
 }
 
@@ -76,7 +76,7 @@ Test(recovery_key, a_name_of_two_lines_is_refused)
     uint8_t signature[EPOCH_SIGNATURE_BYTES];
     struct lapse_error error = {0};
     statement.cluster = slice_str("prod\n1");
-    expect_eq(epoch_sign(&statement, fixture_path(dir, "recovery.key"), signature, &error).code,
+    expect_eq(epoch_sign(&statement, fixture_path(dir, "recovery.key"), NULL, signature, &error).code,
               LAPSE_INVALID_ARGUMENT);
 }
 
@@ -86,7 +86,7 @@ Test(recovery_key, the_private_half_is_for_its_owner_and_never_overwritten)
     struct lapse_error error = {0};
     expect_eq(stat(fixture_path(dir, "recovery.key"), &status), 0);
     expect_eq(status.st_mode & 07777, 0600u);
-    expect_eq(recovery_key_make(dir, &error).code, LAPSE_ALREADY_EXISTS, "%s", error.message);
+    expect_eq(recovery_key_make(dir, NULL, &error).code, LAPSE_ALREADY_EXISTS, "%s", error.message);
 }
 
 Test(recovery_key, the_other_half_is_refused_by_name)
@@ -94,7 +94,7 @@ Test(recovery_key, the_other_half_is_refused_by_name)
     const struct epoch_statement statement = a_statement();
     uint8_t signature[EPOCH_SIGNATURE_BYTES], key[RECOVERY_KEY_BYTES];
     struct lapse_error error = {0};
-    expect_eq(epoch_sign(&statement, fixture_path(dir, "recovery.pub"), signature, &error).code,
+    expect_eq(epoch_sign(&statement, fixture_path(dir, "recovery.pub"), NULL, signature, &error).code,
               LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "private half"), "%s", error.message);
     expect_eq(recovery_key_read_public(fixture_path(dir, "recovery.key"), key, &error).code, LAPSE_FAILED_PRECONDITION);

@@ -206,7 +206,7 @@ Test(tls, a_revoked_certificate_ends_its_streams)
     connect_as("user", NULL, &end);
     RUN_UNTIL(end.opened && server.opened);
     struct tls_identity *before = fixture_identity(dir, "node");
-    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "user.pem"), &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "user.pem"), NULL, &error)), "%s", error.message);
     struct tls_identity *after = fixture_identity(dir, "node");
     expect(tls_stream_still_valid(server.stream, before));
     expect_not(tls_stream_still_valid(server.stream, after));
@@ -219,7 +219,7 @@ Test(tls, a_revoked_certificate_ends_its_streams)
 Test(tls, a_revoked_certificate_is_refused)
 {
     struct lapse_error error = {0};
-    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "user.pem"), &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "user.pem"), NULL, &error)), "%s", error.message);
     listen_as("node", NULL);
     refuse_client((struct raw){.certificate = "user", .alpn = ALPN}, LAPSE_UNAUTHENTICATED, "was revoked");
 }
@@ -229,7 +229,7 @@ Test(tls, a_server_whose_certificate_was_revoked_is_refused)
     struct lapse_error error = {0};
     struct end end = {0};
     listen_as("node", NULL);
-    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "node.pem"), &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "node.pem"), NULL, &error)), "%s", error.message);
     connect_as("user", NULL, &end);
     RUN_UNTIL(end.closed);
     expect_not(end.opened);

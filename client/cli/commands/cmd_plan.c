@@ -1,0 +1,218 @@
+/* lapse cluster plan: from flags to a plan (client/plan/plan.h), and what to do next. */
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/random.h"
+#include "base/replace_file.h"
+#include "client/cli/command.h"
+#include "client/plan/plan.h"
+#include "net/tls/pem_file.h"
+
+#define PRIVATE_NETWORKS "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16"
+
+/* Apart from what an interrupted first attempt leaves. */
+static bool has_files(const char *path)
+{
+    bool found = false;
+    DIR *dir = opendir(path);
+    for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;)
+        found |= entry->d_name[0] != '.' && strcmp(entry->d_name, "plan.conf.new") != 0 &&
+                 strncmp(entry->d_name, "authority.pem", strlen("authority.pem")) != 0;
+    if (dir != NULL)
+        (void)closedir(dir);
+    return found;
+}
+
+/* What can't change later: name, domain, authority, and the first nodes. */
+static lapse_result begin(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+{
+    uint8_t token[8];
+    char last[PATH_MAX];
+    const char *dir = cli_text(cli, "out"), *name = cli_text(cli, "name"), *domain = cli_text(cli, "domain");
+    if (cli_given(cli, "add") || cli_given(cli, "replace") || cli->n_operands == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "%s has no plan yet: name the nodes' hosts, without --add or --replace", dir);
+    if (has_files(dir))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has files, but no plan.conf: choose an empty directory",
+                          dir);
+    for (int i = 0; i < cli->n_operands; i++) {
+        lapse_result result = plan_add_node(plan, cli->operands[i], error);
+        if (!lapse_is_ok(result))
+            return result;
+        if (plan->nodes.n <= (uint32_t)i)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s is named twice: each node needs a machine of its own",
+                              cli->operands[i]);
+    }
+    plan->first = plan->nodes;
+    random_bytes(token, sizeof token);
+    slice_to_hex(slice_of(token, sizeof token), plan->token);
+    (void)snprintf(plan->authority, sizeof plan->authority, cli_given(cli, "authority") ? "company" : "own");
+    (void)snprintf(plan->metrics_from, sizeof plan->metrics_from, PRIVATE_NETWORKS);
+
+    const char *host = plan->nodes.at[0].host, *dot = strchr(host, '.');
+    if (domain == NULL && (dot == NULL || host[strspn(host, "0123456789.")] == '\0'))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "%s has no domain: give one for the certificates, as in --domain example.org", host);
+    (void)snprintf(last, sizeof last, "%s", dir);
+    for (size_t len = strlen(last); len > 1 && last[len - 1] == '/';)
+        last[--len] = '\0';
+    if (name == NULL && !lapse_is_ok(plan_set(plan, "name", basename(last), error)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the cluster can't be named after the directory %s: give --name", dir);
+    lapse_result result = name == NULL ? lapse_ok() : plan_set(plan, "name", name, error);
+    return lapse_is_ok(result) ? plan_set(plan, "domain", domain == NULL ? dot + 1 : domain, error) : result;
+}
+
+/* The command that made the plan may be repeated; other hosts need --add or --replace. */
+static lapse_result change(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+{
+    const char *dir = cli_text(cli, "out"), *name = cli_text(cli, "name"), *domain = cli_text(cli, "domain");
+    lapse_result result = lapse_ok();
+    if ((name != NULL && strcmp(name, plan->name) != 0) || (domain != NULL && strcmp(domain, plan->domain) != 0) ||
+        (cli_given(cli, "authority") && strcmp(plan->authority, "company") != 0))
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "the name, domain and authority of a plan can't change: leave them out, or choose another directory");
+    if (cli_given(cli, "replace")) {
+        if (cli->n_operands != 1 || cli_given(cli, "add"))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                              "name one new machine, without --add: --replace OLD-HOST NEW-HOST");
+        return plan_replace_node(plan, dir, cli_text(cli, "replace"), cli->operands[0], error);
+    }
+    if (cli_given(cli, "add") && cli->n_operands == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name the new nodes' machines: --add HOST...");
+    uint32_t before = plan->nodes.n;
+    for (int i = 0; i < cli->n_operands && lapse_is_ok(result); i++)
+        result = plan_add_node(plan, cli->operands[i], error);
+    if (lapse_is_ok(result) && cli->n_operands > 0 && !cli_given(cli, "add") &&
+        (plan->nodes.n != before || (uint32_t)cli->n_operands != before))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "%s has a plan with other nodes: use --add or --replace, or choose another directory", dir);
+    return result;
+}
+
+static lapse_result take_flags(const struct cli *cli, struct plan *plan, struct lapse_error *error)
+{
+    char path[PATH_MAX], **databases;
+    const char *packages = cli_text(cli, "packages");
+    lapse_result result = lapse_ok();
+    if (packages != NULL && (realpath(packages, path) == NULL || !has_files(path)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--packages: %s is not a directory with packages; scripts/package builds them", packages);
+    if (packages != NULL)
+        result = plan_set(plan, "packages", path, error);
+    if (lapse_is_ok(result) && cli_given(cli, "backup"))
+        result = plan_set(plan, "backup", cli_text(cli, "backup"), error);
+    if (lapse_is_ok(result) && cli_given(cli, "metrics-from"))
+        result = plan_set(plan, "metrics_from", cli_text(cli, "metrics-from"), error);
+    size_t n = cli_list(cli, "database", &databases);
+    for (size_t i = 0; i < n && lapse_is_ok(result); i++)
+        result = plan_set(plan, "databases", databases[i], error);
+    cli_list_free(databases, n);
+    return result;
+}
+
+/* The file goes to every machine, so a key must not be in it. */
+static lapse_result read_authority(const char *file, struct buf *pem, struct lapse_error *error)
+{
+    static const char certificate[] = "-----BEGIN CERTIFICATE-----", key[] = "PRIVATE KEY-----";
+    lapse_result result = pem_file_read(file, false, pem, error);
+    if (lapse_is_ok(result) &&
+        (pem->len == 0 || memmem(pem->data, pem->len, certificate, strlen(certificate)) == NULL ||
+         memmem(pem->data, pem->len, key, strlen(key)) != NULL))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "--authority: %s must have the authority's certificate (PEM), and no private key", file);
+    return result;
+}
+
+static lapse_result write_all(const struct cli *cli, const struct plan *plan, struct lapse_error *error)
+{
+    char path[PATH_MAX];
+    struct buf pem = {0};
+    const char *dir = cli_text(cli, "out"), *authority = cli_text(cli, "authority");
+    lapse_result result = authority == NULL ? lapse_ok() : read_authority(authority, &pem, error);
+    if (lapse_is_ok(result) && mkdir(dir, 0700) != 0 && errno != EEXIST)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot create the directory %s: %s", dir, strerror(errno));
+    (void)snprintf(path, sizeof path, "%s/authority.pem", dir);
+    if (lapse_is_ok(result) && authority != NULL)
+        result = replace_file(path, buf_slice(&pem), error);
+    buf_wipe(&pem);
+    return lapse_is_ok(result) ? plan_write(dir, plan, error) : result;
+}
+
+static void print_plan(FILE *out, const char *dir, const struct plan *plan)
+{
+    const char *slash = dir[strlen(dir) - 1] == '/' ? "" : "/";
+    fprintf(out, "The plan of the cluster %s is in %s%s. No machine was touched.\n\n", plan->name, dir, slash);
+    for (const struct plan_machine *node = plan->nodes.at; node < plan->nodes.at + plan->nodes.n; node++)
+        fprintf(out, "  node%u/  a node on %s\n", node->id, node->host);
+    for (const struct plan_machine *one = plan->databases.at; one < plan->databases.at + plan->databases.n; one++)
+        fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles.sql says what people may do there\n", one->database,
+                one->host, plan->name, one->database);
+    if (*plan->backup != '\0')
+        fprintf(out, "  backup/  a backup each night on %s\n", plan->backup);
+    fprintf(out, "  prometheus.yml, lapse-alerts.yml  for your Prometheus\n\n");
+    if (plan->nodes.n == 1)
+        fprintf(out, "One node survives no failure. For production use three.\n");
+    else if (plan->nodes.n % 2 == 0)
+        fprintf(out, "%u nodes survive no more failures than %u. Use an odd number.\n", plan->nodes.n,
+                plan->nodes.n - 1);
+    if (*plan->backup == '\0')
+        fprintf(out, "Nothing makes backups yet. Add a machine for them: lapse cluster plan --out %s --backup HOST\n",
+                dir);
+    fprintf(out, "Read the files, then run: %s%srun.sh\n", dir, slash);
+}
+
+static int cmd_plan(struct cli *cli)
+{
+    struct lapse_error error;
+    const char *dir = cli_text(cli, "out");
+    if (*dir == '\0' || strlen(dir) > PATH_MAX / 2)
+        return cli_usage_error(cli, "--out is empty or too long: name a directory, such as prod");
+    struct plan *plan = mem_calloc(1, sizeof *plan);
+    lapse_result result = plan_read(dir, plan, &error);
+    if (lapse_is_ok(result))
+        result = change(cli, plan, &error);
+    else if (error.code == LAPSE_NOT_FOUND)
+        result = begin(cli, plan, &error);
+    if (lapse_is_ok(result))
+        result = take_flags(cli, plan, &error);
+    if (lapse_is_ok(result))
+        result = write_all(cli, plan, &error);
+    if (lapse_is_ok(result))
+        print_plan(cli->out, dir, plan);
+    free(plan);
+    if (lapse_is_ok(result))
+        return CLI_OK;
+    return error.code == LAPSE_INVALID_ARGUMENT ? cli_usage_error(cli, "%s", error.message) : cli_fail(&error);
+}
+
+/* --- what the command takes, and what help says ------------------------------------------------------------------- */
+
+/* clang-format off */
+static const struct cli_flag plan_flags[] = {
+    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the plan's directory; keep it for as long as the cluster"},
+    {.name = "database", .value = "HOST/NAME", .kind = CLI_LIST, .help = "put a proxy in front of this PostgreSQL database, on its machine; may be repeated"},
+    {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that makes a backup each night; it gets an operator's key"},
+    {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "send the machines the packages from here; otherwise they use their own apt sources"},
+    {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the plan, as new nodes"},
+    {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, and add one on HOST, which may be the same"},
+    {.name = "authority", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of the company's authority, PEM: run.sh then stops until it has signed the requests"},
+    {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the cluster's name; otherwise the directory's"},
+    {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .help = "the SPIFFE trust domain; otherwise the first host's domain"},
+    {.name = "metrics-from", .value = "NETWORK,...", .kind = CLI_TEXT, .help = "who may read a new proxy's metrics; otherwise the private networks"},
+    END};
+EXAMPLES(plan_examples) = {
+    {"three nodes, a database and backups", "lapse cluster plan --out prod lapse1.example.org lapse2.example.org lapse3.example.org --database db1.example.org/orders --backup backup.example.org", "", NULL, 0},
+    {"a machine is lost", "lapse cluster plan --out test a.example.org b.example.org c.example.org && lapse cluster plan --out test --replace b.example.org d.example.org", "", NULL, 0},
+    NO_EXAMPLES};
+const struct cli_command command_cluster_plan = {
+    "cluster plan", "[HOST...]", 0, LIMIT_PEERS, "write the files that install a cluster",
+    "It touches no machine. Each HOST becomes a node; use the names by which your ssh, the other nodes and clients reach them. DIR gets a directory for each machine, with its configuration and a short install.sh, and run.sh, which sends them by your own ssh. Ansible and cloud-init can use the same files.\n\n"
+    "Each machine makes its own keys, and only signing requests travel. The authority stays in DIR/pki, under a passphrase.\n\n"
+    "Run the command again to change the plan, then run.sh. Your changes to the configurations in DIR stay; the scripts are written anew.",
+    plan_flags, plan_examples, cmd_plan, false};
+/* clang-format on */

@@ -1,0 +1,34 @@
+#include "client/cli/passphrase.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include <openssl/pem.h>
+
+#define PASSPHRASE_MIN 12
+
+lapse_result cli_passphrase(const struct cli *cli, bool is_new, const char **passphrase, struct lapse_error *error)
+{
+    static char line[PEM_BUFSIZE];
+    const char *path = cli_text(cli, "passphrase-file");
+    *passphrase = NULL;
+    if (path != NULL) {
+        FILE *file = fopen(path, "re");
+        if (file == NULL)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot read the passphrase from %s: %s", path,
+                              strerror(errno));
+        if (fgets(line, sizeof line, file) == NULL)
+            line[0] = '\0';
+        (void)fclose(file);
+        line[strcspn(line, "\n")] = '\0';
+    } else if (!is_new || !cli_given(cli, "passphrase")) {
+        return lapse_ok();
+    } else if (EVP_read_pw_string(line, sizeof line - 1, "Passphrase for the new key: ", 1) != 0) {
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "no passphrase, or two different ones: try again");
+    }
+    if (is_new && strlen(line) < PASSPHRASE_MIN)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the passphrase is too short: use at least %d characters",
+                          PASSPHRASE_MIN);
+    *passphrase = line;
+    return lapse_ok();
+}

@@ -1,0 +1,100 @@
+# What the install.sh of all machines share. Each function looks first, so each can be repeated after an interruption.
+# `lapse cluster plan` writes this file anew.
+# shellcheck shell=bash
+
+# What this machine remembers of its part of the plan: its next keys, their requests, and the files as they were last installed.
+state=/etc/lapse/plan/${token:?}/${part:?}
+
+die() {
+  echo "$part on $HOSTNAME: $*" >&2
+  exit 1
+}
+
+# run_step STEP: one at a time, also when the connection of the last one was lost.
+run_step() {
+  declare -F "step_${1:-}" >/dev/null || die "no such step; use: install.sh $(compgen -A function step_ | cut -c6- | paste -sd '|')"
+  [ "$(id -u)" = 0 ] || die "only root can do this; use sudo"
+  umask 022
+  mkdir -p "$state"
+  exec 9>/run/lapse-install.lock
+  flock 9
+  "step_$1" 9>&-
+}
+
+# install_package NAME: from the files in packages/, if there are any; otherwise from this machine's apt sources. Never upgrades.
+install_package() {
+  local from=("$1")
+  [ "$(dpkg-query -W -f '${db:Status-Abbrev}' lapse "$1" openssl 2>/dev/null)" != "ii ii ii " ] || return 0
+  [ ! -d packages ] || from=(./packages/*.deb)
+  if [ -d packages ] && ! compgen -G 'packages/libraft*' >/dev/null && [ "$1" = lapse-server ] &&
+    grep -q bookworm /etc/os-release && ! grep -rqs '^[^#]*bookworm-backports' /etc/apt/sources.list{,.d}; then
+    echo "deb http://deb.debian.org/debian bookworm-backports main" >/etc/apt/sources.list.d/backports.list # for libraft
+  fi
+  export DEBIAN_FRONTEND=noninteractive
+  {
+    dpkg --configure --pending || true # what an interruption has left
+    apt-get update || true
+    apt-get install --yes --fix-broken -o DPkg::Lock::Timeout=300 openssl "${from[@]}"
+  } >"$state/apt.log" 2>&1 </dev/null || die "$1 could not be installed:"$'\n'"$(tail -n 15 "$state/apt.log")"
+}
+
+# request NAME [SPIFFE-ID]: the next key, which never leaves this machine, and a signing request for it.
+request() {
+  local host names=${2:+URI:$2}
+  if [ ! -e "$state/$1.key" ]; then
+    (umask 077 && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$state/new.key")
+    sync "$state/new.key"
+    mv "$state/new.key" "$state/$1.key"
+  fi
+  if [ -n "$names" ] && [ -e names ]; then
+    for host in $(<names); do
+      if [[ $host =~ ^[0-9.]+$ ]]; then names+=,IP:$host; else names+=,DNS:$host; fi
+    done
+  fi
+  openssl req -new -key "$state/$1.key" -subj "/O=Lapse/CN=$part" ${names:+-addext "subjectAltName=$names"} -out "$state/$1.csr"
+}
+
+is_key_of() {
+  [ -e "$1" ] && [ "$(openssl pkey -in "$1" -pubout)" = "$(openssl x509 -in "$2" -noout -pubkey)" ]
+}
+
+# install_certificate NAME OWNER [SPIFFE-ID]: NAME.pem, and the key that it was made for. Services read both again by themselves.
+install_certificate() {
+  local key=/etc/lapse/$1.key
+  [ -e "$1.pem" ] || die "$1.pem is missing; have $state/$1.csr signed first"
+  openssl verify -CAfile ca.pem -untrusted "$1.pem" "$1.pem" >/dev/null || die "$1.pem is not valid under ca.pem; get another one"
+  [ -z "${3:-}" ] || grep -qxF "URI:$3" <(openssl x509 -in "$1.pem" -noout -ext subjectAltName | tr -s ', ' '\n') ||
+    die "$1.pem lacks the name $3; get one that has all names of the request"
+  if ! is_key_of "$key" "$1.pem"; then
+    is_key_of "$state/$1.key" "$1.pem" || die "$1.pem is for a key that this machine doesn't have; get a new one: run.sh renew $part"
+    chown "$2" "$state/$1.key"
+    mv "$state/$1.key" "$key"
+  fi
+  cmp -s "$1.pem" "/etc/lapse/$1.pem" || put "$1.pem" "/etc/lapse/$1.pem"
+}
+
+# put FILE TARGET: all of it, or nothing.
+put() {
+  install -m 644 "$1" "$2.new"
+  sync "$2.new"
+  mv "$2.new" "$2"
+}
+
+# is_new FILE: whether the plan's file has changed since `remember FILE`.
+is_new() { ! cmp -s "$1" "$state/$1"; }
+remember() { put "$1" "$state/$1"; }
+
+# is_ours FILE: a configuration that somebody else has written is not replaced.
+is_ours() {
+  [ ! -e "/etc/lapse/$1" ] || [ -e "$state/$1.next" ] || cmp -s "$1" "/etc/lapse/$1" ||
+    die "/etc/lapse/$1 is not from this plan, so nothing was changed; move it away first"
+}
+
+# install_file FILE TARGET: as with dpkg, what somebody has changed on this machine is never overwritten.
+install_file() {
+  if ! is_new "$1" || cmp -s "$1" "$2"; then return; fi
+  [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
+    die "$2 was changed here, and $part/$1 in the plan; make the two equal, and try again"
+  put "$1" "$state/$1.next"
+  put "$1" "$2"
+}

@@ -1,0 +1,79 @@
+#!/bin/bash
+# Makes @HOST@ node @ID@ of the cluster @NAME@. Run it there as root, with the other files of this directory; run.sh does that.
+#
+#   install.sh prepare   the packages; keys, and their signing requests in /etc/lapse/plan/@TOKEN@/node@ID@/*.csr
+#   install.sh init      the data directory, once in a node's life. Needs node.pem, login-signer.pem, ca.pem, recovery.pub
+#   install.sh start     certificates, configuration, the service. First make the file `initialised` in the plan's node@ID@/
+#   install.sh restart   only if lapsed.conf has changed; one node after the other
+#
+# `lapse cluster plan` writes this file anew. Your own settings belong in lapsed.conf.
+set -euo pipefail
+cd "$(dirname "$0")"
+part=node@ID@ id=@ID@ token=@TOKEN@ data=/var/lib/lapse
+identity=spiffe://@DOMAIN@/lapse/node/@ID@
+members=@MEMBERS@
+. ./common.sh
+
+has_data() { [ -d $data ] && [ -n "$(find $data -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found)" ]; }
+
+look() {
+  if has_data; then
+    [ -e "$state/begun" ] || die "$data has data of another node or cluster, so nothing was changed; move it away first"
+  elif [ -e initialised ] || [ -e "$state/started" ]; then
+    die "$data is empty, but this node had data: it has forgotten its votes, and must not come back under its number." \
+      "Mount its disk, or let a new node take its place: lapse cluster plan --out DIR --replace @HOST@ @HOST@"
+  fi
+}
+
+install_files() {
+  install_certificate node lapse $identity
+  install_certificate login-signer lapse
+  install_file ca.pem /etc/lapse/authorities.pem
+  remember ca.pem
+  lapsed --config lapsed.conf --check-config >/dev/null
+  install_file lapsed.conf /etc/lapse/lapsed.conf
+}
+
+step_prepare() {
+  look
+  install_package lapse-server
+  request node $identity
+  request login-signer
+}
+
+step_init() {
+  local said status=0 how=(init --cluster @NAME@ --members "$members" --token "$token"
+    --operator spiffe://@DOMAIN@/user/operator --recovery-key /etc/lapse/recovery.pub)
+  look
+  if [ -e initialised ] || [ -e "$state/started" ]; then return; fi
+  if [[ ,$members != *,$id=* ]]; then
+    [ -s cluster-id ] || die "this node joins a cluster that runs: write its id (lapse cluster status) into the file cluster-id"
+    how=(join --cluster "$(<cluster-id)")
+  fi
+  systemctl stop lapsed # an earlier node of this machine
+  install_files
+  put recovery.pub /etc/lapse/recovery.pub
+  put /dev/null "$state/begun"
+  install -d -m 700 -o lapse -g lapse $data
+  said=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir $data 2>&1) || status=$?
+  [ $status = 0 ] || [ $status = 73 ] || die "$said" # 73: an earlier attempt had finished
+}
+
+step_start() {
+  look
+  has_data || die "there is no data directory yet; run: install.sh init"
+  install_files
+  put /dev/null "$state/started"
+  systemctl is-active --quiet lapsed || remember lapsed.conf
+  systemctl enable --quiet --now lapsed || die "lapsed doesn't start:"$'\n'"$(journalctl -u lapsed -n 5 -o cat)"
+}
+
+step_restart() {
+  is_new lapsed.conf || return 0
+  step_start
+  systemctl restart lapsed
+  remember lapsed.conf
+  echo "$part was restarted with its new lapsed.conf"
+}
+
+run_step "$@"

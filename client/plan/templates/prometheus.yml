@@ -1,0 +1,18 @@
+# What Prometheus scrapes of the cluster @NAME@: merge it into your prometheus.yml. `lapse cluster plan` writes this file anew.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - lapse-alerts.yml
+
+scrape_configs:
+  - job_name: lapse-nodes
+    static_configs:
+      - targets: [@NODE_TARGETS@]
+        labels: {cluster: "@NAME@"}
+
+  - job_name: lapse-points
+    static_configs:
+      - targets: [@POINT_TARGETS@]
+        labels: {cluster: "@NAME@"}

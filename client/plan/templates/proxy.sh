@@ -1,0 +1,62 @@
+#!/bin/bash
+# Puts a proxy in front of the database @DATABASE@ on @HOST@. Run it there as root, with the other files of this directory;
+# run.sh does that. PostgreSQL runs there already, and is not restarted. Your applications' ways in stay as they are.
+#
+#   install.sh prepare   the packages; a key, and its signing request in /etc/lapse/plan/@TOKEN@/@DATABASE@-db/proxy.csr
+#   install.sh start     roles.sql, the lines below, the service. Needs proxy.pem, ca.pem, and the role enforcer for its identity
+#
+# `lapse cluster plan` writes this file anew. Your own settings belong in proxy.conf and roles.sql.
+set -euo pipefail
+cd "$(dirname "$0")"
+part=@DATABASE@-db token=@TOKEN@ identity=spiffe://@DOMAIN@/proxy/@DATABASE@-db
+. ./common.sh
+
+# Only the proxy's system user may be these roles. The first line that fits counts, so these go to the top.
+ident='lapse  lapse-proxy  lapse_proxy
+lapse  lapse-proxy  @DATABASE@_read
+lapse  lapse-proxy  @DATABASE@_write'
+hba='local  "@DATABASE@"  lapse_proxy,@DATABASE@_read,@DATABASE@_write  peer map=lapse
+local  all  lapse_proxy,@DATABASE@_read,@DATABASE@_write  reject
+host   all  lapse_proxy,@DATABASE@_read,@DATABASE@_write  all  reject'
+
+sql() { (cd / && runuser -u postgres -- psql -XqAt -v ON_ERROR_STOP=1 -d @DATABASE@ "$@"); }
+
+# prepend SETTING LINES: to the file that this setting of PostgreSQL names, unless it has lines for the proxy.
+prepend() {
+  local file
+  file=$(sql -c "SHOW $1")
+  if grep -q '^[^#]*lapse_proxy' "$file"; then return; fi
+  cp -p "$file" "$file.before-lapse"
+  cp -p "$file" "$file.new"
+  cat <(echo "$2") "$file" >"$file.new"
+  sync "$file.new"
+  mv "$file.new" "$file"
+}
+
+step_prepare() {
+  sql -c '' || die "PostgreSQL with the database @DATABASE@ must run on this machine first"
+  is_ours proxy.conf
+  install_package lapse-agent
+  request proxy $identity
+}
+
+step_start() {
+  install_certificate proxy lapse-proxy $identity
+  install_file ca.pem /etc/lapse/ca.pem
+  remember ca.pem
+  install_file proxy.conf /etc/lapse/proxy.conf
+  if systemctl is-active --quiet lapse-proxy; then
+    ! is_new proxy.conf || echo "$part has a new proxy.conf. A restart ends its sessions, so choose the hour: systemctl restart lapse-proxy"
+  else
+    [ "$(sql -c "SELECT to_regrole('lapse_proxy') IS NULL")" = f ] || sql --single-transaction -f - <roles.sql
+    prepend ident_file "$ident"
+    prepend hba_file "$hba"
+    sql -c 'SELECT pg_reload_conf(), pg_sleep(0.2)' >/dev/null
+    install -d -m 750 -o lapse-proxy /var/log/lapse
+    (cd / && runuser -u lapse-proxy -- lapse proxy --check /etc/lapse/proxy.conf)
+    systemctl enable --quiet --now lapse-proxy
+  fi
+  remember proxy.conf
+}
+
+run_step "$@"
