@@ -6,6 +6,7 @@
 #   machines_start lapse1 ...    boots machines; they have the packages' files in /root, and none installed
 #   on_machine lapse1 <<<'date'  runs a script there as root, up to the first command that fails
 #   machine_kill lapse1          is a power failure. Started again, it has its disk as it was
+#   machine_wipe lapse1          puts a fresh machine in its place, with the same name and address
 #   machine_move lapse1          gives it another address, which the others learn
 #   runbook FILE HEADING         the commands in that section of a document, as they are printed, for on_machine; STEP... takes
 #                                only those of some steps
@@ -127,12 +128,17 @@ machines_start() {
   done
 }
 
-machine_make() {
+machine_make_disk() {
   local name=$1 disk=$work/$1/disk
   mkdir -p "$disk" "$work/$name/changes" "$work/$name/overlay"
   mount -t overlay lapse-machine -o "lowerdir=$image,upperdir=$work/$name/changes,workdir=$work/$name/overlay" "$disk"
   printf '%s\n' "$name" >"$disk/etc/hostname"
   cp "$work"/packages/*.deb "$disk/root"
+}
+
+machine_make() {
+  local name=$1
+  machine_make_disk "$name"
   ip netns add "$switch-$name"
   ip -n "$switch" link add "$name" type veth peer name eth0 netns "$switch-$name"
   ip -n "$switch" link set "$name" master lan up
@@ -183,9 +189,33 @@ on_machine() {
     env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive bash -euc "cd /root; $(cat)" </dev/null
 }
 
+# Runs a script in the plan's directory on admin, once there is one. A file has the passphrase.
+in_plan() {
+  { printf '%s\n' 'echo "a passphrase for tests" >passphrase; export LAPSE_PASSPHRASE_FILE=/root/passphrase; [ ! -d prod ] || cd prod'; cat; } | on_machine admin
+}
+
+# PostgreSQL with a table of orders, as a company has it before Lapse.
+machine_gets_database() {
+  on_machine "$1" >"$work/log" 2>&1 <<'END' || die "$(tail -n 5 "$work/log")"
+apt-get install --yes postgresql
+cd /
+runuser -u postgres -- createdb orders
+runuser -u postgres -- psql orders -c "CREATE TABLE orders AS SELECT id, 'new' AS state FROM generate_series(4701, 4720) id" \
+  -c "CREATE ROLE shop LOGIN PASSWORD 'shop'"
+END
+}
+
 machine_kill() {
   pkill -KILL -P "${machine_pid[$1]}"
   wait "${machine_pid[$1]}" || true
+}
+
+machine_wipe() {
+  machine_kill "$1"
+  umount "$work/$1/disk"
+  rm -rf "${work:?}/$1"
+  machine_make_disk "$1"
+  machines_start "$1"
 }
 
 machines_end() {

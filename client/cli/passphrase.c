@@ -1,6 +1,7 @@
 #include "client/cli/passphrase.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <openssl/pem.h>
@@ -11,6 +12,10 @@ lapse_result cli_passphrase(const struct cli *cli, bool is_new, const char **pas
 {
     static char line[PEM_BUFSIZE];
     const char *path = cli_text(cli, "passphrase-file");
+    const char *variable = getenv("LAPSE_PASSPHRASE_FILE");
+    if (path == NULL && variable != NULL && *variable != '\0')
+        path = variable;
+    EVP_set_pw_prompt("Passphrase of the key: "); /* OpenSSL asks when it meets an encrypted one */
     *passphrase = NULL;
     if (path != NULL) {
         FILE *file = fopen(path, "re");

@@ -28,9 +28,9 @@ class Refused(Exception):
 
 
 class Issuer:
-    def __init__(self, client_id="lapse", client_secret=None, clock=time.time):
+    def __init__(self, client_id="lapse", client_secret=None, clock=time.time, address=("127.0.0.1", 0)):
         self.client_id, self.client_secret, self.clock = client_id, client_secret, clock
-        self.people, self.person = {}, None
+        self.address, self.people, self.person = address, {}, None
         self.proved = {}  # when each proved who they are: the browser remembers them
         self.redirects = None  # a set: only these, compared exactly
         self.codes, self.refresh_tokens, self.access_tokens, self.devices = {}, {}, {}, {}
@@ -65,7 +65,7 @@ class Issuer:
             def log_message(self, *args):
                 pass
 
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.server = http.server.ThreadingHTTPServer(self.address, Handler)
         self.server.daemon_threads = True
         self.url = f"http://127.0.0.1:{self.server.server_port}"
         threading.Thread(target=self.server.serve_forever, args=[0.05], daemon=True).start()

@@ -32,7 +32,7 @@ e2e_long = ['durable', 'guarantee', 'bench', 'audit', 'guard', 'pam', 'webhooks'
 e2e_parts = {'audit': 2, 'bench': 3, 'bench_links': 3, 'documents': 3, 'guarantee': 3, 'guard': 2, 'login': 2, 'pam': 3, 'proxy': 2, 'webhooks': 2}
 e2e_tests = e2e_long + [
   'main_job', 'backup', 'reload', 'run', 'connect', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'barrier', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
-  'nobody', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
+  'nobody', 'plan', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
   'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'why',
   'cluster_check', 'movers', 'responsible', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
 e2e_folders = {
@@ -44,7 +44,7 @@ e2e_folders = {
 }
 # What runs in these runs in others, too: sanitizers would see nothing new in minutes. Who may do what is decided by the store, which the
 # simulator and its unit tests run with them. faketime must be loaded before all else, and so must they.
-e2e_once = ['bench', 'bench_links', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'json', 'login_tutorial', 'patience', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'bench_links', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
 foreach name : e2e_tests
   folder = ''
   foreach where, names : e2e_folders

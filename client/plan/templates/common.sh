@@ -24,7 +24,7 @@ run_step() {
 # install_package NAME: from the files in packages/, if there are any; otherwise from this machine's apt sources. Never upgrades.
 install_package() {
   local from=("$1")
-  [ "$(dpkg-query -W -f '${db:Status-Abbrev}' lapse "$1" openssl 2>/dev/null)" != "ii ii ii " ] || return 0
+  [ "$(dpkg-query -W -f '${db:Status-Abbrev}' lapse "$1" openssl ca-certificates 2>/dev/null)" != "ii ii ii ii " ] || return 0
   [ ! -d packages ] || from=(./packages/*.deb)
   if [ -d packages ] && ! compgen -G 'packages/libraft*' >/dev/null && [ "$1" = lapse-server ] &&
     grep -q bookworm /etc/os-release && ! grep -rqs '^[^#]*bookworm-backports' /etc/apt/sources.list{,.d}; then
@@ -34,7 +34,7 @@ install_package() {
   {
     dpkg --configure --pending || true # what an interruption has left
     apt-get update || true
-    apt-get install --yes --fix-broken -o DPkg::Lock::Timeout=300 openssl "${from[@]}"
+    apt-get install --yes --fix-broken -o DPkg::Lock::Timeout=300 openssl ca-certificates "${from[@]}"
   } >"$state/apt.log" 2>&1 </dev/null || die "$1 could not be installed:"$'\n'"$(tail -n 15 "$state/apt.log")"
 }
 

@@ -5,6 +5,7 @@
 #   install.sh init      the data directory, once in a node's life. Needs node.pem, login-signer.pem, ca.pem, recovery.pub
 #   install.sh start     certificates, configuration, the service. First make the file `initialised` in the plan's node@ID@/
 #   install.sh restart   only if lapsed.conf has changed; one node after the other
+#   install.sh files     certificates and configuration alone: for a new machine that gets its data by a restore
 #
 # `lapse cluster plan` writes this file anew. Your own settings belong in lapsed.conf.
 set -euo pipefail
@@ -16,26 +17,31 @@ members=@MEMBERS@
 
 has_data() { [ -d $data ] && [ -n "$(find $data -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found)" ]; }
 
-look() {
-  if has_data; then
-    [ -e "$state/begun" ] || die "$data has data of another node or cluster, so nothing was changed; move it away first"
-  elif [ -e initialised ] || [ -e "$state/started" ]; then
-    die "$data is empty, but this node had data: it has forgotten its votes, and must not come back under its number." \
-      "Mount its disk, or let a new node take its place: lapse cluster plan --out DIR --replace @HOST@ @HOST@"
-  fi
+refuse_foreign_data() {
+  ! has_data || [ -e "$state/begun" ] || die "$data has data of another node or cluster, so nothing was changed; move it away first"
 }
 
-install_files() {
+was_initialised() { [ -e initialised ] || [ -e "$state/started" ]; }
+
+refuse_lost_data() {
+  has_data || ! was_initialised ||
+    die "$data is empty, but this node had data: it has forgotten its votes, and must not come back under its number." \
+      "Mount its disk, or let a new node take its place: lapse cluster plan --out DIR --replace @HOST@ @HOST@"
+}
+
+step_files() {
+  refuse_foreign_data
   install_certificate node lapse $identity
   install_certificate login-signer lapse
   install_file ca.pem /etc/lapse/authorities.pem
   remember ca.pem
   lapsed --config lapsed.conf --check-config >/dev/null
   install_file lapsed.conf /etc/lapse/lapsed.conf
+  put /dev/null "$state/begun" # from now on the data here is this node's
 }
 
 step_prepare() {
-  look
+  refuse_foreign_data
   install_package lapse-server
   request node $identity
   request login-signer
@@ -44,25 +50,26 @@ step_prepare() {
 step_init() {
   local said status=0 how=(init --cluster @NAME@ --members "$members" --token "$token"
     --operator spiffe://@DOMAIN@/user/operator --recovery-key /etc/lapse/recovery.pub)
-  look
-  if [ -e initialised ] || [ -e "$state/started" ]; then return; fi
+  refuse_foreign_data
+  refuse_lost_data
+  if was_initialised; then return; fi
   if [[ ,$members != *,$id=* ]]; then
     [ -s cluster-id ] || die "this node joins a cluster that runs: write its id (lapse cluster status) into the file cluster-id"
     how=(join --cluster "$(<cluster-id)")
   fi
   systemctl stop lapsed # an earlier node of this machine
-  install_files
+  step_files
   put recovery.pub /etc/lapse/recovery.pub
-  put /dev/null "$state/begun"
   install -d -m 700 -o lapse -g lapse $data
   said=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir $data 2>&1) || status=$?
   [ $status = 0 ] || [ $status = 73 ] || die "$said" # 73: an earlier attempt had finished
 }
 
 step_start() {
-  look
+  refuse_foreign_data
+  refuse_lost_data
   has_data || die "there is no data directory yet; run: install.sh init"
-  install_files
+  step_files
   put /dev/null "$state/started"
   systemctl is-active --quiet lapsed || remember lapsed.conf
   systemctl enable --quiet --now lapsed || die "lapsed doesn't start:"$'\n'"$(journalctl -u lapsed -n 5 -o cat)"

@@ -2,6 +2,7 @@
 # Usage: run.sh                  all steps. Each looks first: after an interruption or a change, run it again
 #        run.sh STEP...          only these. keys and sign need no network
 #        run.sh renew [PART...]  new keys and certificates for these parts (node1, backup), or for all; then all steps
+#        run.sh reinstall NODE...  before a restore: all but data and service, on new machines with the lost ones' names
 #
 #   keys      the authorities and the recovery key under a passphrase, and your own key
 #   prepare   on each machine: packages and keys. Only signing requests come back
@@ -69,6 +70,7 @@ on() {
 }
 
 step_keys() {
+  command -v openssl >/dev/null || die "openssl is missing; install it: apt-get install openssl"
   if [ ! -d pki ]; then
     say "the authorities and the recovery key"
     rm -rf pki.new # all of it, or nothing
@@ -187,7 +189,7 @@ step_nodes() {
     on "node$id" restart
     wait_for_voters
   done
-  grep -qE "^[* ]*$name " <<<"$(lapse profile list)" || lapse profile add "$name"
+  grep -qx "$name" <<<"$(lapse profile list --output id)" || lapse profile add "$name"
 }
 
 # A role is given once: one that somebody has taken away stays away.
@@ -210,8 +212,9 @@ step_check() {
 if [ "${1:-}" = --help ]; then sed -n '2,/^set /s/^# \?//p' run.sh && exit; fi
 exec 9<.
 flock -n 9 || die "another run.sh works in this directory; wait for it"
-if [ "${1:-}" = renew ]; then
-  shift
+if [ "${1:-}" = renew ] || [ "${1:-}" = reinstall ]; then
+  mode=$1 && shift
+  [[ $mode = renew || " $* " =~ ^(\ node[0-9]+)+\ $ ]] || die "name the nodes: run.sh reinstall node1 node2"
   for part in "$@"; do [ -n "${host[$part]:-}" ] || die "$part is no part of this plan; it has: ${parts[*]}"; done
   mkdir -p pki/before
   for certificate in "${certificates[@]}"; do
@@ -219,6 +222,14 @@ if [ "${1:-}" = renew ]; then
     rm -f "pki/$certificate.csr"
     [ ! -e "pki/$certificate.pem" ] || mv --backup=numbered "pki/$certificate.pem" pki/before
   done
+  if [ "$mode" = reinstall ]; then
+    parts=("$@") certificates=()
+    for part in "$@"; do certificates+=("$part" "login-signer-${part#node}"); done
+    step_prepare
+    step_sign
+    for part in "$@"; do on "$part" files; done
+    exit
+  fi
   set --
 fi
 [ $# -gt 0 ] || set -- keys prepare sign nodes others check
