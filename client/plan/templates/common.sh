@@ -51,7 +51,8 @@ request() {
       if [[ $host =~ ^[0-9.]+$ ]]; then names+=,IP:$host; else names+=,DNS:$host; fi
     done
   fi
-  openssl req -new -key "$state/$1.key" -subj "/O=Lapse/CN=$part" ${names:+-addext "subjectAltName=$names"} -out "$state/$1.csr"
+  openssl req -new -key "$state/$1.key" -subj "/O=Lapse/CN=$part" -out "$state/$1.csr" \
+    ${names:+-addext "subjectAltName=$names" -addext keyUsage=critical,digitalSignature -addext extendedKeyUsage=clientAuth,serverAuth}
 }
 
 is_key_of() {

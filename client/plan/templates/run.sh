@@ -91,7 +91,8 @@ step_keys() {
     mv pki/new.key pki/operator.key
   fi
   [ -e pki/operator.pem ] ||
-    openssl req -new -key pki/operator.key -subj /O=Lapse/CN=operator -addext "subjectAltName=URI:spiffe://$domain/user/operator" -out pki/operator.csr
+    openssl req -new -key pki/operator.key -subj /O=Lapse/CN=operator -out pki/operator.csr \
+      -addext "subjectAltName=URI:spiffe://$domain/user/operator" -addext keyUsage=critical,digitalSignature -addext extendedKeyUsage=clientAuth
 }
 
 newest() { find "$packages/" -name "$1" | awk -F/ '{ print $NF "\t" $0 }' | sort -V | tail -n 1 | cut -f 2; }
@@ -170,7 +171,7 @@ step_nodes() {
     [ ! -e "node$id/initialised" ] || { say "node$id: starting" && on "node$id" start; }
   done
   status=$(lapse cluster status --timeout "${LAPSE_TIMEOUT:-1m}") ||
-    die "no node answers. Is port 7400 open from here, and 7401 between the nodes?"
+    die "no node serves you; the reason is above. Is port 7400 open from here, and 7401 between the nodes?"
   for node in ${removed//,/ }; do
     ! grep -q "^${node%%=*} " <<<"$status" || lapse cluster remove-node "${node%%=*}"
   done
