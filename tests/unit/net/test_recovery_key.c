@@ -101,3 +101,16 @@ Test(recovery_key, the_other_half_is_refused_by_name)
     expect_eq(recovery_key_read_public(fixture_path(dir, "no.pub"), key, &error).code, LAPSE_FAILED_PRECONDITION);
     expect_not_null(strstr(error.message, "No such file"), "%s", error.message);
 }
+
+Test(recovery_key, under_a_passphrase_signs_only_with_it)
+{
+    const struct epoch_statement statement = a_statement();
+    uint8_t signature[EPOCH_SIGNATURE_BYTES];
+    expect(remove(fixture_path(dir, "recovery.key")) == 0 && remove(fixture_path(dir, "recovery.pub")) == 0);
+    expect(lapse_is_ok(recovery_key_make(dir, "a long passphrase", NULL)));
+    expect_eq(epoch_sign(&statement, fixture_path(dir, "recovery.key"), "another one", signature, NULL).code,
+              LAPSE_FAILED_PRECONDITION);
+    expect(
+        lapse_is_ok(epoch_sign(&statement, fixture_path(dir, "recovery.key"), "a long passphrase", signature, NULL)));
+    expect(verifies(&statement, signature));
+}

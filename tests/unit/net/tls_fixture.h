@@ -23,7 +23,7 @@ static inline char *fixture_authority(const char *domain)
     char template[] = "/tmp/lapse-test-XXXXXX";
     struct lapse_error error = {0};
     expect_not_null(mkdtemp(template));
-    expect(lapse_is_ok(pki_init(template, domain, 30, &error)), "%s", error.message);
+    expect(lapse_is_ok(pki_init(template, domain, 30, NULL, &error)), "%s", error.message);
     return mem_strdup(template);
 }
 
