@@ -178,11 +178,12 @@ static void check_certificates(struct checkup *checkup)
             if (node->status.nodes[j].id == node->status.node_id)
                 end_ms = node->status.nodes[j].certificate_ends_ms;
         checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
-        say_end(checkup, "its first", end_ms, renew);
+        say_end(checkup, "the first of its certificates", end_ms, renew);
         authority_ms = min_i64(authority_ms, node->status.authority_ends_ms);
     }
     checkup_about(checkup, "certificate", "authorities");
-    say_end(checkup, "the first", authority_ms, "Replace it: docs/operations/certificates.md#replace-the-authority");
+    say_end(checkup, "the first of them", authority_ms,
+            "Replace it: docs/operations/certificates.md#replace-the-authority");
     for (size_t i = 0; i < status->n_certificates; i++) {
         checkup_about(checkup, "certificate", "%s", status->certificates[i].name);
         say_end(checkup, "the offline one", status->certificates[i].ends_ms, renew);
