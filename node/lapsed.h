@@ -45,7 +45,7 @@ int lapsed_serve(const struct lapsed_service *service);
  * config_check, and all files that they name are read. The error message is the one that a start would give. */
 lapse_result lapsed_check(const struct config *config, struct lapse_error *error) LAPSE_MUST_USE;
 
-/* `lapsed --dev`. `dir` NULL: a fresh directory. `flags` are settings that override the generated ones. */
-int lapsed_dev(const char *dir, int n_flags, char *const *flags);
+/* `lapsed --dev`. `dir` NULL: a fresh directory. `no_policy`: as for `lapsed init`. `flags` are settings that override the generated ones. */
+int lapsed_dev(const char *dir, bool no_policy, int n_flags, char *const *flags);
 
 #endif

@@ -14,7 +14,7 @@
 
 const char lapsed_init_help[] =
     "Usage: lapsed init --cluster NAME --members LIST --operator SPIFFE-ID --node-id N --data-dir DIR [--token T]\n"
-    "           [--recovery-key FILE]\n"
+    "           [--recovery-key FILE] [--no-policy]\n"
     "\n"
     "Makes the data directory of one of the first members of a cluster. Run it once on each of them, with the same\n"
     "arguments but for --node-id (and --data-dir): all of them then make the same cluster, whose id is printed.\n"
@@ -29,6 +29,10 @@ const char lapsed_init_help[] =
     "  --recovery-key FILE   recovery.pub of `lapse pki recovery-key`: enforcement points accept a restored cluster "
     "when\n"
     "                        the other half has signed that. It can't be given later\n"
+    "  --no-policy           begin without the policy starter: any one approver can then give anything for 30 days\n"
+    "\n"
+    "The cluster begins with a narrow policy, which its operator can widen: `lapse policy example --starter` prints "
+    "it.\n"
     "\n"
     "Never to bring back a member whose directory is lost: it would vote again without its memory, and the others\n"
     "refuse it. Remove it and let a new node join: lapsed join --help.\n"
@@ -95,6 +99,7 @@ static lapse_result need_node(const char *node_id, const char *data_dir, uint64_
 
 struct init_args {
     const char *cluster, *members, *operator, * token, *node_id, *data_dir, *recovery_key;
+    bool no_policy;
 };
 
 static lapse_result read_init_args(int n, char **args, struct cluster_plan *plan, uint64_t *node_id,
@@ -110,6 +115,7 @@ static lapse_result read_init_args(int n, char **args, struct cluster_plan *plan
                                          {"--node-id", &given.node_id, NULL},
                                          {"--data-dir", &given.data_dir, NULL},
                                          {"--recovery-key", &given.recovery_key, NULL},
+                                         {"--no-policy", NULL, &given.no_policy},
                                          {NULL, NULL, NULL},
     };
     lapse_result result = args_parse(n, args, flags, NULL, error);
@@ -125,6 +131,7 @@ static lapse_result read_init_args(int n, char **args, struct cluster_plan *plan
         result = cluster_plan_make(given.cluster, given.members, given.operator, given.token, plan, error);
     if (lapse_is_ok(result) && given.recovery_key != NULL)
         result = cluster_plan_take_recovery_key(plan, given.recovery_key, error);
+    plan->no_policy = given.no_policy;
     *data_dir = given.data_dir;
     return result;
 }

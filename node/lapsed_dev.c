@@ -40,6 +40,7 @@
 struct dev {
     char dir[DEV_DIR_SIZE];
     char pki[CONFIG_PATH_SIZE], data[CONFIG_PATH_SIZE], conf[CONFIG_PATH_SIZE], env[CONFIG_PATH_SIZE];
+    bool no_policy;
 };
 
 static const struct dev_user {
@@ -144,6 +145,7 @@ static lapse_result make_data(const struct dev *dev, struct lapse_error *error)
         return lapse_ok();
     principal_of(&users[0], operator);
     lapse_result result = cluster_plan_make("dev", "1=127.0.0.1:7401", operator, NULL, &plan, error);
+    plan.no_policy = dev->no_policy;
     return lapse_is_ok(result) ? bootstrap_member(&plan, 1, dev->data, error) : result;
 }
 
@@ -299,9 +301,9 @@ static lapse_result on_serving(void *arg, struct node *node, struct lapse_error 
     return result;
 }
 
-int lapsed_dev(const char *dir, int n_flags, char *const *flags)
+int lapsed_dev(const char *dir, bool no_policy, int n_flags, char *const *flags)
 {
-    struct dev dev;
+    struct dev dev = {.no_policy = no_policy};
     struct config config;
     struct lapse_error error;
     const struct lapsed_service service = {.config = &config, .core_dumps = true, .serving = on_serving, .arg = &dev};

@@ -26,6 +26,7 @@ const char lapsed_run_help[] =
     "  --print-config  print the effective settings as a configuration file, and end\n"
     "  --dev           make certificates, a data directory and roles, and run; for development only\n"
     "  --dir DIR       with --dev: where to; kept, and used again the next time (default: a fresh directory)\n"
+    "  --no-policy     with --dev: a new cluster begins without the policy starter (lapsed init --help)\n"
     "  --version       print the version, and end\n"
     "  --help          print this, and end\n"
     "\n"
@@ -45,28 +46,26 @@ const char lapsed_run_help[] =
 
 struct run_args {
     const char *config, *dir;
-    bool help, version, check, print, dev;
+    bool help, version, check, print, dev, no_policy;
     struct arg_rest settings;
 };
 
 static lapse_result read_args(int n, char **args, struct run_args *given, struct lapse_error *error)
 {
     const struct arg_flag flags[] = {
-        {"--config", &given->config, NULL},
-        {"--dir", &given->dir, NULL},
-        {"--help", NULL, &given->help},
-        {"-h", NULL, &given->help},
-        {"--version", NULL, &given->version},
-        {"--check-config", NULL, &given->check},
-        {"--print-config", NULL, &given->print},
-        {"--dev", NULL, &given->dev},
-        {NULL, NULL, NULL},
+        {"--config", &given->config, NULL},       {"--dir", &given->dir, NULL},
+        {"--help", NULL, &given->help},           {"-h", NULL, &given->help},
+        {"--version", NULL, &given->version},     {"--check-config", NULL, &given->check},
+        {"--print-config", NULL, &given->print},  {"--dev", NULL, &given->dev},
+        {"--no-policy", NULL, &given->no_policy}, {NULL, NULL, NULL},
     };
     lapse_result result = args_parse(n, args, flags, &given->settings, error);
     if (!lapse_is_ok(result))
         return result;
     if (given->dir != NULL && !given->dev)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dir goes with --dev; the daemon's own flag is --data-dir");
+    if (given->no_policy && !given->dev)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--no-policy goes with --dev, or with lapsed init");
     if (given->dev && (given->config != NULL || given->check || given->print))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--dev makes its own configuration; leave out --config");
     return lapse_ok();
@@ -149,7 +148,8 @@ static int run(struct run_args *given)
         puts("lapsed " LAPSE_VERSION);
         return EX_OK;
     }
-    return given->dev ? lapsed_dev(given->dir, given->settings.n, given->settings.args) : run_configured(given);
+    return given->dev ? lapsed_dev(given->dir, given->no_policy, given->settings.n, given->settings.args)
+                      : run_configured(given);
 }
 
 int lapsed_run(int n, char **args)

@@ -116,6 +116,7 @@ static lapse_result member_init(struct cluster *cluster, uint32_t node, const ch
                     (char *)(uintptr_t)members,
                     (char *)"--operator",
                     (char *)"spiffe://bench.lapse/user/operator",
+                    (char *)"--no-policy",
                     (char *)"--node-id",
                     id,
                     (char *)"--data-dir",

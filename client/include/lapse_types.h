@@ -356,6 +356,8 @@ struct lapse_policy_rule {
     bool in_task;                    /* only for requests within a task */
     const char *purpose;
     bool approve_together; /* the console offers to approve several of its requests at once */
+    bool no_wildcards;     /* a request must name one resource, not a subtree */
+    bool fallback;         /* only for resources that no other rule names */
 };
 
 struct lapse_policy {

@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "net/tls/tls.h"
+#include "proto/policy/policy.h"
 #include "raft/log/log.h"
 #include "raft/replica/replica.h"
 
@@ -132,7 +133,7 @@ lapse_result cluster_plan_make(const char *name, const char *members, const char
                                struct cluster_plan *plan, struct lapse_error *error)
 {
     lapse_result result = take_name(name, plan, error);
-    plan->has_recovery_key = false;
+    plan->has_recovery_key = plan->no_policy = false;
     if (lapse_is_ok(result))
         result = cluster_members_parse(members, plan, error);
     if (lapse_is_ok(result))
@@ -151,7 +152,16 @@ lapse_result cluster_plan_take_recovery_key(struct cluster_plan *plan, const cha
     return lapse_ok();
 }
 
-/* One line a fact. No value can hold a newline, so two plans give the same text only when they are equal. */
+static void append_policy(const struct cluster_plan *plan, struct buf *out)
+{
+    struct policy policy = policy_starter;
+    policy.source = slice_str("lapsed init");
+    lapse_result result = plan->no_policy ? lapse_ok() : policy_encode(&policy, out);
+    CHECK(lapse_is_ok(result));
+}
+
+/* One line a fact, and then the policy's bytes: another release may begin with another policy. No value can hold a
+ * newline, so two plans give the same text only when they are equal. */
 static void canonical_text(const struct cluster_plan *plan, struct buf *text)
 {
     lapse_result result = buf_printf(text, "lapse cluster 1\nname %s\n", plan->name);
@@ -168,6 +178,7 @@ static void canonical_text(const struct cluster_plan *plan, struct buf *text)
         result = buf_printf(text, "recovery-key %s\n", key);
     }
     CHECK(lapse_is_ok(result));
+    append_policy(plan, text);
 }
 
 void cluster_plan_id(const struct cluster_plan *plan, char id[CLUSTER_PLAN_ID_SIZE])
@@ -175,7 +186,7 @@ void cluster_plan_id(const struct cluster_plan *plan, char id[CLUSTER_PLAN_ID_SI
     struct buf text;
     uint8_t digest[EVP_MAX_MD_SIZE];
 
-    buf_init(&text, sizeof *plan + 4096);
+    buf_init(&text, sizeof *plan + 4096 + LIMIT_OBJECT_BYTES);
     canonical_text(plan, &text);
     CHECK(EVP_Digest(text.data, text.len, digest, NULL, EVP_sha256(), NULL) == 1);
     buf_free(&text);
@@ -257,7 +268,13 @@ static lapse_result first_entries(const struct cluster_plan *plan, const char *c
         members[i] = (struct replica_member){plan->members[i].id, addresses[i], REPLICA_VOTER};
     }
     struct slice key = slice_of(plan->recovery_key, plan->has_recovery_key ? sizeof plan->recovery_key : 0);
-    return replica_bootstrap(members, plan->n_members, cluster, plan->operator, key, entries, error);
+    struct buf policy;
+    buf_init(&policy, LIMIT_OBJECT_BYTES);
+    append_policy(plan, &policy);
+    lapse_result result =
+        replica_bootstrap(members, plan->n_members, cluster, plan->operator, key, buf_slice(&policy), entries, error);
+    buf_free(&policy);
+    return result;
 }
 
 lapse_result bootstrap_member(const struct cluster_plan *plan, uint64_t node_id, const char *data_dir,

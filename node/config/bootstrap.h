@@ -1,7 +1,7 @@
 /* How a cluster begins: each member's operator runs the same `lapsed init` with the same arguments, and all of them
  * make the very same cluster, without having talked to one another.
  *
- *   name, members, operator, token, recovery key --> canonical text --> SHA-256 --> cluster id "NAME-16 hex digits"
+ *   name, members, operator, token, recovery key, policy --> canonical text --> SHA-256 --> id "NAME-16 hex digits"
  *                                  --> the first two log entries (raft/replica/replica.h), equal on all members
  *
  * Nodes with different cluster ids refuse each other, so a typo in one member's arguments shows at once instead of
@@ -34,6 +34,7 @@ struct cluster_plan {
     char token[CLUSTER_TOKEN_MAX + 1];
     uint8_t recovery_key[RECOVERY_KEY_BYTES];
     bool has_recovery_key;
+    bool no_policy; /* the cluster begins with the built-in rule instead of policy_starter */
 };
 
 /* Checks and takes over all arguments as they were typed. `members`: "1=host:port,2=host:port"; `token` may be NULL: it

@@ -109,6 +109,12 @@ static void set_gauges(struct core *core)
     metric_set(METRIC_LIVE_GRANTS, (int64_t)counts.live);
     metric_set(METRIC_ENDED_GRANTS, (int64_t)counts.ended);
     metric_set(METRIC_STORE_BYTES, (int64_t)counts.bytes);
+    /* A node that has not served yet may still be reading its log. */
+    const bool no_policy = core->has_served && counts.objects[OBJECT_POLICY] == 0;
+    if (no_policy && metric_get(METRIC_NO_POLICY) == 0)
+        log_warn("no policy is in force: any one approver can give anything for 30 days",
+                 LOG_STR("see", "lapse cluster status"));
+    metric_set(METRIC_NO_POLICY, no_policy);
     struct store_power_counts power;
     store_power_counts(replica_store(core->replica), status.time_ms, &power);
     metric_set(METRIC_ROLE_GRANTS, power.temporary);

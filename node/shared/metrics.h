@@ -69,6 +69,7 @@
       "Receipts LAPSED that this node has proposed as leader")                                                         \
     X(METRIC_RECEIPTS_LEFT, counter, "lapse_receipts_left_total",                                                      \
       "Receipts LEFT that this node has proposed as leader")                                                           \
+    X(METRIC_NO_POLICY, gauge, "lapse_no_policy", "1 while no policy is in force: one approver can give anything")     \
     X(METRIC_ROLE_GRANTS, gauge, "lapse_role_grants", "Active grants of the roles approver, operator and auditor")     \
     X(METRIC_ROLE_TERMS_ENDING, gauge, "lapse_role_terms_ending",                                                      \
       "Standing bindings of these roles that lapse within 21 days unless they are certified")                          \

@@ -41,6 +41,8 @@
 #define LEVEL_CALLS 4u
 /* Tasks and their budgets (0067). */
 #define LEVEL_TASKS 4u
+/* Fallback rules and rules without wildcards, as in the starter policy (0071). */
+#define LEVEL_STARTER 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"

@@ -50,7 +50,7 @@ struct policy_rule {
     struct policy_patterns login_by;
     bool outlives_basis;
     struct task_budget budget;
-    bool in_task, approve_together;
+    bool in_task, approve_together, no_wildcards, fallback;
     struct slice purpose;
     struct policy_patterns responsible, claims;
     enum token_rule token;
@@ -69,6 +69,9 @@ struct policy {
     uint64_t revision;
     struct slice removed; /* the reason, in the event of its removal only */
 };
+
+/* What `lapsed init` applies, and `lapse policy example --starter` prints. A cluster's id depends on its bytes. */
+extern const struct policy policy_starter;
 
 /* Where in its source a policy has a fault: the rule (from 0; -1: the policy itself), the member's name as in the
  * schema ("resources"), and the pattern or step in it (from 0; -1: the member as a whole). */
@@ -169,6 +172,7 @@ struct policy_decision {
  *   2. The first rule that matches who and what (and is break-glass if the request is, and is of the policy that the
  *      request names, if it names one) and whose requirements are all met, allows it, within its limits.
  *   3. Otherwise it is refused, for the first unmet requirement of the first rule that matched.
+ * A fallback rule matches only while no ordinary rule that allows something overlaps the requested resource.
  * A request for a role (power.h) matches only rules that name exactly its resource, and must be a plain one: for the
  * requester, for a few hours, without parent, uses or binding.
  * PERMISSION_DENIED: no rule, or a deny rule. FAILED_PRECONDITION: a requirement is not met; the message says which,

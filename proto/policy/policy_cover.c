@@ -72,6 +72,7 @@ static bool no_stricter(const struct policy_rule *outer, const struct policy_rul
            (outer->claims.n == 0 || (covers_all(&outer->claims, &inner->claims, slice_equal) &&
                                      covers_all(&inner->claims, &outer->claims, slice_equal))) &&
            longest_ms(outer) >= longest_ms(inner) && outer->eligibility <= inner->eligibility &&
+           outer->no_wildcards <= inner->no_wildcards && outer->fallback <= inner->fallback &&
            text_no_stricter(&outer->justification, &inner->justification) &&
            text_no_stricter(&outer->ticket, &inner->ticket) && outer->bind_spiffe_id <= inner->bind_spiffe_id &&
            outer->bind_certificate <= inner->bind_certificate && outer->bind_network <= inner->bind_network &&

@@ -9,10 +9,14 @@
  *
  * Deny rules are looked at wherever they stand. They match more widely than others: an allowed resource must be covered
  * by a pattern and all actions be listed, while one overlap and one action are enough to deny; otherwise a request for
- * more would get past what a request for less does not. */
+ * more would get past what a request for less does not.
+ *
+ * A fallback rule gives way wherever an ordinary rule names the resource. Otherwise a request that fails the ordinary
+ * rule would fall through to it. */
 #include "proto/policy/policy_internal.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/minmax.h"
@@ -26,6 +30,9 @@
 
 /* A request, prepared once for all rules. */
 struct question {
+    const struct policy *const *policies;
+    uint32_t n_policies;
+    enum { NAMED_UNKNOWN, NAMED_NO, NAMED_YES } named; /* what is_named has found */
     const struct policy_request *request;
     const struct grant *terms;
     struct principal requester, subject;
@@ -33,9 +40,12 @@ struct question {
     bool for_role;   /* its grant would give power over Lapse itself */
 };
 
-static struct question question_of(const struct policy_request *request)
+static struct question question_of(const struct policy *const *policies, uint32_t n,
+                                   const struct policy_request *request)
 {
     struct question question = {
+        .policies = policies,
+        .n_policies = n,
         .request = request,
         .terms = request->terms,
         .requester = {request->requester, request->groups},
@@ -105,13 +115,29 @@ static bool is_for(const struct policy_rule *rule, const struct question *questi
                                  : policy_principal_in(&rule->subjects, &question->subject, perhaps);
 }
 
-static bool matches(const struct policy_rule *rule, const struct question *question)
+/* Whether an ordinary rule names the requested resource, or a part of it. Looks at the rules once for a request. */
+static bool is_named(struct question *question)
+{
+    for (uint32_t p = 0; question->named == NAMED_UNKNOWN && p < question->n_policies; p++)
+        for (uint32_t r = 0; r < question->policies[p]->n_rules; r++) {
+            const struct policy_rule *rule = &question->policies[p]->rules[r];
+            if (!rule->deny && !rule->fallback &&
+                resource_in(&rule->resources, question->terms->resource, resource_overlaps))
+                question->named = NAMED_YES;
+        }
+    if (question->named == NAMED_UNKNOWN)
+        question->named = NAMED_NO;
+    return question->named == NAMED_YES;
+}
+
+static bool matches(const struct policy_rule *rule, struct question *question)
 {
     const struct grant *terms = question->terms;
     return rule->break_glass == terms->break_glass && resource_in(&rule->resources, terms->resource, resource_covers) &&
            (!question->for_role || resource_in(&rule->resources, terms->resource, slice_equal)) &&
            (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
-           policy_principal_in(&rule->requesters, &question->requester, is_lenient(question)) && is_for(rule, question);
+           policy_principal_in(&rule->requesters, &question->requester, is_lenient(question)) &&
+           is_for(rule, question) && !(rule->fallback && is_named(question));
 }
 
 /* --- requirements ------------------------------------------------------------------------------------------------- */
@@ -327,6 +353,8 @@ void policy_fill_responsible(const struct policy_rule *rule, const struct policy
 static lapse_result require_terms(const struct requirement *at, const struct policy_request *request)
 {
     const struct grant *terms = request->terms;
+    if (at->rule->no_wildcards && terms->resource.len > 0 && terms->resource.data[terms->resource.len - 1] == '*')
+        return UNMET(at, "%s", "allows no wildcard; ask for one resource by its full name");
     lapse_result result = request->previews ? lapse_ok() : require_duration(at, request);
     if (lapse_is_ok(result))
         result = require_login(at, request);
@@ -413,7 +441,7 @@ static bool may_allow(const struct policy *policy, const struct grant *terms)
 }
 
 /* True when no further rule can change the answer. */
-static bool search_policy(struct search *search, const struct policy *policy, const struct question *question,
+static bool search_policy(struct search *search, const struct policy *policy, struct question *question,
                           const struct policy_lookups *lookups)
 {
     bool named = may_allow(policy, question->terms);
@@ -451,9 +479,25 @@ static lapse_result refuse_denied(const struct policy_decision *denied, const st
                       (const char *)why.data);
 }
 
-static lapse_result refuse_unmatched(const struct policy *const *policies, uint32_t n, const struct grant *terms,
-                                     struct lapse_error *error)
+/* Where a fallback rule is all there is, nobody has thought about this resource yet. So the refusal says who can. */
+static lapse_result add_how_to_widen(lapse_result result, const struct policy *policy, struct lapse_error *error)
 {
+    if (error == NULL)
+        return result;
+    const size_t len = strlen(error->message);
+    const int n = snprintf(error->message + len, sizeof error->message - len,
+                           ". To allow more, an operator edits the policy and applies it: lapse policy show %.*s",
+                           (int)policy->name.len, (const char *)policy->name.data);
+    if ((size_t)n >= sizeof error->message - len)
+        error->message[len] = '\0';
+    return result;
+}
+
+static lapse_result refuse_unmatched(struct question *question, struct lapse_error *error)
+{
+    const struct policy *const *policies = question->policies;
+    const struct grant *terms = question->terms;
+    const uint32_t n = question->n_policies;
     uint32_t i = 0;
     while (i < n && !may_allow(policies[i], terms))
         i++;
@@ -461,11 +505,17 @@ static lapse_result refuse_unmatched(const struct policy *const *policies, uint3
         return lapse_fail(error, LAPSE_PERMISSION_DENIED,
                           "no policy %.*s has been applied; name another one, or none to have the first that allows it",
                           (int)terms->policy.len, (const char *)terms->policy.data);
-    return lapse_fail(error, LAPSE_PERMISSION_DENIED,
-                      "no rule of %s%.*s lets this requester ask for all of this subject, resource and actions%s; ask "
-                      "for what a policy has a rule for",
-                      terms->policy.len > 0 ? "policy " : "any policy", (int)terms->policy.len,
-                      (const char *)terms->policy.data, terms->break_glass ? " by break-glass" : "");
+    lapse_result result =
+        lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                   "no rule of %s%.*s lets this requester ask for all of this subject, resource and actions%s; ask "
+                   "for what a policy has a rule for",
+                   terms->policy.len > 0 ? "policy " : "any policy", (int)terms->policy.len,
+                   (const char *)terms->policy.data, terms->break_glass ? " by break-glass" : "");
+    for (; i < n; i++)
+        for (uint32_t r = 0; r < policies[i]->n_rules; r++)
+            if (policies[i]->rules[r].fallback && may_allow(policies[i], terms) && !is_named(question))
+                return add_how_to_widen(result, policies[i], error);
+    return result;
 }
 
 /* Nodes ask no more of a role grant than whose it is and whether it is active: so it has no terms that they would not
@@ -490,7 +540,7 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
                            const struct policy_lookups *lookups, struct policy_decision *decision,
                            struct lapse_error *error)
 {
-    const struct question question = question_of(request);
+    struct question question = question_of(policies, n, request);
     const char *fault = question.for_role ? find_fault_for_role(&question) : NULL;
     struct search search = {0};
     if (fault != NULL)
@@ -513,14 +563,15 @@ lapse_result policy_decide(const struct policy *const *policies, uint32_t n, con
                           request->terms->break_glass ? "break-glass " : "", (int)request->terms->resource.len,
                           (const char *)request->terms->resource.data);
     if (search.unmet.rule == NULL)
-        return refuse_unmatched(policies, n, request->terms, error);
+        return refuse_unmatched(&question, error);
     const struct requirement at = {search.unmet.policy, search.unmet.rule, error};
-    return require_all(&at, request, lookups);
+    lapse_result result = require_all(&at, request, lookups);
+    return at.rule->fallback ? add_how_to_widen(result, at.policy, error) : result;
 }
 
 bool policy_allows_part(const struct policy *const *policies, uint32_t n, const struct policy_request *request)
 {
-    const struct question question = question_of(request);
+    struct question question = question_of(policies, n, request);
     const struct grant *terms = request->terms;
     bool allowed = false;
     for (uint32_t p = 0; p < n; p++)
@@ -540,7 +591,7 @@ bool policy_allows_part(const struct policy *const *policies, uint32_t n, const 
 
 static struct search search_all(const struct policy *const *policies, uint32_t n, const struct policy_request *request)
 {
-    const struct question question = question_of(request);
+    struct question question = question_of(policies, n, request);
     struct search search = {0};
     for (uint32_t i = 0; i < n && !search_policy(&search, policies[i], &question, NULL); i++)
         continue;
@@ -554,7 +605,7 @@ lapse_result policy_confirm(const struct policy *const *policies, uint32_t n, co
     before.subject_groups = (struct groups){0};
     const struct search then = search_all(policies, n, &before), now = search_all(policies, n, request);
     if (now.denied.rule != NULL) {
-        const struct question question = question_of(request);
+        struct question question = question_of(policies, n, request);
         return refuse_denied(&now.denied, &question, error);
     }
     if (now.allowed.rule == then.allowed.rule)
@@ -606,7 +657,7 @@ static bool asks_no_other_approvals(const struct policy *policy, const struct po
 bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct policy_request *request,
                   const struct policy_lookups *lookups, bool approvals)
 {
-    const struct question question = question_of(request);
+    struct question question = question_of(policies, n, request);
     bool allowed = false;
     for (uint32_t p = 0; p < n; p++)
         for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
@@ -629,7 +680,7 @@ bool policy_still_allows(const struct policy *policy, const struct grant *grant,
                                            .passes_on = !grant_id_is_zero(grant->parent),
                                            .long_ago = level >= LEVEL_LOGINS,
                                            .plain_roles = level < LEVEL_POWER};
-    const struct question question = question_of(&request);
+    struct question question = question_of(&policy, 1, &request);
     struct search search = {0};
     (void)search_policy(&search, policy, &question, NULL);
     return search.denied.rule == NULL && search.allowed.rule != NULL;

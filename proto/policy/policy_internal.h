@@ -5,6 +5,7 @@
  *   policy_validate.c  form, limits, contradictions
  *   policy_cover.c     rules that another one leaves nothing to do
  *   policy_decide.c    the decision
+ *   starter.c          the policy of new clusters
  *   text_pattern.c     patterns of justifications and tickets */
 #ifndef LAPSE_PROTO_POLICY_POLICY_INTERNAL_H
 #define LAPSE_PROTO_POLICY_POLICY_INTERNAL_H

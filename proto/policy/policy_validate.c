@@ -342,6 +342,8 @@ static const char *beyond_deny(const struct policy_rule *rule)
         {rule->outlives_basis, "outlives_basis"},
         {has_budget(rule), "budget"},
         {rule->in_task, "in_task"},
+        {rule->no_wildcards, "no_wildcards"},
+        {rule->fallback, "fallback"},
         {rule->responsible.n > 0, "responsible"},
         {rule->claims.n > 0, "claims"},
         {rule->token != TOKEN_RULE_ALLOWED, "token"},

@@ -293,9 +293,10 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
 uint32_t replica_members(const struct replica *replica, const struct replica_member **members);
 
 /* Fills the entries with which `lapsed init` begins a cluster's log: the configuration, then INIT. `recovery_key`: as
- * in struct command. */
+ * in struct command. `policy`, an encoded one or empty, is applied in the first operator's name, in the same entry as
+ * INIT: no request gets between the two. */
 lapse_result replica_bootstrap(const struct replica_member *members, uint32_t n, const char *cluster,
-                               const char *first_operator, struct slice recovery_key, struct log_entry entries[2],
-                               struct lapse_error *error) LAPSE_MUST_USE;
+                               const char *first_operator, struct slice recovery_key, struct slice policy,
+                               struct log_entry entries[2], struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -171,8 +171,8 @@ lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse
 
 #define BOOTSTRAP_EPOCH 1
 
-static lapse_result first_command(const char *cluster, const char *first_operator, struct slice recovery_key,
-                                  struct blob **payload, struct lapse_error *error)
+static lapse_result first_commands(const char *cluster, const char *first_operator, struct slice recovery_key,
+                                   struct slice policy, struct blob **payload, struct lapse_error *error)
 {
     struct slice domain = principal_trust_domain(slice_str(first_operator)), member;
     char room[LIMIT_PRINCIPAL];
@@ -180,33 +180,41 @@ static lapse_result first_command(const char *cluster, const char *first_operato
         principal_canonical(slice_str(first_operator), domain, "the first operator", room, &member, error);
     if (!lapse_is_ok(result))
         return result;
-    struct command command = {.type = COMMAND_INIT,
-                              .epoch = BOOTSTRAP_EPOCH,
-                              .count = level_newest(),
-                              .cluster = slice_str(cluster),
-                              .text = domain,
-                              .member = member,
-                              .roles = ROLE_OPERATOR,
-                              .recovery_key = recovery_key};
-    result = command_validate(&command, error);
+    const struct command commands[] = {
+        {.type = COMMAND_INIT,
+         .epoch = BOOTSTRAP_EPOCH,
+         .count = level_newest(),
+         .cluster = slice_str(cluster),
+         .text = domain,
+         .member = member,
+         .roles = ROLE_OPERATOR,
+         .recovery_key = recovery_key},
+        /* INIT makes the list of own domains, at revision 1. */
+        {.type = COMMAND_APPLY_POLICY, .principal = member, .names = domain.len > 0 ? 1 : 0, .value = policy}};
+    const size_t n = policy.len > 0 ? 2 : 1;
+    for (size_t i = 0; i < n && lapse_is_ok(result); i++)
+        result = command_validate(&commands[i], error);
     if (!lapse_is_ok(result))
         return result;
     struct buf bytes;
     struct entry_writer writer;
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
-    result = command_encode(&command, &bytes);
-    CHECK(lapse_is_ok(result));
     entry_begin(&writer, BOOTSTRAP_TIME_MS);
-    bool added = entry_add(&writer, (struct entry_item){0, 0, buf_slice(&bytes)});
-    CHECK(added);
+    for (size_t i = 0; i < n; i++) {
+        buf_clear(&bytes);
+        result = command_encode(&commands[i], &bytes);
+        CHECK(lapse_is_ok(result));
+        bool added = entry_add(&writer, (struct entry_item){0, 0, buf_slice(&bytes)});
+        CHECK(added);
+    }
     *payload = entry_take(&writer);
     buf_free(&bytes);
     return lapse_ok();
 }
 
 lapse_result replica_bootstrap(const struct replica_member *members, uint32_t n, const char *cluster,
-                               const char *first_operator, struct slice recovery_key, struct log_entry entries[2],
-                               struct lapse_error *error)
+                               const char *first_operator, struct slice recovery_key, struct slice policy,
+                               struct log_entry entries[2], struct lapse_error *error)
 {
     struct members first = {.n = 0};
     uint64_t voters[LIMIT_PEERS];
@@ -217,7 +225,7 @@ lapse_result replica_bootstrap(const struct replica_member *members, uint32_t n,
     if (lapse_is_ok(result) && members_voters(&first, voters) == 0)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a cluster needs at least one voter");
     if (lapse_is_ok(result))
-        result = first_command(cluster, first_operator, recovery_key, &payload, error);
+        result = first_commands(cluster, first_operator, recovery_key, policy, &payload, error);
     if (!lapse_is_ok(result))
         return result;
     entries[0] = (struct log_entry){.term = 1, .type = RAFT_CHANGE, .data = members_encode(&first)};

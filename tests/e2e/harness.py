@@ -295,11 +295,12 @@ class Cluster:
     # processor time. Where elections are the subject, a file says `Cluster.timing = {}`, and gets lapsed's own.
     timing = {"raft-election-timeout-ms": 1000, "raft-heartbeat-ms": 100}
 
-    def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False):
-        """`settings`: flags of lapsed; a function gets the node. `places`: (address, command) of each node. `recovery_key`: with pki/recovery.key a restore can be signed."""
+    def __init__(self, nodes=3, name="test", settings=None, roles=True, places=None, recovery_key=False, starter=False):
+        """`settings`: flags of lapsed; a function gets the node. `places`: (address, command) of each node. `recovery_key`: with pki/recovery.key a restore can be signed.
+        `starter`: it begins with the starter policy, as outside the tests; otherwise with the built-in rule."""
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="lapse-e2e-"))
         self.settings = {**self.timing, **(settings or {})}
-        self.name, self.with_roles = name, roles
+        self.name, self.with_roles, self.starter = name, roles, starter
         ports = free_ports(3 * nodes)
         places = places or [("127.0.0.1", ())] * nodes
         self.nodes = [Node(self, i + 1, ports[3 * i : 3 * i + 3], *places[i]) for i in range(nodes)]
@@ -341,7 +342,7 @@ class Cluster:
 
     def init(self, node):
         run(LAPSED, "init", "--cluster", self.name, "--members", self.members, "--operator", spiffe_id("operator"),
-            "--node-id", node.id, "--data-dir", node.dir,
+            "--node-id", node.id, "--data-dir", node.dir, *([] if self.starter else ["--no-policy"]),
             *(["--recovery-key", self.pki.dir / "recovery.pub"] if self.recovery_key else []))
 
     def start(self):

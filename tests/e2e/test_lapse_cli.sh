@@ -2,7 +2,7 @@
 # The `lapse` command against a running node: a grant's ways, exit codes, JSON, watching, and every example of its help.
 #
 #   test_lapse_cli.sh LAPSE LAPSED   starts `lapsed --dev` in a temporary directory and ends it
-#   test_lapse_cli.sh LAPSE DIR      uses the node that `lapsed --dev --dir DIR` runs
+#   test_lapse_cli.sh LAPSE DIR      uses the node that `lapsed --dev --no-policy --dir DIR` runs
 set -u
 
 lapse=$(realpath "$1")
@@ -24,7 +24,7 @@ else
     dir=$work/dev
     mkdir -m 700 "$dir"
     exec 9>/tmp/lapse-e2e-dev.lock && flock 9 # two that start at one time would find the same ports free
-    "$2" --dev --dir "$dir" >"$work/node.log" 2>&1 9>&- &
+    "$2" --dev --no-policy --dir "$dir" >"$work/node.log" 2>&1 9>&- &
     node=$!
     until grep -q '^Lapse is ready' "$work/node.log"; do
         kill -0 "$node" 2>/dev/null || { cat "$work/node.log"; exit 1; }

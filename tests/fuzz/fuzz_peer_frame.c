@@ -64,8 +64,8 @@ static void start(struct follower *follower)
     struct log_state state = {.term = 1, .first_index = 1, .n_entries = 2};
     struct lapse_error error;
     state.entries = mem_calloc(2, sizeof *state.entries);
-    lapse_result result =
-        replica_bootstrap(members, 3, "fuzz", "user:operator", slice_of(NULL, 0), state.entries, &error);
+    lapse_result result = replica_bootstrap(members, 3, "fuzz", "user:operator", slice_of(NULL, 0), slice_of(NULL, 0),
+                                            state.entries, &error);
     CHECK(lapse_is_ok(result));
     *follower = (struct follower){.now_us = 1000000};
     follower->replica = replica_new(&options, &io, &observer, follower);

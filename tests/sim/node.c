@@ -686,7 +686,7 @@ void nodes_new(struct sim *sim)
     break_peers(sim->broken);
     break_tasks(sim->broken);
     lapse_result result = replica_bootstrap(members, sim->n_voters, "sim-01", "spiffe://sim.test/user/operator",
-                                            slice_of(NULL, 0), entries, &error);
+                                            slice_of(NULL, 0), slice_of(NULL, 0), entries, &error);
     CHECK(lapse_is_ok(result));
     for (uint32_t i = 0; i < sim->n_nodes; i++) {
         format_disk(sim->nodes[i], entries);

@@ -120,8 +120,9 @@ static int cmd_policy_apply(struct cli *cli)
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {
     const struct lapse_policy *policy = item;
-    char applied[96];
-    value_format_time(policy->applied_ms, now_ms, applied, sizeof applied);
+    char applied[96] = "with the cluster";
+    if (policy->applied_ms > 1) /* a cluster's first entry is made before it knows the time */
+        value_format_time(policy->applied_ms, now_ms, applied, sizeof applied);
     output_table_texts(table, policy->name, NULL);
     output_table_cell(table, "%" PRIu64, policy->version);
     output_table_cell(table, "%" PRIu32, policy->priority);
@@ -283,6 +284,11 @@ static int cmd_policy_remove(struct cli *cli)
 
 static int cmd_policy_example(struct cli *cli)
 {
+    struct lapse_error error;
+    if (cli_given(cli, "starter") && cli_given(cli, "tests"))
+        return cli_usage_error(cli, "--tests are those of the other example; leave out --starter");
+    if (cli_given(cli, "starter"))
+        return lapse_is_ok(show(cli, &policy_starter, &error)) ? CLI_OK : cli_fail(&error);
     fputs(cli_given(cli, "tests") ? policy_example_tests : policy_example, cli->out);
     return CLI_OK;
 }
@@ -292,10 +298,12 @@ static int cmd_policy_example(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag policy_example_flags[] = {
     {.name = "tests", .kind = CLI_SWITCH, .help = "its tests"},
+    {.name = "starter", .kind = CLI_SWITCH, .help = "instead, the narrow policy that new clusters begin with"},
     END};
 EXAMPLES(policy_example_examples) = {
     {"a policy to begin with", "lapse policy example >production.yaml", "", NULL, 0},
-    {"its tests", "lapse policy example --tests >production-tests.yaml", "", NULL, 0}, NO_EXAMPLES};
+    {"its tests", "lapse policy example --tests >production-tests.yaml", "", NULL, 0},
+    {"for a cluster that has no policy yet", "lapse policy example --starter >starter.yaml", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_example = {
     "policy example", "", 0, 0, "print an example of a policy, or of its tests", NULL, policy_example_flags, policy_example_examples, cmd_policy_example, false};
 

@@ -143,9 +143,9 @@ struct fixture *fixture_new(uint32_t n, uint32_t voters)
     fixture->options.seed = 7;
     for (uint32_t i = 0; i < voters; i++)
         members[i] = (struct replica_member){i + 1, addresses[i], REPLICA_VOTER};
-    expect(
-        lapse_is_ok(replica_bootstrap(members, voters, "test-01", "user:operator", slice_of(NULL, 0), entries, &error)),
-        "%s", error.message);
+    expect(lapse_is_ok(replica_bootstrap(members, voters, "test-01", "user:operator", slice_of(NULL, 0),
+                                         slice_of(NULL, 0), entries, &error)),
+           "%s", error.message);
     for (uint32_t i = 0; i < n; i++) {
         struct fixture_node *node = &fixture->nodes[i];
         struct log_identity identity = {.node_id = i + 1};

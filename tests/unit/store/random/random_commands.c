@@ -297,6 +297,8 @@ static void make_rule(struct random_commands *world, struct policy_rule *rule)
         rule->limits = (struct policy_limits){.requests = 1 + random_pick(world, 6), .window_ms = 50, .hold = true};
     if (store_level(world->store) < LEVEL_TASKS)
         return;
+    rule->fallback = random_chance(world, 10);
+    rule->no_wildcards = random_chance(world, 10);
     rule->purpose = random_chance(world, 50) ? PICK(world, names) : (struct slice){0};
     if (random_chance(world, 40))
         rule->budget = (struct task_budget){1 + random_pick(world, 300), random_pick(world, 5), random_pick(world, 3),

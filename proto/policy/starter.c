@@ -1,0 +1,31 @@
+/* The policy that a new cluster begins with (docs/decisions/0071-starter-policy.md). Its descriptions are what an
+ * operator reads in `lapse policy show starter`. */
+#include "proto/policy/policy.h"
+
+#define TEXT(literal)                                                                                                  \
+    {                                                                                                                  \
+        (const uint8_t *)(literal), sizeof(literal) - 1                                                                \
+    }
+
+static struct slice all[] = {TEXT("*")};
+
+static struct policy_rule rule = {
+    .name = TEXT("one-resource-for-an-hour"),
+    .description = TEXT("One resource by its full name, for yourself, for at most an hour, with a reason. "
+                        "Another person approves."),
+    .fallback = true,
+    .requesters = {all, 1},
+    .resources = {all, 1},
+    .no_wildcards = true,
+    .max_duration_ms = 60 * 60 * 1000,
+    .justification = {.required = true, .min_length = 5},
+    .token = TOKEN_RULE_BOUND,
+};
+
+const struct policy policy_starter = {
+    .name = TEXT("starter"),
+    .description =
+        TEXT("Holds for resources that no other rule names. To allow more, edit this policy or add another."),
+    .rules = &rule,
+    .n_rules = 1,
+};
