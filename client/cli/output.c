@@ -299,6 +299,11 @@ void output_grant_view(FILE *out, const struct lapse_grant_view *view)
         output_line(out, "use", "no use on record");
 }
 
+void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier)
+{
+    fprintf(out, "task %s has ended, with %" PRIu64 " grants and requests\n", id, barrier->grants);
+}
+
 void output_mutation(struct cli *cli, const struct lapse_mutation *done, const char *request_id)
 {
     /* A task's first grant may have ended long before, and be gone. */
@@ -309,8 +314,7 @@ void output_mutation(struct cli *cli, const struct lapse_mutation *done, const c
     else if (cli_output(cli) == CLI_ID)
         fprintf(cli->out, "%s\n", ends_task ? cli->operands[0] : done->grant.id);
     else if (ends_task)
-        fprintf(cli->out, "task %s has ended, with %" PRIu64 " grants and requests\n",
-                done->grant.task_root ? done->grant.task_id : cli->operands[0], done->barrier.grants);
+        output_task_ended(cli->out, done->grant.task_root ? done->grant.task_id : cli->operands[0], &done->barrier);
     else
         output_grant(cli->out, &done->grant, done->time_ms);
 }

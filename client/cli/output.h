@@ -38,6 +38,8 @@ void output_mutation(struct cli *cli, const struct lapse_mutation *done, const c
 int output_change(struct cli *cli, const char *name, const char *what, struct lapse_change *done);
 /* Prints how many enforcement points have confirmed a revocation. */
 void output_barrier(FILE *out, const struct lapse_barrier *barrier);
+/* `barrier`: of the revocation that has ended the task. */
+void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier);
 /* Prints an event as one line. */
 void output_event(FILE *out, const struct lapse_event *event);
 /* Joins words, as "read,connect". Names of groups may contain a comma, but no space. */

@@ -489,3 +489,53 @@ tests:
       - expr: 'count(ALERTS{alertname="LapseHistoryLost",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_no_policy{instance="node1"}', values: 0x9 1x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseNoPolicy",alertstate="firing"})'
+        eval_time: 19m
+      - expr: 'count(ALERTS{alertname="LapseNoPolicy",alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_mcp_calls_total{instance="mcp1",outcome="asked_to_stop"}', values: 0 9x8 10x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseCallsMayGoOn",alertstate="firing"})'
+        eval_time: 9m
+      - expr: 'count(ALERTS{alertname="LapseCallsMayGoOn",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_mcp_calls_total{instance="mcp1",outcome="refused"}', values: 0 99x8 100x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseAgentsRefused",alertstate="firing"})'
+        eval_time: 9m
+      - expr: 'count(ALERTS{alertname="LapseAgentsRefused",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_mcp_messages_refused_total{instance="mcp1"}', values: 0 99x8 100x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseGatewayRefuses",alertstate="firing"})'
+        eval_time: 9m
+      - expr: 'count(ALERTS{alertname="LapseGatewayRefuses",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'lapse_mcp_sessions{instance="mcp1"}', values: 13000x9 13001x60}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertname="LapseGatewayFull",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count(ALERTS{alertname="LapseGatewayFull",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]

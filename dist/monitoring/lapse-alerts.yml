@@ -142,6 +142,39 @@ groups:
           summary: An enforcement point knows another history than the cluster, and denies everything
           runbook: docs/OPERATIONS.md#lapsepointrefuseshistory
 
+  # What agents do at gateways of MCP
+  - name: lapse-mcp
+    rules:
+      - alert: LapseCallsMayGoOn
+        expr: increase(lapse_mcp_calls_total{outcome="asked_to_stop"}[1h]) >= 10
+        labels: {severity: warning}
+        annotations:
+          summary: Calls were only asked to stop, and may go on at an MCP server
+          runbook: docs/OPERATIONS.md#lapsecallsmaygoon
+
+      - alert: LapseAgentsRefused
+        expr: increase(lapse_mcp_calls_total{outcome="refused"}[10m]) >= 100
+        labels: {severity: warning}
+        annotations:
+          summary: Agents keep calling tools that they have no grant for
+          runbook: docs/OPERATIONS.md#lapseagentsrefused
+
+      - alert: LapseGatewayRefuses
+        expr: increase(lapse_mcp_messages_refused_total[10m]) >= 100
+        labels: {severity: warning}
+        annotations:
+          summary: An MCP gateway refuses messages that it does not know, or that are past a limit
+          runbook: docs/OPERATIONS.md#lapsegatewayrefuses
+
+      # Four fifths of what a gateway takes of each.
+      - alert: LapseGatewayFull
+        expr: max by (cluster, instance) ({__name__=~"lapse_mcp_(sessions|calls)"}) > 13000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An MCP gateway will soon have no room for sessions or calls
+          runbook: docs/OPERATIONS.md#lapsegatewayfull
+
   # What `lapse probe` finds from outside
   - name: lapse-probes
     rules:
@@ -323,6 +356,14 @@ groups:
   # Who has power over Lapse itself
   - name: lapse-power
     rules:
+      - alert: LapseNoPolicy
+        expr: max by (cluster) (lapse_no_policy) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: No policy is in force, so any one approver can give anything for 30 days
+          runbook: docs/OPERATIONS.md#lapsenopolicy
+
       - alert: LapseRolesEnding
         expr: max by (cluster) (lapse_role_terms_ending) > 0
         for: 5m

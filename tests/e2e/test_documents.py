@@ -21,7 +21,7 @@ import harness
 import postgres
 from harness import LAPSE, ROOT, eventually, free_ports, load_tests  # noqa: F401
 from prober import Web
-from reader import Point, Reader
+from reader import DEV_CLUSTER, Point, Reader, ports_in_a_row
 
 
 class DocumentsTest(unittest.TestCase):
@@ -31,10 +31,20 @@ class DocumentsTest(unittest.TestCase):
     def denied(self, point, *question):
         self.assertFalse(point.permits(*question), f"{question} is still permitted")
 
-    def test_using(self):
-        reader = Reader(self, "docs/using.md", nodes=3)
+    def test_the_quickstart_closes_an_open_connection_and_its_evidence_says_enforced(self):
+        work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-e2e-")))
+        work.chmod(0o755)
+        env = {**os.environ, "LAPSE_BUILD": str(harness.BUILD), "LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{harness.PATIENCE_S}s", "XDG_CONFIG_HOME": str(work)}
+        self.addCleanup(harness.run, DEV_CLUSTER, "stop", work / "cluster", env=env, check=False)
+        said = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
+        self.assertRegex(said, r"(?s)connections at the service: 1\n.*denied everywhere after.*connections at the service: 0\n")
+        self.assertRegex(said, r"(?s)orders-feed: ENFORCED.*Enforcement +PRESENT")
+        self.assertNotRegex(said, "NOT.ENDED")
         if postgres.programs():
-            self.assertIn("processes of dev1 at the server now: 0", reader.shell("operator", f"{ROOT}/scripts/quickstart-database {reader.dir}/cluster"))
+            self.assertIn("processes of dev1 at the server now: 0", said)
+
+    def test_using(self):
+        reader = Reader(self, "docs/using.md")
         point, orders = reader.point(), ("user:dev1", "db/prod/orders")
 
         pki = reader.dir / "cluster" / "pki"
@@ -152,7 +162,7 @@ class DocumentsTest(unittest.TestCase):
         reader.shell("operator", "lapse policy example >production.yaml; lapse policy apply production.yaml")
         reader.values["VERSION"] = str(json.loads(reader.shell("operator", "lapse policy list --output json").splitlines()[0])["version"])
         ends("db/prod/version", "--ticket INC-2")
-        reader.shell("operator", "lapse policy remove production --last")
+        reader.shell("operator", "lapse policy remove production && lapse policy remove starter --last")  # the rest asks for others
         ends("db/binding", "--subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy", "spiffe://dev.lapse/ci/deploy")
         ends("db/label", "--label team=blue")
         reader.is_through()
@@ -181,6 +191,10 @@ class DocumentsTest(unittest.TestCase):
         reader = Reader(self, "docs/policies.md")
         reader.shell("dev1", "git init -q . && git -c user.name=dev1 -c user.email=dev1@corp.example commit -q --allow-empty -m policies")
         request = "lapse request --resource db/prod/orders --action read --duration 15m --justification 'a slow query' --output id"
+        self.assertIn("lapse policy show starter", reader.shell("dev1", request.replace("15m", "4h"), code=5))
+        for command in ("lapse policy show starter", "sed", "lapse policy apply"):
+            reader.does(command)
+        reader.shell("dev1", request.replace("15m", "4h"))
         for command in ("lapse policy example", "lapse policy example --tests", "lapse policy test"):
             reader.does(command)
         self.assertIn("read-databases", reader.does("lapse policy diff"))
@@ -248,7 +262,7 @@ class DocumentsTest(unittest.TestCase):
         self.assertIn("2026-q1", reader.does("lapse campaign list"))
         reader.shell("operator", "lapse eligibility put soon --member user:dev2 --resource host/web1 --expires +7d --reason 'two shifts' --yes")
         self.assertIn("ENDS_SOON", reader.does("lapse review"))
-        reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", action="read")
+        reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 192.0.2.0/24", action="read")
         reader.does("lapse token", "dev1")
         self.assertIn("yes", reader.does("lapse check --token-file", "proxy1"))
         reader.is_through()
@@ -315,7 +329,7 @@ class DocumentsTest(unittest.TestCase):
         said = reader.does("revision()")
         print(said, flush=True)
         self.assertRegex(said, r"writes: [1-9]\d?\n")
-        reader.grant("dev1", "db/prod/orders")  # by the rule for everybody else
+        reader.grant("dev1", "db/prod/orders")  # by the starter policy
         head = (reader.work / "probe.conf").read_text().partition("[door")[0]
         for doors in documents.block(reader.path, "[door stock]"), documents.block("docs/man/lapse-probe.5", "[door orders]").partition("[door")[2]:
             (reader.work / "others.conf").write_text(head + ("" if doors.startswith("[") else "[door") + doors)

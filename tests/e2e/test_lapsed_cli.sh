@@ -105,6 +105,9 @@ hold 'the order of members does not matter' test "$first" = "$second"
 hold 'the id is the name and 16 digits' grep -qE '^cluster prod-[0-9a-f]{16}$' <<<"$first"
 other=$(init --node-id 3 --data-dir "$dir/4" --token t | sed 's/:.*//')
 hold 'a token makes another cluster' test "$first" != "$other"
+other=$(init --node-id 3 --data-dir "$dir/wide" --no-policy | sed 's/:.*//')
+hold 'so does another first policy' test -n "$other" -a "$first" != "$other"
+expect 64 '--no-policy goes with --dev' "$lapsed" --no-policy
 expect 73 'is not empty' init --node-id 1 --data-dir "$dir/1"
 mkdir "$dir/5" && echo precious >"$dir/5/file"
 expect 73 'is not empty' init --node-id 1 --data-dir "$dir/5"

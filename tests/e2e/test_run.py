@@ -154,6 +154,15 @@ class Run(unittest.TestCase):
                 self.ends_as(grant, "COMPLETED")
                 self.assertFalse(runs(pid) or runs(child))
 
+    def test_the_program_dies_when_both_processes_are_killed_at_once(self):
+        run, grant = self.approved(WAITS)
+        pid, both = self.pid(), (run.pid, int(pathlib.Path(f"/proc/{run.pid}/task/{run.pid}/children").read_text()))
+        for sig in signal.SIGSTOP, signal.SIGKILL:  # neither cleans up after the other
+            for each in reversed(both):
+                os.kill(each, sig)
+        eventually("the program is dead", lambda: not runs(pid))
+        self.cluster.grants("operator", "Revoke", grant_id=grant, reason="nobody was left to complete it")
+
     def test_whoever_gives_up_waiting_withdraws_the_request(self):
         for sig in signal.SIGINT, signal.SIGKILL:
             with self.subTest(sig.name):

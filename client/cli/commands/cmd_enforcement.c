@@ -200,9 +200,16 @@ static int cmd_revoke(struct cli *cli)
     if (cli_given(cli, "progress"))
         return follow(cli, &(struct lapse_follow_args){.revoke = args});
     if (!lapse_is_ok(lapse_revoke(cli->client, &args, cli->timeout_ms, &done, &error))) {
+        const struct lapse_get_barrier_args which = {.grant_id = args.grant_id};
+        struct lapse_barrier_view view;
         int code = cli_fail(&error);
-        if (code == CLI_NOT_ENDED && cli_output(cli) == CLI_TABLE)
-            (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = args.grant_id}, false);
+        if (code != CLI_NOT_ENDED || cli_output(cli) != CLI_TABLE ||
+            !lapse_is_ok(lapse_get_barrier(cli->client, &which, cli->timeout_ms, &view, &error)))
+            return code;
+        if (*view.barrier.grant_id == '\0') /* it is about many grants: those of a task */
+            output_task_ended(cli->out, args.grant_id, &view.barrier);
+        lapse_barrier_view_free(&view);
+        (void)cli_print_ended_calls(cli, &which, false);
         return code;
     }
     output_mutation(cli, &done, cli_request_id());

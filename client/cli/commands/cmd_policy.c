@@ -162,11 +162,16 @@ static void say_approval(const struct lapse_policy_rule *rule, char *out, size_t
 static void add_rule(struct output_table *table, const struct lapse_policy *policy,
                      const struct lapse_policy_rule *rule)
 {
-    char text[600], longest[64] = "30d";
+    char text[600], resources[600], longest[64] = "30d";
     if (rule->max_duration_ms > 0)
         duration_format(rule->max_duration_ms, longest, sizeof longest);
     say_approval(rule, text, sizeof text);
-    output_table_words(table, rule->resources, rule->n_resources, "");
+    output_join(rule->resources, rule->n_resources, ",", resources, sizeof resources);
+    if (rule->no_wildcards || rule->fallback)
+        output_table_cell(table, "%s%s%s", resources, rule->no_wildcards ? " (one at a time)" : "",
+                          rule->fallback ? " (unless another rule names it)" : "");
+    else
+        output_table_words(table, rule->resources, rule->n_resources, "");
     output_table_words(table, rule->actions, rule->n_actions, "any");
     output_table_texts(table, rule->deny ? "" : longest, text, NULL);
     output_table_cell(table, "%s/%s", policy->name, rule->name);

@@ -46,7 +46,7 @@ function allows(rule, { resource, actions, emergency }) {
     ? Boolean(rule.resources?.includes(resource))
     : !rule.resources || rule.resources.some(pattern => covers(pattern, resource));
   const isWithin = !rule.actions || actions.every(action => rule.actions.includes(action));
-  return !rule.deny && Boolean(rule.break_glass) === emergency && isAbout && isWithin;
+  return !rule.deny && Boolean(rule.break_glass) === emergency && isAbout && isWithin && !(rule.no_wildcards && resource.endsWith('*'));
 }
 
 /** Whether the whole text is as a TextRule wants it. Its patterns are a part of what regular expressions are. */
@@ -74,7 +74,8 @@ function unmet(rule, request) {
 export function foresee(rules, request) {
   const denied = rules.find(rule => denies(rule, request));
   if (denied) return { rule: denied, denied: true, missing: [] };
-  const candidates = rules.filter(rule => allows(rule, request));
+  const isTaken = rules.some(rule => !rule.deny && !rule.fallback && rule.resources?.some(pattern => overlaps(pattern, request.resource)));
+  const candidates = rules.filter(rule => allows(rule, request) && !(rule.fallback && isTaken));
   const rule = candidates.find(candidate => unmet(candidate, request).length === 0) ?? candidates[0];
   const atOnce = !rule?.automatic && candidates.find(candidate => candidate.automatic);
   const quicker = atOnce && { rule: atOnce, missing: unmet(atOnce, request) };

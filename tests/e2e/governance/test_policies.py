@@ -255,5 +255,43 @@ tests:
         self.assertIn("t.yaml:1:", self.lapse("policy", "test", self.write("t.yaml", "test: []\n"), policy, code=1).stderr)
 
 
+class Starter(unittest.TestCase):
+    def test_a_new_cluster_is_narrow_and_one_without_a_policy_is_told(self):
+        cluster = self.enterContext(Cluster(starter=True))
+        first, told = cluster.nodes[0], "no policy is in force"
+        self.assertRegex(cluster.said("auditor", "policy", "list"), r"starter +2 .*with the cluster +user:operator +lapsed init")
+        self.assertIn("starter", cluster.said("auditor", "audit", "query", "--type", "POLICY_APPLIED"))
+        eventually("all nodes have the same", lambda: len({(status.revision, status.digest) for status in map(cluster.status, cluster.nodes)}) == 1)
+        self.assertEqual([*cluster.status(first).warnings], [])
+
+        def wide():
+            return cluster.request_active(resource="*", duration_ms=30 * 86_400_000)
+        with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "lapse policy show starter"):
+            wide()
+        cluster.lapse("operator", "cluster", "roles", "set", "user:oncall", "approver", "requester")
+        cluster.lapse("operator", "cluster", "roles", "set", "user:dev2", "approver", "--yes")
+        own = cluster.grants("oncall", "Request", subject=principal("oncall"), resource="db/a", actions=["read"], justification="my own", duration_ms=60_000).grant
+        self.assertEqual(own.state, PENDING)
+        cluster.lapse("oncall", "approve", own.id, code=2)
+        self.assertIn("bound", cluster.said("dev1", "token", cluster.request_active().id, code=5))
+        cluster.lapse("dev1", "token", cluster.request_active(binding={"networks": ["192.0.2.0/24"]}).id)
+
+        # As a cluster of an earlier release. A restart brings no policy back.
+        self.assertNotIn(told, first.log())
+        first.kill()
+        cluster.lapse("operator", "policy", "remove", "starter", "--last")
+        first.start()
+        cluster.wait_ready()
+        eventually("log and metric tell", lambda: told in first.log() and first.metric("lapse_no_policy") == 1)
+        old = wide()
+        self.assertNotIn(told, cluster.lapse("dev1", "cluster", "status").stderr)
+        command = re.search(rf"WARNING: {told}.*: (lapse .*)", cluster.lapse("operator", "cluster", "status").stderr)[1]
+        run("bash", "-c", command, env=cluster.environment("operator"), cwd=cluster.dir)
+        with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "no wildcard"):
+            wide()
+        self.assertEqual(cluster.grants("dev1", "Get", grant_id=old.id).grant.state, ACTIVE)
+        eventually("nobody is told any more", lambda: first.metric("lapse_no_policy") == 0 and not cluster.status(first).warnings)
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2)

@@ -298,7 +298,9 @@ class Url(unittest.TestCase):
             call_and_complete(request("mcp/later/stubborn", "--parent", middle, duration="8m"), "family")
             cluster.lapse("dev2", "complete", middle)
             cluster.lapse("operator", "revoke", unrelated)
-            self.assertIn("asked to stop", cluster.lapse("operator", "revoke", top, code=7).stderr)
+            done = cluster.lapse("operator", "revoke", top, code=7)
+            self.assertIn("asked to stop", done.stderr)
+            self.assertNotIn("has ended, with", done.stdout, "that is no task")
 
             task = request("mcp/elsewhere/*")  # this gateway never hears of that grant
             call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")

@@ -105,6 +105,7 @@ class Helpers(unittest.TestCase):
         for call in running:
             self.assertTrue(call.result()["isError"])
             self.assertIn("access has ended", text_of(call.result()))
+        self.assertIn(f"task {task} has ended, with", said.stdout)
         for door in doors if code == NOT_ENDED else []:
             self.assertIn(f"mcp-{door.name} (asked to stop: call mcp/{door.name}/", said.stderr)
 

@@ -526,3 +526,70 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
     policy.n_rules = 2;
     expect_not(policy_still_allows(&policy, &good, LEVEL_LOGINS));
 }
+
+/* --- the starter policy ------------------------------------------------------------------------------------------- */
+
+Test(policy_decide, the_starter_policy_gives_one_resource_for_an_hour_and_says_how_to_widen_it)
+{
+    struct grant grant = terms();
+    expect(lapse_is_ok(policy_validate(&policy_starter, NULL, NULL)));
+    expect_rule(decide_one(&policy_starter, &grant), "one-resource-for-an-hour");
+#define EXPECT_REFUSED(change, code, says)                                                                             \
+    do {                                                                                                               \
+        grant = terms();                                                                                               \
+        change;                                                                                                        \
+        expect_refusal(decide_one(&policy_starter, &grant), code, says);                                               \
+        expect_refusal(decide_one(&policy_starter, &grant), code, "lapse policy show starter");                        \
+    } while (0)
+    EXPECT_REFUSED(grant.duration_ms++, LAPSE_FAILED_PRECONDITION, "at most 1h");
+    EXPECT_REFUSED(grant.resource = S("*"), LAPSE_FAILED_PRECONDITION, "no wildcard");
+    EXPECT_REFUSED(grant.resource = S("db/prod/*"), LAPSE_FAILED_PRECONDITION, "no wildcard");
+    EXPECT_REFUSED(grant.justification = S("?"), LAPSE_FAILED_PRECONDITION, "at least 5");
+    EXPECT_REFUSED(grant.subject = S("user:dev2"), LAPSE_PERMISSION_DENIED, "no rule");
+    EXPECT_REFUSED(grant.break_glass = true, LAPSE_PERMISSION_DENIED, "no rule");
+#undef EXPECT_REFUSED
+    grant = terms();
+    grant.resource = S("lapse/roles/operator");
+    grant.actions[0] = S("use");
+    expect_refusal(decide_one(&policy_starter, &grant), LAPSE_PERMISSION_DENIED, "a pattern never gives a role");
+}
+
+Test(policy_decide, a_fallback_rule_never_gives_what_another_rule_names)
+{
+    struct policy own = {
+        .name = S("own"),
+        RULES({.name = S("strict"),
+               .requesters = LIST(S("user:dev1")),
+               .resources = LIST(S("db/prod/*")),
+               .ticket = {.required = true}},
+              {.name = S("never"), .deny = true, .requesters = LIST(S("user:ext-*")), .resources = LIST(S("*"))})};
+    const struct policy *orders[][2] = {{&own, &policy_starter}, {&policy_starter, &own}};
+    for (size_t i = 0; i < 2; i++) {
+        struct grant grant = terms();
+        expect_refusal(decide_among(orders[i], 2, "user:dev1", &grant, NULL), LAPSE_FAILED_PRECONDITION,
+                       "needs a ticket");
+        grant.subject = S("user:dev2");
+        struct outcome other = decide_among(orders[i], 2, "user:dev2", &grant, NULL);
+        expect_refusal(other, LAPSE_PERMISSION_DENIED, "no rule");
+        expect_null(strstr(other.error.message, "starter"), "to widen that would not help");
+        const struct policy_request held = {
+            .requester = grant.subject, .terms = &grant, .now_ms = NOW, .granted = true};
+        expect_not(policy_keeps(orders[i], 2, &held, NULL, true), "nor does it keep a grant that has lost its rule");
+        grant.resource = S("db/test/orders"); /* which only the deny rule names */
+        expect_rule(decide_among(orders[i], 2, "user:dev2", &grant, NULL), "one-resource-for-an-hour");
+        expect(policy_keeps(orders[i], 2, &held, NULL, true));
+    }
+}
+
+Test(policy_decide, a_rule_behind_the_starter_rule_is_not_hidden_by_it)
+{
+    struct policy_rule rules[] = {policy_starter.rules[0], policy_starter.rules[0]};
+    const struct policy policy = {.name = S("p"), .rules = rules, .n_rules = 2};
+    rules[1].name = S("second");
+    expect_not(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
+    rules[1].no_wildcards = false;
+    expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
+    rules[1].no_wildcards = true;
+    rules[1].fallback = false;
+    expect(lapse_is_ok(policy_validate(&policy, NULL, NULL)));
+}
