@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "client/reports/html_page.h"
 #include "net/http1/http1_server.h"
 #include "net/listen.h"
 #include "net/peer_user.h"
@@ -30,25 +31,41 @@ struct browser {
     char *code, *refusal;
 };
 
-static const char page_done[] = "<!doctype html><meta charset=utf-8><title>Lapse</title>"
-                                "<p>You are logged in. Go back to the terminal; this page can be closed.";
-static const char page_refused[] = "<!doctype html><meta charset=utf-8><title>Lapse</title>"
-                                   "<p>That did not work: the terminal says why. This page can be closed.";
+struct page {
+    const char *title, *html;
+};
 
-static const char page_foreign[] =
-    "<!doctype html><meta charset=utf-8><title>Lapse</title>"
-    "<p>This browser runs as another user than <code>lapse login</code>. To log in, open "
-    "the address that the terminal shows.";
+/* The browser comes back before the cluster has been asked, so only the terminal knows how the login ends. */
+static const struct page page_done = {
+    "Go back to the terminal", "Your provider has said who you are. <code>lapse login</code> now finishes the login."};
+static const struct page page_refused = {"That did not work",
+                                         "The terminal says why. To try again, run <code>lapse login</code>."};
+static const struct page page_foreign = {
+    "Open the address that the terminal shows",
+    "This browser runs as another user than <code>lapse login</code>, so it isn't sent on to your provider."};
 
-/* `to`: where the browser goes on; NULL: nowhere. */
-static enum MHD_Result say(struct MHD_Connection *connection, unsigned status, const char *page, const char *to)
+/* `page` NULL: none. `to`: where the browser goes on; NULL: nowhere. */
+static enum MHD_Result say(struct MHD_Connection *connection, unsigned status, const struct page *page, const char *to)
 {
     const char *const headers[][2] = {
         {"Referrer-Policy", "no-referrer"},
-        {"Content-Security-Policy", "default-src 'none'"},
+        {"Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'"},
         {to != NULL ? MHD_HTTP_HEADER_LOCATION : NULL, to},
     };
-    return http1_answer(connection, status, "text/html; charset=utf-8", headers, ARRAY_LEN(headers), slice_str(page));
+    char *text = NULL;
+    size_t len = 0;
+    FILE *out = open_memstream(&text, &len);
+    CHECK(out != NULL);
+    if (page != NULL) {
+        html_begin(out, page->title);
+        fprintf(out, "<p class=\"message\">%s</p>\n", page->html);
+        html_end(out, "You can close this page.");
+    }
+    CHECK(fclose(out) == 0);
+    enum MHD_Result said =
+        http1_answer(connection, status, "text/html; charset=utf-8", headers, ARRAY_LEN(headers), slice_str(text));
+    free(text);
+    return said;
 }
 
 /* Lets in only the person's own browser: otherwise another user could read the issuer's address here, and log in first.
@@ -60,8 +77,8 @@ static enum MHD_Result send_to_issuer(const struct browser *browser, struct MHD_
     int fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     uid_t uid;
     if (!lapse_is_ok(local_http_check(&caller, "", NULL)) || !peer_user_find(fd, &uid) || uid != geteuid())
-        return say(connection, MHD_HTTP_FORBIDDEN, page_foreign, NULL);
-    return say(connection, MHD_HTTP_FOUND, "", browser->url);
+        return say(connection, MHD_HTTP_FORBIDDEN, &page_foreign, NULL);
+    return say(connection, MHD_HTTP_FOUND, NULL, browser->url);
 }
 
 /* Any page can send a browser here, but only the issuer knows `state`. The first answer counts. */
@@ -78,14 +95,14 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         return send_to_issuer(browser, connection);
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 || strcmp(url, "/") != 0 || state == NULL ||
         strcmp(state, browser->state) != 0)
-        return say(connection, MHD_HTTP_NOT_FOUND, page_refused, NULL);
+        return say(connection, MHD_HTTP_NOT_FOUND, &page_refused, NULL);
     if (browser->code != NULL || browser->refusal != NULL)
-        return say(connection, MHD_HTTP_OK, page_done, NULL);
+        return say(connection, MHD_HTTP_OK, browser->code != NULL ? &page_done : &page_refused, NULL);
     if (code != NULL)
         browser->code = mem_strdup(code);
     else
         browser->refusal = mem_strdup(detail != NULL ? detail : fault != NULL ? fault : "it gave no code");
-    enum MHD_Result done = say(connection, MHD_HTTP_OK, code != NULL ? page_done : page_refused, NULL);
+    enum MHD_Result done = say(connection, MHD_HTTP_OK, code != NULL ? &page_done : &page_refused, NULL);
     CHECK(sem_post(&browser->answered) == 0);
     return done;
 }

@@ -325,6 +325,9 @@ static void take_enforced(struct evidence *evidence, const struct lapse_audit_re
         return;
     snprintf(title, sizeof title, "No enforcement point permits it any more: %" PRId64 " of %" PRId64 " confirmed",
              audit_number(barrier, "enforced"), audit_number(barrier, "points"));
+    if (audit_number(barrier, "lapsed") > 0)
+        snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " waited out",
+                 audit_number(barrier, "lapsed"));
     tell(evidence, record, event, "enforcement", title,
          audit_number(barrier, "failed") == 0 ? "" : "some could not end a session");
 }

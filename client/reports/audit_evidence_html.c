@@ -232,8 +232,8 @@ static void print_checks(FILE *out, const json_t *document)
     size_t i;
     json_t *check;
     html_section(out, "How complete the evidence is");
-    fputs("<table class=\"checks\"><thead><tr><th>Part</th><th>Standing</th><th>What was "
-          "found</th></tr></thead><tbody>\n",
+    fputs(HTML_TABLE_FRAME "<table class=\"checks\"><thead><tr><th>Part</th><th>Standing</th><th>What was "
+                           "found</th></tr></thead><tbody>\n",
           out);
     json_array_foreach(audit_member(document, "checks"), i, check)
     {
@@ -270,7 +270,8 @@ static void print_proof(FILE *out, const json_t *document)
             html_fact(out, "Signed at", audit_clock(audit_number(document, "proof.signed_ms"), clock));
     }
     html_facts_end(out);
-    fputs("<h3>Hashes of the records shown</h3>\n<table><thead><tr><th>Record</th><th>SHA-256 of it and all before "
+    fputs("<h3>Hashes of the records shown</h3>\n" HTML_TABLE_FRAME
+          "<table><thead><tr><th>Record</th><th>SHA-256 of it and all before "
           "it</th></tr></thead><tbody>\n",
           out);
     json_array_foreach(audit_member(document, "timeline"), i, entry)

@@ -28,6 +28,9 @@ void html_facts(FILE *out);
 void html_fact(FILE *out, const char *name, const char *value);
 void html_facts_end(FILE *out);
 
+/* Comes before <table>, and html_table_end closes it: a table that is too wide scrolls, and no word is cut. */
+#define HTML_TABLE_FRAME "<div class=\"table\" tabindex=\"0\">"
+
 /* A table: begin with `n` titles, html_cells for each row, end. */
 void html_table(FILE *out, int n, const char *const *titles);
 void html_cells(FILE *out, int n, const char *const *cells);

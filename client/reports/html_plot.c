@@ -16,8 +16,10 @@
 
 static void svg_begin(FILE *out, const char *title, double height)
 {
-    fprintf(out, "<svg viewBox=\"0 0 %.0f %.0f\" width=\"%.0f\" height=\"%.0f\" role=\"img\"><title>", WIDTH, height,
-            WIDTH, height);
+    fprintf(out,
+            "<div class=\"plot\" tabindex=\"0\"><svg viewBox=\"0 0 %.0f %.0f\" width=\"%.0f\" height=\"%.0f\" "
+            "role=\"img\"><title>",
+            WIDTH, height, WIDTH, height);
     html_text(out, title);
     fputs("</title>\n", out);
 }
@@ -55,7 +57,7 @@ void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t
     svg_begin(out, title, HEIGHT);
     for (size_t i = 0; i < n; i++) {
         double height = (double)bars[i].value * scale, x = (double)i * step;
-        fprintf(out, "<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\" fill=\"#0b4f9e\"/>\n", x + step * .12,
+        fprintf(out, "<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"%.1f\"/>\n", x + step * .12,
                 HEIGHT - FOOT - height, step * .76, height);
         snprintf(number, sizeof number, "%" PRId64, bars[i].value);
         if (bars[i].value > 0 && step > 7.0 * (double)strlen(number))
@@ -63,19 +65,11 @@ void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t
         if (i % every == 0)
             text_at(out, x + step / 2, HEIGHT - 7, "middle", bars[i].label);
     }
-    fprintf(out, "<line x1=\"0\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\" stroke=\"#1b1f24\"/>\n</svg>\n", WIDTH,
-            HEIGHT - FOOT, HEIGHT - FOOT);
+    fprintf(out, "<line x1=\"0\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\"/>\n</svg></div>\n", WIDTH, HEIGHT - FOOT,
+            HEIGHT - FOOT);
 }
 
 /* ---- Spans */
-
-static const char *fill_of(const char *tone)
-{
-    return strcmp(tone, "wait") == 0   ? "#fff\" stroke=\"#57606a\" stroke-dasharray=\"4 3"
-           : strcmp(tone, "open") == 0 ? "#9ec5f4\" stroke=\"#0b4f9e"
-           : strcmp(tone, "use") == 0  ? "#0b4f9e"
-                                       : "#a40e26";
-}
 
 static void span(FILE *out, const struct plot_span *span, double y, int64_t from_ms, double scale)
 {
@@ -86,8 +80,8 @@ static void span(FILE *out, const struct plot_span *span, double y, int64_t from
     if (x + width > WIDTH)
         x = WIDTH - width;
     text_at(out, 0, y + 14, "start", span->label);
-    fprintf(out, "<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"14\" rx=\"2\" fill=\"%s\"/>\n", x, y + 3, width,
-            fill_of(span->tone));
+    fprintf(out, "<rect x=\"%.1f\" y=\"%.1f\" width=\"%.1f\" height=\"14\" rx=\"2\" class=\"%s\"/>\n", x, y + 3, width,
+            span->tone);
     audit_duration(span->to_ms - span->from_ms, duration);
     if (span->to_ms > span->from_ms && x + width + 90 < WIDTH)
         text_at(out, x + width + 6, y + 14, "start", duration);
@@ -109,9 +103,9 @@ void plot_spans(FILE *out, const char *title, const struct plot_span *spans, siz
     svg_begin(out, title, height);
     for (size_t i = 0; i < n; i++)
         span(out, &spans[i], ROW * (double)i, from_ms, scale);
-    fprintf(out, "<line x1=\"%.0f\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\" stroke=\"#1b1f24\"/>\n", LABEL, WIDTH,
-            ROW * (double)n, ROW * (double)n);
+    fprintf(out, "<line x1=\"%.0f\" x2=\"%.0f\" y1=\"%.1f\" y2=\"%.1f\"/>\n", LABEL, WIDTH, ROW * (double)n,
+            ROW * (double)n);
     text_at(out, LABEL, height - 7, "start", audit_clock(from_ms, clock));
     text_at(out, WIDTH, height - 7, "end", audit_clock(to_ms, clock));
-    fputs("</svg>\n", out);
+    fputs("</svg></div>\n", out);
 }

@@ -265,10 +265,10 @@ static void print_revocations(FILE *out, const json_t *document)
              count_of(document, "receipts_failed"), count_of(document, "receipts_lapsed"));
     html_paragraph(out, text);
     print_not_ended(out, audit_member(document, "not_ended_at"));
-    print_histogram(out, "Until the last enforcement point had confirmed",
+    print_histogram(out, "Until the last enforcement point had confirmed, or was waited out",
                     audit_member(document, "revocation_to_last_point"));
     print_percentiles(out, audit_member(document, "revocation_to_last_point"));
-    print_histogram(out, "Until each enforcement point had confirmed",
+    print_histogram(out, "Until each enforcement point had confirmed, or was waited out",
                     audit_member(document, "revocation_to_each_point"));
     print_percentiles(out, audit_member(document, "revocation_to_each_point"));
     html_section_end(out);

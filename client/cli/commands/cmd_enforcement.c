@@ -109,10 +109,13 @@ struct following {
 static void show_step(const struct lapse_revoke_progress *progress)
 {
     const struct lapse_barrier *barrier = &progress->barrier;
-    uint32_t confirmed = barrier->enforced + barrier->received + barrier->failed + barrier->lapsed + barrier->left;
+    uint32_t confirmed = barrier->enforced + barrier->received + barrier->failed + barrier->left;
     if (progress->committed)
         fprintf(stderr, "committed at revision %" PRIu64 ", %" PRIu32 " enforcement points to confirm\n",
                 progress->revision, barrier->points);
+    else if (barrier->lapsed > 0)
+        fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed, %" PRIu32 " waited out\n", confirmed, barrier->points,
+                barrier->lapsed);
     else
         fprintf(stderr, "%" PRIu32 " of %" PRIu32 " confirmed\n", confirmed, barrier->points);
     for (size_t i = 0; !progress->committed && i < progress->n_receipts && i < 5; i++) {

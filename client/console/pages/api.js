@@ -1,12 +1,17 @@
 // Calls of lapse.v1 in JSON. The messages are those of proto/lapse/v1/*.proto, with their names.
 //
 // Nothing is lost by a leader that dies or a login that ends: whatever has no certain outcome is asked for again, and what
-// changes something has a request id, by which the cluster knows the repetition.
+// changes something has a request id, by which the cluster knows the repetition. In an outage nothing waits for long: reads are
+// answered by one node, and changes fail.
 
+import { observable } from './observable.js';
 import { CallError, ask, errorOf, knownAgain } from './session.js';
-import { noteClusterTime } from './time.js';
+import { noteClusterTime, pause } from './time.js';
 
-const PATIENCE_MS = 60_000, PAUSE_MS = 250;
+const READ_MS = 60_000, CHANGE_MS = 15_000, PAUSE_MS = 250; // until it is given up; between attempts
+const ATTEMPT_MS = 2000, PULSE_MS = 3000, CONSOLE_MS = 500; // of one attempt; and for the console to say that it has failed
+const OUTAGE_READS = 4; // attempts: not all can be read without a quorum
+const RECOVERY_MS = 1000; // that a change waits for the end of an outage
 const WITHOUT_OUTCOME = new Set(['unavailable', 'unknown', 'deadline_exceeded']);
 const COUNTS = new Set(['revision', 'epoch', 'version', 'policy_version', 'id', 'barrier', 'barrier_id', 'grants', 'uses']);
 
@@ -15,6 +20,9 @@ function withNumbers(name, value) {
   const isCount = COUNTS.has(name) || /_(ms|id|index|revision|grants|bytes)$/.test(name);
   return isCount && typeof value === 'string' && /^-?\d{1,16}$/.test(value) ? Number(value) : value;
 }
+
+/** Why the cluster decides nothing now, as outage.js has found it; null: it does. */
+export const outage = observable(null);
 
 let noteBeginning;
 /** Where the first answer stood, as a stream's Last-Event-ID: who watches from there on misses nothing that an answer left out. */
@@ -28,24 +36,43 @@ async function post(path, message, headers, signal) {
     return await ask(path, options);
   } catch (error) {
     if (error instanceof CallError || error.name === 'AbortError') throw error;
-    throw new CallError('unavailable', 'the console doesn\'t answer: is `lapse console` still running?');
+    const silent = new CallError('unavailable', 'the console doesn\'t answer: is `lapse console` still running?');
+    throw Object.assign(silent, { isOfConsole: true });
   }
 }
 
-async function once(path, message, signal, headers = {}) {
-  const answer = await post(path, message, headers, signal);
+/** One attempt. `node`: the endpoint that answers alone, without a quorum. `timeoutMs` holds also when the console is silent. */
+async function once(method, message, { signal, node, timeoutMs }) {
+  const headers = { ...(node && { 'Lapse-Node': node }), ...(timeoutMs && { 'Connect-Timeout-Ms': Math.round(timeoutMs) }) };
+  const signals = [signal, timeoutMs && AbortSignal.timeout(Math.round(timeoutMs) + CONSOLE_MS)].filter(Boolean);
+  const answer = await post(`/lapse.v1.${method}`, message, headers, AbortSignal.any(signals));
   if (!answer.ok) throw await errorOf(answer);
-  const body = parse(await answer.text());
-  if (body.time_ms) noteClusterTime(body.time_ms);
-  if (body.revision) noteBeginning(`${body.epoch}-${body.revision}`);
+  const body = parse(await answer.text().catch(() => { throw new CallError('unavailable', 'the answer broke off'); }));
+  if (body.time_ms && !node) noteClusterTime(body.time_ms);
   return body;
 }
 
 /** Waits for what makes it worth asking again; throws what doesn't. */
-async function recover(error, untilMs) {
+async function recover(error, mayRepeat) {
   if (error.code === 'unauthenticated') return knownAgain(error);
-  if (!WITHOUT_OUTCOME.has(error.code) || performance.now() > untilMs) throw error;
-  return new Promise(resolve => setTimeout(resolve, PAUSE_MS));
+  if (!WITHOUT_OUTCOME.has(error.code) || !mayRepeat) throw error;
+  return pause(PAUSE_MS);
+}
+
+/** One attempt to read. An outage that begins ends it: a browser has few connections, and they must not all wait. */
+async function read(method, message, signal) {
+  const node = outage.get()?.endpoint;
+  const unread = new CallError('unavailable', 'This can\'t be read while the cluster doesn\'t answer. The page goes on by itself.');
+  if (outage.get() && !node) throw unread;
+  const begun = new AbortController();
+  const end = outage.listen(found => found && !node && begun.abort());
+  try {
+    return await once(method, message, { signal: AbortSignal.any([signal, begun.signal].filter(Boolean)), node, timeoutMs: node && ATTEMPT_MS });
+  } catch (error) {
+    throw !signal?.aborted && (begun.signal.aborted || (node && WITHOUT_OUTCOME.has(error.code))) ? unread : error;
+  } finally {
+    end();
+  }
 }
 
 /**
@@ -53,24 +80,47 @@ async function recover(error, untilMs) {
  * @returns {Promise<object>} the answer; throws CallError.
  */
 export async function call(method, message = {}, { signal } = {}) {
-  const untilMs = performance.now() + PATIENCE_MS;
-  for (;;) {
+  const untilMs = performance.now() + READ_MS;
+  for (let inOutage = 0; ;) {
     try {
-      return await once(`/lapse.v1.${method}`, message, signal);
+      const answer = await read(method, message, signal);
+      if (answer.revision) noteBeginning(`${answer.epoch}-${answer.revision}`);
+      return answer;
     } catch (error) {
-      if (!(error instanceof CallError)) throw error;
-      await recover(error, untilMs);
+      await recover(error, (!outage.get() || ++inOutage < OUTAGE_READS) && performance.now() < untilMs);
     }
   }
 }
 
-/** The same for what changes something: once, however often it must be asked for. */
-export const change = (method, message) => call(method, { request_id: crypto.randomUUID(), ...message });
+const undecided = new Map(); // request ids of changes whose outcome isn't known, by what they asked for
+
+/** The same for what changes something: once, however often it must be asked for, also by the person after a failure. */
+export async function change(method, message) {
+  const what = JSON.stringify([method, message]), request_id = undecided.get(what) ?? crypto.randomUUID();
+  if (outage.get()) await pause(RECOVERY_MS);
+  if (outage.get()) throw new CallError('unavailable', 'Nothing was sent: the cluster doesn\'t answer. Try again when it is back.');
+  undecided.delete(what);
+  const untilMs = performance.now() + CHANGE_MS;
+  for (;;) {
+    try {
+      return await once(method, { request_id, ...message }, { timeoutMs: ATTEMPT_MS });
+    } catch (error) {
+      const mayRepeat = !outage.get() && performance.now() < untilMs;
+      if (WITHOUT_OUTCOME.has(error.code) && !mayRepeat) {
+        undecided.set(what, request_id);
+        throw new CallError('unknown', 'The cluster has not answered, and may still do this when it is back. You can try again: it is done only once.');
+      }
+      await recover(error, mayRepeat);
+    }
+  }
+}
 
 /** Asks this node alone, an endpoint of the profile, once: it says what it has, or that it doesn't answer. */
-export function callNode(endpoint, method, { signal } = {}) {
-  return once(`/lapse.v1.${method}`, {}, signal, { 'Lapse-Node': endpoint, 'Connect-Timeout-Ms': '2000' });
-}
+export const callNode = (node, method, { signal, timeoutMs = ATTEMPT_MS } = {}) => once(method, {}, { signal, node, timeoutMs });
+
+/** Whether a quorum answers in time, by a read that costs it next to nothing. A refusal is an answer, too. */
+export const hasQuorum = () => once('Policies/List', { prefix: 'zzzz', page_size: 1 }, { timeoutMs: PULSE_MS })
+  .then(() => true, error => !WITHOUT_OUTCOME.has(error.code));
 
 /** A list's answers, page by page. */
 export async function* pages(method, message, options) {
@@ -128,6 +178,7 @@ export async function* stream(method, message, { lastId, signal } = {}) {
 
 /** A document of the console itself: /console/who and the like. */
 export async function fetchDocument(path, query) {
+  if (outage.get()) throw new CallError('unavailable', 'This can\'t be made while the cluster doesn\'t answer. Open it again when it is back.');
   const answer = await ask(`/console/${path}?${new URLSearchParams(query)}`);
   if (!answer.ok) {
     const error = await errorOf(answer);

@@ -2,14 +2,17 @@
 //
 //   text, time, observable          what all of it is written with
 //   session --> api --> live --> data     who one is; calls; events; what pages show of the cluster
-//   ui, route, policy               parts of pages; where one is; what policies will say
+//   outage                          whether the cluster decides at all
+//   ui, route, policy, unusual      parts of pages; where one is; what policies will say; what stands out
 //   my_access, request, ...         a page each
 
-import { html, render, useEffect, useErrorBoundary } from './preact.js';
+import { html, render, useEffect, useErrorBoundary, useLayoutEffect } from './preact.js';
+import { outage } from './api.js';
 import * as live from './live.js';
 import { useValue } from './observable.js';
+import { Outage, begin as watchForOutages } from './outage.js';
 import { ROLES } from './policy.js';
-import { link, route } from './route.js';
+import { land, link, route } from './route.js';
 import * as session from './session.js';
 import { person, plain } from './text.js';
 import { Button, Command, Failure, Icon, Loading, Notices, ignoreSecondClicks, useAction } from './ui.js';
@@ -19,16 +22,17 @@ import { Doors } from './doors.js';
 import { Evidence } from './evidence.js';
 import { useHoldCount } from './holds.js';
 import { MyAccess } from './my_access.js';
+import { Queue } from './queue.js';
 import { Request } from './request.js';
 import { Revoke } from './revoke.js';
 import { Standing } from './standing.js';
-import { OneRequest, Waiting, WithWaiting, useWaiting } from './waiting.js';
+import { OneRequest, WithWaiting, useWaiting } from './waiting.js';
 
 /** `roles`: who has something to do there. Others can open it all the same, and are told by the cluster what they may not. */
 const PAGES = [
-  { path: '', name: 'My access', icon: 'access', page: MyAccess },
+  { path: '', name: 'My access', short: 'Access', icon: 'access', page: MyAccess },
   { path: 'agents', name: 'Agents', icon: 'agents', page: Agents, roles: ['operator', 'auditor'] },
-  { path: 'waiting', name: 'Waiting for me', short: 'Waiting', icon: 'waiting', page: Waiting, roles: ['approver'] },
+  { path: 'waiting', name: 'Waiting for me', short: 'Waiting', icon: 'waiting', page: Queue, roles: ['approver'] },
   { path: 'revoke', name: 'Revoke', icon: 'revoke', page: Revoke, roles: ['operator', 'approver'] },
   { path: 'cluster', name: 'Cluster', icon: 'cluster', page: Cluster, roles: ['operator', 'auditor'] },
   { path: 'doors', name: 'Doors', icon: 'doors', page: Doors, roles: ['operator', 'auditor', 'approver'] },
@@ -51,14 +55,24 @@ const Brand = ({ profile = '' }) => html`<p class="brand"><img src="icon.svg" al
 const Starting = () => html`<header class="side"><${Brand} /></header><main><${Loading} /></main>`;
 
 function Frame({ me }) {
-  const { path, query } = useValue(route);
-  const Page = path[0] === 'request' ? AnyRequest : PAGES.find(page => page.path === path[0])?.page ?? MyAccess;
+  const { path, query, isBare } = useValue(route);
+  const isLanding = isBare && session.hasRole(me, 'approver');
+  const Page = isLanding ? Landing : path[0] === 'request' ? AnyRequest : PAGES.find(page => page.path === path[0])?.page ?? MyAccess;
   return html`
     <${WithWaiting} me=${me}>
-      <${Side} me=${me} at=${path[0]} />
-      <main><${Trouble} /><${Safe} key=${path[0]}><${Page} path=${path} query=${query} /><//></main>
+      <${Side} me=${me} at=${isLanding ? null : path[0]} />
+      <main><${Trouble} /><${Outage} /><${Safe} key=${path[0]}><${Page} path=${path} query=${query} /><//></main>
       <${Notices} />
     <//>`;
+}
+
+/** An approver who opens the console lands where their work is, and so does one who can't ask for anything. */
+function Landing() {
+  const { waiting, reviews, error } = useWaiting();
+  const hasWork = waiting?.length > 0 || reviews?.length > 0 || !session.hasRole(session.info.get(), 'requester');
+  const isKnown = Boolean(hasWork || error || (waiting && reviews));
+  useLayoutEffect(() => { if (isKnown) land(hasWork ? 'waiting' : ''); }, [isKnown]);
+  return html`<${Loading} />`;
 }
 
 function toContent(event) {
@@ -67,7 +81,7 @@ function toContent(event) {
 }
 
 function Side({ me, at }) {
-  const { waiting = [], reviews } = useWaiting();
+  const { waiting = [], reviews = [] } = useWaiting();
   const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me), agents: useAgentCount(me) };
   useEffect(() => live.listen(({ event }) => {
     if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.learn(); // a role begins or ends
@@ -89,11 +103,11 @@ function Side({ me, at }) {
 }
 
 function Me({ me }) {
-  const connected = useValue(live.connected);
+  const connected = useValue(live.connected), isOut = useValue(outage);
   return html`
     <div class="me">
       <b>${person(me.name)}</b><span>${me.roles.length > 0 ? me.roles.join(', ') : 'no role'}</span>
-      <span class="live ${connected ? '' : 'off'}" role="status">${connected ? 'Live' : 'Connecting …'}</span>
+      <span class="live ${connected && !isOut ? '' : 'off'}" role="status">${isOut ? 'Not live' : connected ? 'Live' : 'Connecting …'}</span>
       ${me.can_log_out && html`<${Button} kind="quiet small" onClick=${session.logOut}>Log out<//>`}
     </div>`;
 }
@@ -116,8 +130,8 @@ function Advice({ message }) {
 
 /** What was typed stays, and what was asked for is asked for again when this is over. */
 function Trouble() {
-  const problem = useValue(session.problem);
-  return problem && html`<div class="banner" role="alert"><${Advice} message=${problem.message} /></div>`;
+  const problem = useValue(session.problem), isOut = useValue(outage);
+  return problem && !isOut && html`<div class="banner" role="alert"><${Advice} message=${problem.message} /></div>`;
 }
 
 const Alone = ({ title, children }) => html`
@@ -145,9 +159,11 @@ function LogIn({ before }) {
 const NotKnown = ({ me }) => html`
   <${Alone} title="The cluster can't say who you are">
     ${me.problem && html`<${Advice} message=${me.problem.message} />`}<p class="soft">This page goes on by itself.</p>
+    <${Outage} />
   <//>`;
 
 ignoreSecondClicks();
 document.body.replaceChildren();
 render(html`<${App} />`, document.body);
 session.begin().then(live.begin);
+watchForOutages();

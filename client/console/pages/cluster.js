@@ -1,15 +1,17 @@
 // The cluster: whether all is well, in words; its nodes, the enforcement points, and how long revocations take.
 
 import { html, useEffect, useState } from './preact.js';
-import { callNode } from './api.js';
+import { callNode, outage } from './api.js';
 import { useAnswer } from './data.js';
+import { useValue } from './observable.js';
+import { endpoints } from './outage.js';
 import { Power, termAlarms, useTerms } from './power.js';
-import { info } from './session.js';
 import { count, list, plain, prose, shown } from './text.js';
 import { date, duration, moment, now } from './time.js';
 import { Badge, Facts, Failure, Icon, Loading, PageHead, useFirst } from './ui.js';
 
 const STATUS_EACH_MS = 3000, LATENCY_EACH_MS = 60_000, HOUR = 3600_000, SOON = 14 * 24 * HOUR;
+const OUT = 'The cluster doesn\'t answer. What stands here may be out of date.';
 const FEW = 5; // alarms of one kind
 const LATELY = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_ENFORCED
 const POINTS = ['EVENT_POINT_REGISTERED', 'EVENT_POINT_FENCED', 'EVENT_POINT_ENDED', 'EVENT_SESSION_BEGAN', 'EVENT_SESSION_ENDED'];
@@ -18,14 +20,14 @@ export function Cluster() {
   const { answer: status, error } = useAnswer('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
   const { answer } = useAnswer('Enforcement/ListPoints', {}, { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS });
   const each = useEachNode();
-  const terms = useTerms();
+  const terms = useTerms(), out = useValue(outage);
   if (!status) return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
-  const points = answer?.points ?? [];
+  const points = answer?.points ?? [], silence = error ? [`The cluster doesn't answer: ${plain(error.message)}`] : [];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
-    <${Alarms} of=${[...(error ? [`The cluster doesn't answer: ${plain(error.message)}`] : []), ...alarmsOf(status, each, points), ...termAlarms(terms)]} />
+    <${Alarms} of=${[...(out ? [OUT] : [...silence, ...alarmsOf(status, each, points)]), ...termAlarms(terms)]} />
     <${Figures} status=${status} points=${points} />
-    <${Nodes} status=${status} each=${each} />
+    <${Nodes} status=${status} each=${out ? {} : each} out=${out} />
     ${answer && html`<${Points} points=${points} />`}
     <${Power} terms=${terms} />`;
 }
@@ -44,8 +46,8 @@ function useEvery(ms, ask) {
 function useEachNode() {
   const [each, setEach] = useState({});
   useEvery(STATUS_EACH_MS, async signal => {
-    const endpoints = info.get().endpoints.split(',').map(endpoint => endpoint.trim());
-    const answers = await Promise.all(endpoints.map(endpoint => callNode(endpoint, 'Cluster/Status', { signal }).catch(() => null)));
+    if (outage.get()) return; // they are asked already
+    const answers = await Promise.all(endpoints().map(endpoint => callNode(endpoint, 'Cluster/Status', { signal }).catch(() => null)));
     if (!signal.aborted) setEach(Object.fromEntries(answers.filter(Boolean).map(answer => [answer.node_id, answer])));
   });
   return each;
@@ -67,7 +69,8 @@ function timeAlarms({ cluster_time: time, epoch_start: start }) {
 
 function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
   const lost = nodes.filter(node => node.link === 'unreachable'), voters = nodes.filter(node => node.role === 'voter').length;
-  const advice = voters - lost.length - 1 > voters / 2 ? 'The others do without it.' : 'The loss of another one would stop the cluster.';
+  const left = voters - lost.filter(node => node.role === 'voter').length;
+  const advice = left - 1 > voters / 2 ? 'The others do without it.' : left > voters / 2 ? 'The loss of another one would stop the cluster.' : 'Start it again.';
   const full = Object.values(each).filter(node => node.disk_is_low);
   const isAsked = Object.keys(each).length > 0; // one has answered, so all others have been asked
   const silent = nodes.filter(node => isAsked && node.link !== 'unreachable' && !each[node.id]);
@@ -98,7 +101,7 @@ function alarmsOf(status, each, points) {
 
 const Alarms = ({ of: alarms }) => (alarms.length === 0
   ? html`<p class="well" role="status"><${Icon} name="check" />All is well</p>`
-  : html`<ul class="alarms" role="status">${alarms.map(alarm => html`<li key=${alarm}>${prose(alarm)}</li>`)}</ul>`);
+  : html`<div role="status"><ul class="alarms">${alarms.map(alarm => html`<li key=${alarm}>${prose(alarm)}</li>`)}</ul></div>`);
 
 // ---- Figures
 
@@ -123,13 +126,13 @@ function Latency() {
   if (took.length === 0) return html`<${Figure} value="–">no revocation in the last hour<//>`;
   return html`
     <${Figure} value="${took[Math.floor((took.length - 1) / 2)]} ms">
-      until a revocation was confirmed everywhere, median of the last hour; ${took.at(-1)} ms at most
+      until each point had confirmed a revocation or was waited out, median of the last hour; ${took.at(-1)} ms at most
     <//>`;
 }
 
 // ---- Nodes and points
 
-const Dot = ({ isWell }) => html`<span class="dot ${isWell ? 'good' : 'open'}"></span>`;
+const Dot = ({ isWell }) => html`<span class="dot ${isWell ? '' : 'open'}"></span>`;
 
 /** How much of the log a node has still to apply. */
 function lagOf(node, each) {
@@ -140,19 +143,19 @@ function lagOf(node, each) {
 
 const spaceOf = bytes => (bytes >= 1e9 ? `${Math.round(bytes / 1e9).toLocaleString('en')} GB free` : `${Math.round(bytes / 1e6)} MB free`);
 
-const Nodes = ({ status, each }) => html`
+const Nodes = ({ status, each, out }) => html`
   <section>
     <h2>Nodes</h2>
     <ul class="tiles">${status.nodes.map(node => html`
-      <${Node} key=${node.id} node=${node} each=${each} isLeader=${node.id === status.leader_id} />`)}</ul>
+      <${Node} key=${node.id} node=${node} each=${each} out=${out} isLeader=${!out && node.id === status.leader_id} />`)}</ul>
   </section>`;
 
-/** `node`: as another one sees it; `each`: what all say themselves. */
-function Node({ node, each, isLeader }) {
+/** `node`: as another one sees it; `each`: what all say themselves; `out`: the outage, which knows better. */
+function Node({ node, each, out, isLeader }) {
   const own = each[node.id];
-  const isReached = node.link !== 'unreachable';
+  const isReached = node.link !== 'unreachable' && (!out || (out.endpoint && !out.away.some(away => away.id === node.id)));
   const facts = [
-    ['Link', html`<${Dot} isWell=${isReached} />${isReached ? 'Connected' : 'Not reached'}`],
+    ['Link', html`<${Dot} isWell=${isReached} />${!isReached ? 'Not reached' : out ? 'Answers' : 'Connected'}`],
     ['Lag', own && lagOf(own, each)],
     ['Disk', own?.disk_free_bytes && spaceOf(own.disk_free_bytes)],
     ['Role', node.role !== 'voter' && node.role],

@@ -52,7 +52,7 @@ class LiveGrants {
 
   load() {
     this.loading++;
-    this.readAll().catch(error => this.show({ grants: null, error })).finally(() => this.loading--);
+    this.readAll().catch(error => this.isWhole || this.show({ grants: null, error })).finally(() => this.loading--);
   }
 
   async readAll() {

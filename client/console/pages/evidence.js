@@ -81,7 +81,7 @@ function Had({ access, subjects, who: asked, missing }) {
       ${missing.length > 0 && html`<p class="failure">Not known: ${list(missing.map(plain))}</p>`}
       <div class="table-frame" tabindex="0" role="region" aria-label="Who had access">
         <table>
-          <thead><tr><th>Who</th><th>What</th><th>From</th><th>To</th><th>Used</th><th><span class="visually-hidden">Evidence</span></th></tr></thead>
+          <thead><tr><th>Who</th><th>Resource</th><th>From</th><th>To</th><th>Used</th><th><span class="visually-hidden">Evidence</span></th></tr></thead>
           <tbody>${first.map(each => html`<${HadOne} key=${each.grant.id} ...${each} />`)}</tbody>
         </table>
       </div>
@@ -102,7 +102,7 @@ const HadOne = ({ grant, began_ms, ended_ms, live, use }) => html`
     <td><b>${person(grant.subject)}</b></td>
     <td>${shown(grant.resource)} <span class="soft">${plain(grant.actions.join(', '))}</span></td>
     <td>${moment(began_ms)}</td>
-    <td>${live ? html`<${Badge} tone="good">until ${moment(ended_ms)}<//>` : moment(ended_ms)}</td>
+    <td>${live ? html`<${Badge} tone="accent">until ${moment(ended_ms)}<//>` : moment(ended_ms)}</td>
     <td>${use ? html`${count(use.count, 'time')}, last ${moment(use.last_ms)}` : html`<span class="soft">no use on record</span>`}</td>
     <td><a href=${link('evidence', grant.id)}>Evidence</a></td>
   </tr>`;

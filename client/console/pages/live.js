@@ -12,7 +12,7 @@
 import { beginning, stream } from './api.js';
 import { IN, knownAgain, state } from './session.js';
 import { observable } from './observable.js';
-import { noteClusterTime } from './time.js';
+import { noteClusterTime, pause } from './time.js';
 
 const PAUSE_MS = 500;
 
@@ -66,7 +66,7 @@ async function readForever() {
     } catch (error) {
       tellAll({ connected: false });
       if (error.code === 'unauthenticated') await knownAgain(error);
-      else await new Promise(resolve => setTimeout(resolve, PAUSE_MS));
+      else await pause(PAUSE_MS);
     }
   }
 }
@@ -75,6 +75,9 @@ export function begin() {
   channel.addEventListener('message', ({ data }) => tell(data));
   navigator.locks.request('lapse-events', readForever);
 }
+
+/** Makes all lists of this tab ask again. */
+export const askAnew = () => tell({ anew: true });
 
 /** Returns what ends it. */
 export function listen(listener) {

@@ -17,11 +17,11 @@ const KINDS = {
     effect: 'Denied everywhere, whatever grants they have.',
   },
   LOCK_RESOURCE: {
-    name: 'A resource', label: 'Which', example: 'db/prod/*', of: resource => ({ filter: { resource } }),
+    name: 'A resource', label: 'Resource', example: 'db/prod/*', of: resource => ({ filter: { resource } }),
     effect: 'Denied to everybody.',
   },
   LOCK_POINT: {
-    name: 'An enforcement point', label: 'Which', example: 'edge-eu-1', of: point => ({ point }),
+    name: 'An enforcement point', label: 'Enforcement point', example: 'edge-eu-1', of: point => ({ point }),
     effect: 'It lets nobody in any more. After the lock it has to be started again.',
   },
 };

@@ -141,7 +141,7 @@ function Extend({ grant, onClose }) {
       <p>For ${shown(grant.resource)}, from ${moment(grant.deadline_ms)} on. It is approved as any request.</p>
       <form onSubmit=${run}>
         <${Choice} label="How much more" options=${MORE} isChosen=${ms => ms === duration_ms} onValue=${setDuration} />
-        <${Field} label="Why it takes longer" as="textarea" rows="2" required value=${justification} onValue=${setWhy} />
+        <${Field} label="Reason" placeholder="Why it takes longer" as="textarea" rows="2" required value=${justification} onValue=${setWhy} />
         <${Failure} error=${error} />
         <div class="buttons end">
           <${Button} onClick=${onClose}>Cancel<//><${Button} kind="primary" type="submit" busy=${busy}>Ask for more time<//>

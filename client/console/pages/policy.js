@@ -49,6 +49,12 @@ function allows(rule, { resource, actions, emergency }) {
   return !rule.deny && Boolean(rule.break_glass) === emergency && isAbout && isWithin && !(rule.no_wildcards && resource.endsWith('*'));
 }
 
+/** Whether the rule of this request, as it is in force now, lets an approver decide it together with others. `rules`: of rulesOf. */
+export function goesTogether(rules, grant) {
+  const rule = rules.find(each => each.policy === grant.policy && each.name === grant.rule);
+  return Boolean(rule?.approve_together) && allows(rule, { ...grant, emergency: false }) && grant.duration_ms <= longest(rule);
+}
+
 /** Whether the whole text is as a TextRule wants it. Its patterns are a part of what regular expressions are. */
 function fits(rule, text) {
   if (!rule) return true;

@@ -75,7 +75,7 @@ function What({ rules, request, set }) {
     : places.length > 0 && html`You may ask for something in ${places.slice(0, FEW).map((place, i) => [i > 0 && ', ', html`<code>${shown(place)}</code>`])}${
       places.length > FEW && ` and ${count(places.length - FEW, 'other place')}`}.`;
   return html`
-    <${Field} label="What for" list="places" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
+    <${Field} label="Resource" list="places" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
       value=${request.resource} onValue=${set('resource')} />
     <datalist id="places">${places.map(place => html`<option value=${place.replace(/\*$/, '')} />`)}</datalist>
     <${Actions} known=${allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
@@ -89,7 +89,7 @@ function What({ rules, request, set }) {
 
 /** Those that rules name, as buttons; where none does, whatever one types. */
 function Actions({ known, chosen, onValue }) {
-  const label = 'To do what';
+  const label = 'Action';
   if (known.length === 0) {
     const typed = text => onValue(text.split(/[\s,]+/));
     return html`<${Field} label=${label} required placeholder="connect, read" value=${chosen.join(', ')} onValue=${typed} />`;
@@ -121,7 +121,7 @@ function HowLong({ rule, request, set }) {
 function Why({ rule, quicker, request, set }) {
   const required = rule?.ticket?.required, pattern = (quicker?.rule ?? rule)?.ticket?.pattern, least = rule?.justification?.min_length;
   return html`
-    <${Field} label="Why" as="textarea" rows="3" required value=${request.justification} onValue=${set('justification')}
+    <${Field} label="Reason" as="textarea" rows="3" required value=${request.justification} onValue=${set('justification')}
       hint="${least ? `At least ${least} characters. ` : ''}Whoever decides reads this, and so does an auditor." />
     <${Field} label=${required ? 'Ticket' : 'Ticket, if there is one'} spellcheck="false"
       value=${request.ticket} onValue=${set('ticket')} hint=${pattern && html`Like <code>${plain(exampleOf(pattern))}</code>`} />`;

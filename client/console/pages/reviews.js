@@ -1,6 +1,6 @@
 // Access in an emergency begins at once, and somebody looks at it afterwards: what was done, and whether it was justified.
 
-import { html, useState } from './preact.js';
+import { html, useMemo, useState } from './preact.js';
 import { change } from './api.js';
 import { useAnswer } from './data.js';
 import { isNamed } from './policy.js';
@@ -12,15 +12,15 @@ import { Badge, Button, Facts, Failure, Field, say, useAction } from './ui.js';
 
 const CHANGES = ['EVENT_REVIEW_OPENED', 'EVENT_REVIEW_OVERDUE', 'EVENT_REVIEW_CLOSED'];
 
-/** Those that this person may close: whoever took part in the grant looks at nothing. */
+/** Those that this person may close: whoever took part in the grant looks at nothing. Undefined until they are known. */
 export function useReviews(me, groups = []) {
-  const { answer } = useAnswer(hasRole(me, 'approver') && 'Reviews/List', {}, { list: 'reviews', after: CHANGES });
+  const { answer, error } = useAnswer(hasRole(me, 'approver') && 'Reviews/List', {}, { list: 'reviews', after: CHANGES });
   const names = text => (text ?? '').split(' ').filter(Boolean);
   const isForMe = review => {
     const tookPart = [review.requester, review.subject, review.responsible, ...names(review.approvers)].includes(me.name);
     return !tookPart && isNamed(names(review.reviewers), me, groups);
   };
-  return (answer?.reviews ?? []).filter(isForMe);
+  return useMemo(() => answer?.reviews.filter(isForMe) ?? (error && []), [answer, error, me, `${groups}`]);
 }
 
 /** `isOver`: it is closed. */
@@ -39,16 +39,16 @@ export function Review({ review, isOver }) {
   ];
   return html`
     <div class="access-head">
-      <h3><b>${person(review.requester)}</b> <span class="soft">had in an emergency</span>
-        ${' '}<a href=${link('request', review.name)}>${shown(review.resource)}</a></h3>
-      <${Badge}>${isOver ? 'Looked at' : 'To be looked at afterwards'}<//>
+      <h2><b>${person(review.requester)}</b> <span class="soft">had in an emergency</span>
+        ${' '}<a href=${link('request', review.name)}>${shown(review.resource)}</a></h2>
+      <${Badge}>${isOver ? 'Looked at' : 'To review'}<//>
     </div>
     <blockquote>${shown(review.justification)}</blockquote>
     <${Facts} of=${facts} />
-    <form class="decision" onSubmit=${justified.run}>
-      <${Field} label="Comment" placeholder="What you have found" value=${comment} onValue=${setComment} disabled=${isOver} />
-      <${Button} busy=${misused.busy} onClick=${misused.run} disabled=${isOver}>Misused<//>
-      <${Button} kind="primary" type="submit" busy=${justified.busy} disabled=${isOver}>Justified<//>
+    <div class="decision">
+      <${Field} label="Comment" placeholder="What you have found" value=${comment} onValue=${setComment} disabled=${isOver} data-key="c" />
+      <${Button} busy=${misused.busy} onClick=${misused.run} disabled=${isOver} data-key="d">Misused<//>
+      <${Button} kind="primary" busy=${justified.busy} onClick=${justified.run} disabled=${isOver} data-key="a">Justified<//>
       <${Failure} error=${justified.error ?? misused.error} />
-    </form>`;
+    </div>`;
 }

@@ -14,7 +14,7 @@ import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
 import { moment } from './time.js';
 import {
-  Badge, Button, Countdown, Empty, Failure, Field, Loading, LongList, PageHead, Reason, Resource, Search, search, useAction, useSteady,
+  Badge, Button, Countdown, Empty, Failure, Field, Loading, LongList, PageHead, Reason, Resource, Search, matcher, useAction, useSteady,
 } from './ui.js';
 
 const TABS = { '': ['Grants', Grants], lock: ['Lock', Lock], offboard: ['Offboard', Offboard], held: ['Held', Holds] };
@@ -57,7 +57,7 @@ function useRevocable() {
 function Grants() {
   const { grants, error } = useRevocable();
   const [text, setText] = useState('');
-  const found = useMemo(() => grants && search(grants, text), [grants, text]), places = useSteady(found, text);
+  const found = useMemo(() => grants?.filter(matcher(text)), [grants, text]), places = useSteady(found, text);
   if (!grants) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
   if (grants.length === 0 && places.length === 0) return html`<${Empty} icon="access" title="Nobody has access now">There is nothing to revoke.<//>`;
   const all = count(grants.length, 'grant');
@@ -81,7 +81,7 @@ const Row = ({ grant, isOver }) => html`
 function RevokeOne({ id }) {
   const { grant, error } = useGrant(id);
   return html`
-    <${PageHead} title=${grant && !isActive(grant) ? 'Access has ended' : 'Revoke access'} />
+    <${PageHead} title=${grant?.state === 'REVOKED' ? 'Revoked' : 'Revoke access'} />
     <${Failure} error=${error} />
     ${!grant && !error && html`<${Loading} />`}
     ${grant && html`

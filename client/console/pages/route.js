@@ -5,9 +5,10 @@ import { observable } from './observable.js';
 
 function read() {
   const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
-  return { path: path.split('/').map(decodeURIComponent), query: new URLSearchParams(query) };
+  return { path: path.split('/').map(decodeURIComponent), query: new URLSearchParams(query), isBare: location.hash === '' };
 }
 
+/** {path, query, isBare}; `isBare`: the address names no page. */
 export const route = observable(read());
 addEventListener('hashchange', () => route.set(read()));
 
@@ -19,4 +20,9 @@ export function link(...parts) {
 
 export function go(...parts) {
   location.hash = link(...parts);
+}
+
+/** As go, but instead of where one is: "back" doesn't lead there again. */
+export function land(...parts) {
+  location.replace(link(...parts));
 }

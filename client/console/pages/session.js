@@ -15,7 +15,7 @@
 //   POST /console/login --> the company's login page --> /?code=...&state=... --> POST /console/session --> IN
 
 import { observable } from './observable.js';
-import { noteClusterTime } from './time.js';
+import { noteClusterTime, pause } from './time.js';
 
 export const STARTING = 'starting', IN = 'in', OUT = 'out';
 const KEY = 'lapse-token', INFO = 'lapse-info', PLACE = 'lapse-place', DRAFT = 'lapse-draft', LOCKED_OUT = 'locked_out';
@@ -53,7 +53,7 @@ export async function ask(path, options = {}, isFirst = true) {
   const wanted = answer.status === 401 && answer.headers.get('WWW-Authenticate');
   if (!wanted) return answer;
   if (wanted === 'Login' && state.get() === IN && isFirst) { // another tab may have just logged in, and changed the cookie
-    await new Promise(resolve => setTimeout(resolve, OTHER_TABS_MS));
+    await pause(OTHER_TABS_MS);
     return ask(path, options, false);
   }
   forget(wanted === 'Login');
@@ -186,7 +186,7 @@ export function knownAgain(refusal) {
   if (problem.get()?.message !== refusal.message) problem.set({ code: refusal.code, message: refusal.message });
   waiting ??= (async () => {
     while (problem.get() !== null && state.get() === IN) {
-      await new Promise(resolve => setTimeout(resolve, ASK_AGAIN_MS));
+      await pause(ASK_AGAIN_MS);
       await learn();
     }
     waiting = null;

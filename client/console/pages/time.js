@@ -16,6 +16,8 @@ export function noteClusterTime(timeMs) {
 
 export const now = () => Date.now() + aheadMs;
 
+export const pause = ms => new Promise(resolve => setTimeout(resolve, ms));
+
 const second = observable(0);
 setInterval(() => second.set(now()), SECOND);
 

@@ -1,4 +1,5 @@
-// The parts that all pages are made of. What a colour says, a word says, too; red is for what ends access, and for nothing else.
+// The parts that all pages are made of. What a colour says, a word says, too; red is for what ends access, and green for what
+// is confirmed and over.
 
 import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from './preact.js';
 import { observable } from './observable.js';
@@ -18,6 +19,7 @@ const ICONS = {
   standing: 'M5 13.5a3 3 0 1 1 0-6 3 3 0 0 1 0 6M7.2 8.3 13.5 2M11.5 4l2 2',
   evidence: 'M7 12A5 5 0 1 0 7 2a5 5 0 0 0 0 10M10.7 10.7 14 14',
   copy: 'M5.5 5.5h8v8h-8zM10.5 5.5v-3h-8v8h3',
+  dash: 'M4 8h8',
   check: 'M3 8.5 6.5 12 13 4.5',
 };
 
@@ -193,8 +195,12 @@ export function useSteady(items, question, first = items) {
   return [...places.values()];
 }
 
-/** Where nothing moves, the second click of a double click still finds what the first one has opened: it is for nobody. */
+/**
+ * Where nothing moves, the second click of a double click still finds what the first one has opened: it is for nobody. Nor is
+ * an Enter that is held down.
+ */
 export function ignoreSecondClicks() {
+  addEventListener('keydown', event => event.repeat && event.key === 'Enter' && event.target.closest('button, a') && event.preventDefault(), true);
   addEventListener('click', event => {
     if (event.detail < 2 || !event.target.closest('button, a')) return;
     event.preventDefault();
@@ -206,17 +212,17 @@ export function ignoreSecondClicks() {
 
 const MORE = 20;
 
-/** All words must occur somewhere in what is known of the grant. */
-export function search(grants, text) {
+/** Returns whether all words of `text` occur somewhere in what is known of a grant. */
+export function matcher(text) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   const textOf = grant => [grant.subject, grant.requester, grant.resource, grant.ticket, grant.justification, ...grant.actions ?? []].join(' ').toLowerCase();
-  return words.length === 0 ? grants : grants.filter(grant => words.every(word => textOf(grant).includes(word)));
+  return grant => words.every(word => textOf(grant).includes(word));
 }
 
 /** What is searched for, and how many are found: `status`. */
 export const Search = ({ text, onText, status }) => html`
   <div class="search">
-    <${Field} label="Search" type="search" placeholder="Person, resource, ticket" value=${text} onValue=${onText} />
+    <${Field} label="Search" type="search" placeholder="Person, resource, action, reason, ticket" value=${text} onValue=${onText} />
     <p class="soft" role="status">${status}</p>
   </div>`;
 
@@ -236,10 +242,10 @@ export function useFirst(items, what) {
 const STEP = 10; // rows; so the list is drawn anew with each tenth row that passes, not with each
 
 /**
- * A list of which only what is in the window exists: 10,000 rows cost as much as 50. `row(item)` draws one; all are as high as
- * --row-height says. Screen readers are told how many there are.
+ * A list of which only what is in the window exists: 10,000 rows cost as much as 50. `row(item, i)` draws one; all are as high as
+ * --row-height says. Screen readers are told how many there are. `kept`: the index of one that exists wherever it is, for the focus.
  */
-export function LongList({ items, row, label }) {
+export function LongList({ items, row, label, kept }) {
   const list = useRef();
   const [{ first, last, height }, setRange] = useState({ first: 0, last: 4 * STEP, height: 0 });
   useLayoutEffect(() => {
@@ -254,11 +260,10 @@ export function LongList({ items, row, label }) {
     addEventListener('resize', look);
     return () => { removeEventListener('scroll', look); removeEventListener('resize', look); };
   }, []);
+  const drawn = new Set([kept, ...Array.from({ length: Math.max(0, last - first) }, (_, i) => first + i)].filter(i => items[i]));
   return html`
     <ul class="long-list" aria-label=${label} ref=${list} style=${{ height: `${items.length * height}px` }}>
-      ${items.slice(first, last).map((item, i) => html`
-        <li key=${item.id} aria-setsize=${items.length} aria-posinset=${first + i + 1} style=${{ top: `${(first + i) * height}px` }}>
-          ${row(item)}
-        </li>`)}
+      ${[...drawn].sort((a, b) => a - b).map(i => html`
+        <li key=${items[i].id} aria-setsize=${items.length} aria-posinset=${i + 1} style=${{ top: `${i * height}px` }}>${row(items[i], i)}</li>`)}
     </ul>`;
 }

@@ -1,5 +1,5 @@
-// Waiting for me: each request with all that a decision needs. And the page of one request or grant, to which links from
-// elsewhere lead: #/request/ID.
+// What waits for an approver, and one request with all that a decision needs: beside their list (queue.js), and as the page to which
+// links from elsewhere lead: #/request/ID.
 
 import { createContext, html, useContext, useMemo, useState } from './preact.js';
 import { change } from './api.js';
@@ -7,15 +7,13 @@ import { useAnswer, useGrant, useGrants } from './data.js';
 import { Steps } from './my_access.js';
 import { useValue } from './observable.js';
 import { awaitsLogin, waitsFor } from './policy.js';
-import { Review, useReviews } from './reviews.js';
+import { useReviews } from './reviews.js';
 import { link } from './route.js';
 import { hasRole, info } from './session.js';
 import { count, person, plain, shown } from './text.js';
 import { ago, duration, moment } from './time.js';
-import {
-  Badge, Button, Countdown, Empty, Facts, Failure, Field, Loading, PageHead, Resource, STATES, Search, say, search, useAction, useFirst,
-  useSteady,
-} from './ui.js';
+import { Badge, Button, Countdown, Facts, Failure, Field, Loading, PageHead, Resource, STATES, say, useAction } from './ui.js';
+import { unusualOf } from './unusual.js';
 
 const HISTORY = 5;
 const TURN = 5; // requests of one person before it is the others' turn
@@ -42,7 +40,7 @@ function inTurns(grants) {
 
 const ForMe = createContext();
 
-/** What waits for this person, known once for all that show it: requests (undefined: not known yet), and reviews. */
+/** What waits for this person, known once for all that show it: requests and reviews; undefined: not known yet. */
 export function WithWaiting({ me, children }) {
   const groups = useGroups(me), reviews = useReviews(me, groups);
   const filter = hasRole(me, 'approver') ? { states: ['PENDING'] } : null;
@@ -54,35 +52,14 @@ export function WithWaiting({ me, children }) {
 
 export const useWaiting = () => useContext(ForMe);
 
-export function Waiting() {
-  const { waiting, reviews, error } = useWaiting();
-  const [text, setText] = useState('');
-  const requests = useMemo(() => search(waiting ?? [], text), [waiting, text]);
-  const looks = search(reviews, text).map(review => ({ id: `review ${review.name}`, review }));
-  const [firstRequests, more] = useFirst(requests, 'request'), [firstLooks, moreLooks] = useFirst(looks, 'review');
-  const places = useSteady(waiting && [...requests, ...looks], text, [...firstRequests, ...firstLooks]);
-  const all = (waiting?.length ?? 0) + reviews.length, left = requests.length + looks.length;
-  const lead = all > 0 ? `${count(all, 'decision')} to make. The oldest comes first.` : 'Nobody waits for you any more.';
-  return html`
-    <${PageHead} title="Waiting for me" lead=${places.length > 0 && lead} />
-    ${(more || text) && html`<${Search} text=${text} onText=${setText} status=${count(left, 'decision')} />`}
-    ${!waiting && !error && places.length === 0 && html`<${Loading} />`}
-    ${waiting && places.length === 0 && !text && html`
-      <${Empty} icon="waiting" title="Nobody waits for you">A request that needs you appears here by itself.<//>`}
-    <ul class="cards">${places.map(({ id, item, isGone }) => html`
-      <li class="card" key=${id}>${item.review
-    ? html`<${Review} review=${item.review} isOver=${isGone} />`
-    : html`<${Asked} grant=${item} isOver=${isGone} /><${Decision} grant=${item} isOver=${isGone} />`}</li>`)}</ul>
-    ${more}${moreLooks}
-    <${Failure} error=${error} />`;
-}
-
 // ---- One request
 
 export function OneRequest({ id }) {
-  const me = useValue(info), groups = useGroups(me);
+  const me = useValue(info), groups = useGroups(me), { waiting = [] } = useWaiting();
   const { grant, extendedBy, error } = useGrant(id);
-  const state = grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'good' : 'plain'}>${STATES[grant.state]}<//>`;
+  const says = useRule(grant ?? {}), isForMe = grant && waitsFor(grant, me, groups);
+  const unusual = isForMe ? unusualOf(grant, me, waiting.filter(each => each.requester === grant.requester).length) : [];
+  const state = grant && html`<${Badge} tone=${grant.state === 'ACTIVE' ? 'accent' : 'plain'}>${STATES[grant.state]}<//>`;
   return html`
     <${PageHead} title=${grant && grant.state !== 'PENDING' ? 'Grant' : 'Request'} lead=${state} />
     <${Failure} error=${error} />
@@ -90,8 +67,8 @@ export function OneRequest({ id }) {
     ${!grant && !error && html`<${Loading} />`}
     ${grant && html`
       <div class="card">
-        <${Asked} grant=${grant} />
-        ${waitsFor(grant, me, groups)
+        <${Asked} grant=${grant} says=${says} unusual=${unusual} />
+        ${isForMe
     ? html`<${Decision} grant=${grant} />`
     : html`<${Outcome} grant=${grant} extendedBy=${extendedBy} me=${me} />`}
       </div>`}`;
@@ -106,7 +83,7 @@ function Outcome({ grant, extendedBy, me }) {
     ['Ends', grant.deadline_ms && !grant.ended_ms && moment(grant.deadline_ms)],
     ['Ended', grant.ended_ms && moment(grant.ended_ms)],
     ['Ended by', grant.ended_by && person(grant.ended_by)],
-    ['Because', grant.reason && shown(grant.reason)],
+    ['Reason for the end', grant.reason && shown(grant.reason)],
     ['Goes on as', extendedBy && html`<a href=${link('request', extendedBy)}>another grant</a>`],
   ];
   return html`
@@ -118,24 +95,30 @@ function Outcome({ grant, extendedBy, me }) {
 }
 
 /** What the rule says of itself that allowed the request, unless the policy is another one by now. */
-function useRule({ policy, policy_version, rule }) {
-  const { answer } = useAnswer(policy && 'Policies/List', { prefix: policy, page_size: 1 }); // the shortest name is the first
-  const found = answer?.policies?.find(each => each.name === policy && each.version === policy_version);
+export function ruleSays(policies, { policy, policy_version, rule }) {
+  const found = policies?.find(each => each.name === policy && each.version === policy_version);
   return found?.rules.find(each => each.name === rule)?.description;
 }
 
+function useRule(grant) {
+  const { answer } = useAnswer(grant.policy && 'Policies/List', { prefix: grant.policy, page_size: 1 }); // the shortest name is the first
+  return ruleSays(answer?.policies, grant);
+}
+
 /** How the request was decided that stood here. */
-function Decided({ id }) {
+export function Decided({ id }) {
   const { grant } = useGrant(id);
   return html`<${Badge}>${grant && awaitsLogin(grant) ? 'Approved' : OUTCOMES[grant?.state] ?? 'Decided'}<//>`;
 }
 
-/** Who wants what, why, and what the policy says about it. `isOver`: it waited for this person, and doesn't any more. */
-function Asked({ grant, isOver = false }) {
-  const says = useRule(grant);
+/**
+ * Who wants what, why, and what the policy `says` about it. `unusual`: of unusualOf. `isOver`: it waited for this person, and doesn't
+ * any more.
+ */
+export function Asked({ grant, says, unusual, isOver = false }) {
   const isPending = grant.state === 'PENDING';
   const facts = [
-    ['To', plain(grant.actions.join(', '))],
+    ['Action', plain(grant.actions.join(', '))],
     ['For', grant.subject !== grant.requester && person(grant.subject)],
     ['Responsible', grant.responsible && person(grant.responsible)],
     ['Its login said', grant.claims?.length > 0 && shown(grant.claims.join(', '))],
@@ -148,7 +131,7 @@ function Asked({ grant, isOver = false }) {
     ['Asked', html`${ago(grant.requested_ms)}${isPending && html`<span class="soft">, lapses ${moment(grant.pending_until_ms)}</span>`}`],
     ['Used', grant.activated_ms > 0 && (grant.times_used ? html`${count(grant.times_used, 'time')}, last ${ago(grant.last_use_ms)}` : 'no use on record')],
     ['Emergency', grant.break_glass && 'yes: looked at afterwards'],
-    ['Held', grant.held && (grant.held_reason ? shown(grant.held_reason) : 'they have asked for much lately, or it would be automatic')],
+    ['Held', grant.held && unusual.length === 0 && (grant.held_reason ? shown(grant.held_reason) : 'they have asked for much lately, or it would be automatic')],
   ];
   return html`
     <div class="access-head">
@@ -158,6 +141,8 @@ function Asked({ grant, isOver = false }) {
     : grant.state === 'ACTIVE' ? html`<${Countdown} until=${grant.deadline_ms} />` : html`<b>${duration(grant.duration_ms)}</b>`}
     </div>
     <blockquote>${shown(grant.justification)}</blockquote>
+    ${unusual.length > 0 && html`
+      <ul class="unusual" aria-label="Why it stands out">${unusual.map(([word, sentence]) => html`<li><b>${word}.</b> ${sentence}</li>`)}</ul>`}
     <${Facts} of=${facts} />
     ${(!grant.automatic || awaitsLogin(grant)) && html`<${Steps} grant=${grant} />`}`;
 }
@@ -170,7 +155,8 @@ function tellWhoWasFirst(error) {
   say(`Somebody was faster: ${plain(error.message)}`);
 }
 
-function Decision({ grant, isOver = false }) {
+/** Enter in the comment decides nothing: it may be the reason for a no. */
+export function Decision({ grant, isOver = false }) {
   const [comment, setComment] = useState('');
   const decide = async (method, outcomeOf) => {
     const answer = await change(method, { grant_id: grant.id, comment }).catch(tellWhoWasFirst);
@@ -182,12 +168,12 @@ function Decision({ grant, isOver = false }) {
   const deny = useAction(() => decide('Grants/Deny', () => 'Denied'));
   return html`
     <${History} name=${grant.subject} besides=${grant.id} />
-    <form class="decision" onSubmit=${approve.run}>
-      <${Field} label="Comment" placeholder="Comment, which they will read" value=${comment} onValue=${setComment} disabled=${isOver} />
-      <${Button} busy=${deny.busy} onClick=${deny.run} disabled=${isOver}>Deny<//>
-      <${Button} kind="primary" type="submit" busy=${approve.busy} disabled=${isOver}>Approve<//>
+    <div class="decision">
+      <${Field} label="Comment" placeholder="Comment, which they will read" value=${comment} onValue=${setComment} disabled=${isOver} data-key="c" />
+      <${Button} busy=${deny.busy} onClick=${deny.run} disabled=${isOver} data-key="d">Deny<//>
+      <${Button} kind="primary" busy=${approve.busy} onClick=${approve.run} disabled=${isOver} data-key="a">Approve<//>
       <${Failure} error=${approve.error ?? deny.error} />
-    </form>`;
+    </div>`;
 }
 
 /** Asked for when it is opened: it may be as long as the list that this stands in. */

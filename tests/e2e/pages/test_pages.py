@@ -3,8 +3,6 @@
 
 import contextlib
 import functools
-import json
-import os
 import pathlib
 import subprocess
 import sys
@@ -18,13 +16,15 @@ from selenium.webdriver.common.keys import Keys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "login"))
 import test_console_company as company
-from harness import LONG_LEASES, ROOT, Cluster, eventually, grpc, messages, principal, refused
+from approvers import Queue  # noqa: F401
+from case import Accessible, Pages, write_policy
+from harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
 from login_cluster import Issuer, LoginCluster, Person, alone
+from outages import Outages  # noqa: F401
 from point import Point
 from stranger import Stranger
-from visitor import NARROW, WIDE, Owner, Visitor
+from visitor import NARROW, WIDE, Visitor
 
-AXE = os.environ["LAPSE_AXE"]
 MANY = {"policy": "many", "rules": [{"name": "load", "requesters": ["user:dev1"], "subjects": ["user:*"], "resources": ["db/*"], "approval": {"automatic": True}}]}
 NIGHT = {"policy": "night", "rules": [{"name": "alone", "break_glass": True, "requesters": ["user:dev1"], "resources": ["db/*"], "approval": {"automatic": True}}]}
 CHANGES = {"policy": "changes", "rules": [{"name": "write", "description": "Look at the ticket first", "requesters": ["*"], "resources": ["db/*"]}]}
@@ -36,6 +36,14 @@ SHOWN = """const look = () => {
 # 20,000 pixels a second, from the top.
 SCROLL = """let pictures = 0; scrollTo(0, 0);
 const next = () => { scrollBy(0, 333); if (++pictures < 300) requestAnimationFrame(next); else arguments[0](pictures); }; next()"""
+# Words in tables that stand on more than one line.
+CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell.firstChild).filter(text => text?.data).flatMap(text =>
+  [...text.data.matchAll(/[A-Za-z]{2,20}/g)].filter(word => {
+    const range = new Range();
+    range.setStart(text, word.index);
+    range.setEnd(text, word.index + word[0].length);
+    return new Set([...range.getClientRects()].map(part => part.top)).size > 1;
+  }).map(String))"""
 # The cluster lists no grant any more, as an hour after their end.
 FORGETFUL = "const ask = fetch; fetch = (path, ...more) => (path.endsWith('Grants/List') ? Promise.resolve(new Response('{}')) : ask(path, ...more))"
 
@@ -46,40 +54,6 @@ GAP = """const ask = fetch; window.streams = []; fetch = (path, options) => {
     streams.push(options.headers['Last-Event-ID'] ?? 'now');
   }
   return ask(path, options); }"""
-
-
-def write_policy(cluster, policy):
-    file = cluster.dir / "policy.yaml"
-    file.write_text(json.dumps(policy))
-    return file
-
-
-class Accessible(unittest.TestCase):
-    def nothing_serious(self, visitor, page):
-        """What axe-core finds on the page that is open, light and dark, wide and narrow."""
-        eventually("the page is there", lambda: visitor.browser.execute_script("return document.querySelector('h1') && !document.querySelector('.loading')"))
-        visitor.browser.execute_script(f"if (!window.axe) {{ {pathlib.Path(AXE).read_text(encoding='utf-8')} }}")
-        for size, dark in ((WIDE, False), (WIDE, True), (NARROW, False), (NARROW, True)):
-            visitor.look(size, dark)
-            found = visitor.browser.execute_async_script("axe.run(document, {resultTypes: ['violations']}).then(found => arguments[0](JSON.stringify(found.violations)))")
-            with self.subTest(page=page, size=size, dark=dark):
-                self.assertEqual([(each["id"], each["nodes"][0]["html"]) for each in json.loads(found) if each["impact"] in ("serious", "critical")], [])
-
-
-class Pages(Accessible):
-    def cluster_of(self, nodes, **options):
-        return self.enterContext(Cluster(nodes=nodes, **options))
-
-    def visitor(self, cluster, name, environment=None):
-        return self.enterContext(Owner(cluster, name, environment))
-
-    def ask(self, dev, resource, why="order 4711 hangs"):
-        dev.go("request")
-        dev.types("What for", resource)
-        dev.types("To do what", "connect, read")
-        dev.types("Why", why)
-        dev.press("Request access")
-        dev.sees("My access", "Waiting for approval", resource)
 
 
 class Agents(Pages):
@@ -125,7 +99,7 @@ class Access(Pages):
         oncall.press("Waiting for me")
         self.ask(dev, "db/prod/orders")
         oncall.sees("dev1 asks for db/prod/orders", "order 4711 hangs")
-        oncall.types("Comment", "go ahead", beside="db/prod/orders")
+        oncall.types("Comment", "go ahead")
         oncall.press("Approve")
         dev.sees_no_more("Waiting for approval")
         dev.press("Connect")
@@ -161,11 +135,11 @@ class Access(Pages):
         cluster.said("operator", "policy", "apply", ROOT / "dist/policies/production.yaml")
         dev = self.visitor(cluster, "dev1")
         dev.go("request")
-        dev.types("What for", "db/test/orders")
+        dev.types("Resource", "db/test/orders")
         dev.sees("No policy allows this")
-        dev.types("What for", "db/prod/orders")
+        dev.types("Resource", "db/prod/orders")
         dev.press("read")
-        dev.types("Why", "order 4711 hangs")
+        dev.types("Reason", "order 4711 hangs")
         dev.sees("At once", "It still needs", "A ticket like INC-1234")
         dev.press("1 h")
         dev.types("Ticket", "INC-4711")
@@ -204,7 +178,7 @@ class Access(Pages):
         grant, = cluster.grants("operator", "List").grants
         self.assertEqual((grant.state, grant.reason), (messages("grant").REVOKED, "has left"))
         operator.press("Cluster")
-        operator.sees("until a revocation was confirmed everywhere, median of the last hour")
+        operator.sees("had confirmed a revocation or was waited out, median of the last hour")
 
     def test_an_operator_sees_whom_a_held_change_would_hit_and_confirms_it(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
@@ -239,7 +213,7 @@ class Access(Pages):
             self.assertEqual(len(cluster.call("operator", "Locks", "List").locks), 0)
         operator.press("The name is right")
         operator.press("Offboard now")
-        operator.sees("Access has ended")
+        operator.sees("Nobody has confirmed it", "No enforcement point guards this")
         self.assertEqual([lock.name for lock in cluster.call("operator", "Locks", "List").locks], ["subject:user:dev7"])
         operator.go("evidence?resource=db/prod/ordres&from=-1d")
         operator.sees("Nobody had access", "Nothing here is called db/prod/ordres. Did you mean db/prod/orders")
@@ -363,7 +337,7 @@ class Access(Pages):
         operator = self.visitor(cluster, "operator")
         operator.go("revoke/lock")
         operator.press("An enforcement point")
-        operator.types("Which", "edge-1")
+        operator.types("Enforcement point", "edge-1")
         operator.sees("1 open connection there", "sshd pts/3")
 
     def test_an_approver_reads_what_the_policy_says(self):
@@ -398,63 +372,16 @@ class Access(Pages):
         with contextlib.suppress(WebDriverException):
             button.click()
 
-    def ask_for(self, cluster, name):
-        return cluster.grants("dev1", "Request", subject=principal("dev1"), resource=f"db/prod/{name}", actions=["write"], justification=f"for {name}",
-                              duration_ms=3600_000).grant.id
-
-    def test_no_click_and_no_key_decides_what_was_not_meant(self):
-        """Requests are decided and come while the pointer, or the focus, stays where it is."""
+    def test_no_click_revokes_what_was_not_meant(self):
+        """Grants end and begin while the pointer stays where it is."""
         cluster = self.cluster_of(1)
-        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("dev2"), "roles": ["approver"]})
-        grants = {name: self.ask_for(cluster, name) for name in "abcdef"}
-        oncall = self.visitor(cluster, "oncall")
-        oncall.go("waiting")
-        oncall.sees("6 decisions to make", *(f"for {name}" for name in grants))
-        shown = lambda: oncall.browser.execute_script("return [...document.querySelectorAll('blockquote')].map(it => it.innerText)")  # noqa: E731
-        before = shown()
-
-        def rests_on(words, name):
-            button = oncall.finds(words, beside=f"for {name}")
-            oncall.browser.execute_script("arguments[0].scrollIntoView({block: 'center'})", button)
-            ActionChains(oncall.browser).move_to_element(button).perform()
-            return ActionChains(oncall.browser)
-
-        rests_on("Approve", "a").double_click().perform()
-        oncall.sees("5 decisions to make")
-        ActionChains(oncall.browser).click().perform()
-        rests_on("Deny", "b").click().perform()
-        oncall.sees("4 decisions to make")
-        ActionChains(oncall.browser).click().perform()
-        then = rests_on("Approve", "c")
-        cluster.grants("dev2", "Approve", grant_id=grants["c"])
-        grants["g"] = self.ask_for(cluster, "g")
-        oncall.sees("for g", "4 decisions to make")
-        then.click().perform()
-        then = rests_on("Approve", "e")
-        cluster.grants("dev1", "Cancel", grant_id=grants["d"], reason="not needed")
-        oncall.sees("3 decisions to make", "Withdrawn")
-        then.click().perform()
-        oncall.sees("2 decisions to make")
-        oncall.browser.execute_script("arguments[0].focus()", oncall.finds("Approve", beside="for f"))
-        oncall.keys(Keys.ENTER)
-        oncall.sees("1 decision to make")
-        for key in Keys.ENTER, Keys.SPACE, Keys.ENTER:
-            oncall.keys(key)
-        decided = {"a": "ACTIVE", "b": "DENIED", "c": "ACTIVE", "d": "CANCELLED", "e": "ACTIVE", "f": "ACTIVE", "g": "PENDING"}
-        states = lambda: {name: messages("grant").GrantState.Name(cluster.grants("operator", "Get", grant_id=grant).grant.state) for name, grant in grants.items()}  # noqa: E731
-        self.assertEqual(states(), decided)
-        self.assertEqual(shown(), [*before, "for g"])
-        oncall.browser.refresh()
-        oncall.sees("for g")
-        self.assertNotIn("for a", oncall.text())
-
+        grants = {name: cluster.request_active(resource=f"db/prod/{name}").id for name in "acf"}
         operator = self.visitor(cluster, "operator")
         operator.go("revoke")
-        operator.sees("4 grants")
-        button = operator.finds("Revoke", "a", beside="db/prod/c")
-        ActionChains(operator.browser).move_to_element(button).perform()
+        operator.sees("3 grants")
+        ActionChains(operator.browser).move_to_element(operator.finds("Revoke", "a", beside="db/prod/c")).perform()
         cluster.grants("dev1", "Complete", grant_id=grants["f"], reason="done")
-        cluster.grants("oncall", "Approve", grant_id=grants["g"])
+        cluster.request_active(resource="db/prod/g")
         operator.sees("Ended", "db/prod/g")
         ActionChains(operator.browser).click().perform()
         operator.sees("dev1 has access to db/prod/c")
@@ -480,14 +407,14 @@ class Access(Pages):
         dev, oncall = self.visitor(cluster, "dev1"), self.visitor(cluster, "oncall")
         dev.go("request")
         dev.press("It is an emergency")
-        dev.types("What for", "db/prod/orders")
-        dev.types("To do what", "read")
-        dev.types("Why", "orders are lost")
+        dev.types("Resource", "db/prod/orders")
+        dev.types("Action", "read")
+        dev.types("Reason", "orders are lost")
         dev.sees("Somebody looks at it afterwards")
         dev.press("Request access")
         dev.sees("You have access until")
         oncall.press("Waiting for me")
-        oncall.sees("To be looked at afterwards", "dev1 had in an emergency db/prod/orders")
+        oncall.sees("To review", "dev1 had in an emergency db/prod/orders")
         oncall.types("Comment", "they were")
         oncall.press("Justified")
         oncall.sees("Nobody waits for you")
@@ -514,9 +441,9 @@ class Access(Pages):
         person.log_in()
         dev = self.visitor(cluster, "dev1", person.environment())
         dev.go("request")
-        dev.types("What for", "db/prod/orders")
-        dev.types("To do what", "read")
-        dev.types("Why", "order 4711 hangs")
+        dev.types("Resource", "db/prod/orders")
+        dev.types("Action", "read")
+        dev.types("Reason", "order 4711 hangs")
         cluster.said("operator", "logout", "user:dev1", "--reason", "a test")
         dev.press("Request access")
         dev.sees("Your login has ended", "lapse login")
@@ -574,9 +501,9 @@ class AtACompany(Accessible):
     def type_a_request_and_lose_the_login(self, visitor, name):
         visitor.browser.get(f"{self.url}/#/request")
         self.log_in(visitor, name)
-        visitor.types("What for", "db/prod/orders")
-        visitor.types("To do what", "read")
-        visitor.types("Why", f"order 4711 of {name} hangs")
+        visitor.types("Resource", "db/prod/orders")
+        visitor.types("Action", "read")
+        visitor.types("Reason", f"order 4711 of {name} hangs")
         self.cluster.said("operator", "logout", f"user:{name}", "--reason", "a test", "--yes")
         visitor.press("Request access")
         visitor.sees("Log in")
@@ -654,13 +581,40 @@ class Looks(Pages):
             other.sees("Open the console from a terminal")
             self.nothing_serious(other, "locked out")
 
+    def test_a_report_cuts_no_word(self):
+        cluster = self.cluster_of(1)
+        grant = cluster.request_active(resource="db/production/eu-central/orders")
+        cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="over")
+        with Visitor("auditor") as auditor:
+            for command in (["report"], ["evidence", grant.id]):
+                page = cluster.dir / f"{command[0]}.html"
+                page.write_text(cluster.lapse("auditor", *command, "--format", "html", code=None).stdout)
+                auditor.browser.get(page.as_uri())
+                for size in WIDE, NARROW:
+                    auditor.look(size, dark=False)
+                    self.assertEqual(auditor.browser.execute_script(CUT_WORDS), [])
+                self.nothing_serious(auditor, f"document {command[0]}")
+
+    def test_the_page_after_a_login_looks_like_the_rest(self):
+        issuer, cluster = self.enterContext(Issuer()), self.enterContext(LoginCluster())
+        cluster.apply_issuer(issuer)
+        issuer.people["dev1"], issuer.person = {"preferred_username": "dev1"}, "dev1"
+        command = [LAPSE, "login", f"127.0.0.1:{cluster.login_ports[0]}", "--trust", cluster.pki.dir / "ca.pem"]
+        environment = {**Person(cluster, "dev1").environment(), "BROWSER": "true"}
+        with Visitor("dev1") as dev, alone(), subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as login:
+            dev.browser.get(next(line.strip() for line in login.stderr if line.strip().startswith("https://")))
+            dev.sees("Go back to the terminal")
+            self.assertEqual(dev.browser.execute_script("return getComputedStyle(document.querySelector('h1')).fontSize"), "22px", "its style is allowed")
+            self.nothing_serious(dev, "logged in")
+            self.assertEqual(login.wait(), 0)
+
     def test_by_keyboard_alone(self):
         cluster = self.cluster_of(1)
         dev = self.visitor(cluster, "dev1")
         dev.tabs_to("Request access")
         dev.keys(Keys.ENTER)
         dev.sees("Who decides")
-        for label, text in (("What for", "db/prod/orders"), ("To do what", "connect, read"), ("Why", "order 4711 hangs")):
+        for label, text in (("Resource", "db/prod/orders"), ("Action", "connect, read"), ("Reason", "order 4711 hangs")):
             dev.tabs_to(label)
             dev.keys(text)
         dev.tabs_to("Request access")
@@ -697,19 +651,15 @@ class Looks(Pages):
         self.request_many(cluster, 1000)
         oncall = self.visitor(cluster, "oncall")
         oncall.press("Waiting for me")
-        cards = lambda: oncall.browser.execute_script("return document.querySelectorAll('.cards > li').length")  # noqa: E731
-        oncall.sees("1,000 decisions to make", "Show more of 1,000 requests")
-        self.assertEqual(cards(), 20)
+        oncall.sees("1,000 decisions to make", "They have 1,000 requests waiting")
         cluster.grants("dev2", "Request", subject="user:dev2", resource="db/prod/orders", actions=["read"], justification="the site is down", duration_ms=60000)
-        oncall.sees("1,001 decisions to make", "the site is down")
-        oncall.browser.refresh()
+        oncall.sees("1,001 decisions to make")
+        oncall.press("Sort 1 new in")
         oncall.sees("the site is down")
         oncall.press("What else dev1 has, or had in the last hour")
         oncall.sees("999 other grants")
-        oncall.press("Show more of 1,001 requests")
-        eventually("more are there", lambda: cards() == 40)
         oncall.types("Search", "table-0345")
-        oncall.sees("1 decision", "db/table-0345")
+        oncall.sees("1 decision", "asks for db/table-0345")
         oncall.press("Approve")
         oncall.sees("1,000 decisions to make", "Approved")
 
@@ -725,7 +675,9 @@ class Looks(Pages):
         operator.browser.execute_script("scrollTo(0, document.body.scrollHeight)")
         eventually("the last one is there", lambda: "10000" in rows())
         self.assertLess(len(rows()), 80)
-        pictures, took_ms = operator.processor_ms(SCROLL)
+        before = operator.worked_ms()
+        pictures = operator.browser.execute_async_script(SCROLL)
+        took_ms = operator.worked_ms() - before
         print(f"scrolling 10,000 grants: {took_ms / pictures:.1f} ms of a processor's time a picture, of the 16 ms that there are")
         operator.types("Search", "dev43 table-0042")
         operator.sees("1 of 10,000 grants")

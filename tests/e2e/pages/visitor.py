@@ -16,7 +16,7 @@ from harness import PATIENCE_S, eventually  # noqa: E402
 
 FLAGS = ("--headless=new", "--disable-dev-shm-usage", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--ignore-certificate-errors")
-WIDE, NARROW = (1280, 860), (390, 844)
+WIDE, NARROW = (1440, 900), (390, 844)
 
 
 def chromium():
@@ -49,6 +49,7 @@ class Visitor:
     def __enter__(self):
         self.browser = chromium()
         self.look(WIDE, dark=False)
+        self.browser.execute_cdp_cmd("Performance.enable", {"timeDomain": "threadTicks"})
         return self
 
     def __exit__(self, *_):
@@ -79,7 +80,7 @@ class Visitor:
 
     def typed(self):
         """What stands in the form's fields."""
-        self.finds("Why", "textarea")
+        self.finds("Reason", "textarea")
         return self.browser.execute_script("return [...document.querySelectorAll('main input:not([type]), main textarea')].map(field => field.value).join('')")
 
     # --- what they do
@@ -108,14 +109,9 @@ class Visitor:
 
     # --- how fast it is
 
-    def processor_ms(self, script):
-        """What the script returns once it has called its last argument, and how long the page's thread ran meanwhile, whoever else uses the machine."""
-        def ran():
-            return next(each["value"] for each in self.browser.execute_cdp_cmd("Performance.getMetrics", {})["metrics"] if each["name"] == "TaskDuration")
-        self.browser.execute_cdp_cmd("Performance.enable", {"timeDomain": "threadTicks"})
-        before = ran()
-        answer = self.browser.execute_async_script(script)
-        return answer, 1000 * (ran() - before)
+    def worked_ms(self):
+        """How long the page's thread has run, whoever else uses the machine."""
+        return 1000 * next(each["value"] for each in self.browser.execute_cdp_cmd("Performance.getMetrics", {})["metrics"] if each["name"] == "TaskDuration")
 
     # --- by keyboard
 

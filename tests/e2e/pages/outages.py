@@ -1,0 +1,116 @@
+"""The pages when the cluster, or an enforcement point, says nothing. Run by test_pages.py."""
+
+import time
+
+from case import GREEN, Pages, is_machine_quiet
+from harness import LONG_LEASES, eventually, messages, principal
+from point import Point
+
+# When the page first had these words.
+NOTE = """const [words] = arguments; window.seen = null;
+new MutationObserver(() => { if (document.body.textContent.includes(words)) seen ??= Date.now(); })
+  .observe(document.body, { subtree: true, childList: true, characterData: true })"""
+
+
+class Outages(Pages):
+    def within(self, limit_s, visitor, words, cause):
+        """The page has `words` so long after `cause` was done. A busy machine gets more time, but far less than a call's own patience."""
+        visitor.browser.execute_script(NOTE, words)
+        cause()
+        began = time.time()
+        visitor.sees(words)
+        took_s = visitor.browser.execute_script("return seen") / 1000 - began
+        print(f'"{words}" after {took_s:.1f} s')
+        self.assertLess(took_s, limit_s if is_machine_quiet() else limit_s + 10)
+
+    def test_without_a_quorum_a_banner_says_who_is_away_and_no_button_hangs(self):
+        cluster = self.cluster_of(3)
+        cluster.request_active(resource="db/prod/stock")
+        cluster.call("operator", "Cluster", "SetRoles", binding={"member": principal("oncall"), "roles": ["approver", "operator"]})
+        grant = cluster.grants("dev1", "Request", subject=principal("dev1"), resource="db/prod/orders", actions=["read"], justification="order 4711 hangs",
+                               duration_ms=60000).grant
+        oncall = self.visitor(cluster, "oncall")
+        oncall.sees("dev1 asks for db/prod/orders", "Live")
+        away = cluster.followers()
+        self.within(2, oncall, "No quorum", lambda: [node.kill() for node in away])
+        oncall.sees(*(f"{node.id} (127.0.0.1:{node.peer_port})" for node in away), "Grants still end on time", "lapse cluster status --stale", "Not live")
+        self.within(2, oncall, "Nothing was sent", lambda: oncall.press("Deny"))
+        self.nothing_serious(oncall, "no quorum")
+        oncall.go("revoke")
+        oncall.sees("db/prod/stock")  # by the node that is left
+        oncall.go("cluster")
+        oncall.sees("Not reached", "may be out of date")
+        self.assertNotIn("All is well", oncall.text())
+        self.assertEqual(oncall.browser.execute_script(GREEN), [])
+        self.nothing_serious(oncall, "no quorum, cluster")
+        oncall.go("waiting")
+        oncall.browser.refresh()
+        oncall.sees("No quorum", "dev1 asks for db/prod/orders")
+        for node in away:
+            node.start()
+        oncall.sees("Live")
+        oncall.sees_no_more("No quorum")
+        self.assertEqual(cluster.grants("operator", "Get", grant_id=grant.id).grant.state, messages("grant").PENDING, "nothing was sent")
+        oncall.press("Deny")
+        oncall.sees("Nobody waits for you")
+
+    def test_silence_is_noticed_and_what_was_under_way_is_done_once(self):
+        """Nodes that stand still close no connection, as behind a cut cable."""
+        cluster = self.cluster_of(3)
+        dev = self.visitor(cluster, "dev1")
+        dev.go("request")
+        for label, text in ("Resource", "db/prod/orders"), ("Action", "read"), ("Reason", "order 4711 hangs"):
+            dev.types(label, text)
+        away = [cluster.leader(), cluster.followers()[0]]
+        self.within(2, dev, "No quorum", lambda: [node.pause() for node in away])
+        for node in away:
+            node.resume()
+        dev.sees("Live")
+        # The cluster takes the request, and its answer is lost with all nodes.
+        dev.browser.execute_script("""const ask = fetch; window.isCut = false; fetch = async (path, options) => {
+          const answer = !isCut && await ask(path, options);
+          isCut ||= path.endsWith('Grants/Request') && !window.wasCut;
+          if (isCut) throw new TypeError('cut'); return answer; }""")
+        self.within(4, dev, "may still do this", lambda: dev.press("Request access"))
+        dev.sees("The console doesn't answer")
+        dev.browser.execute_script("isCut = false; wasCut = true")
+        dev.sees("Live")
+        dev.press("Request access")
+        dev.sees("Waiting for approval")
+        self.assertEqual(len(cluster.grants("dev1", "List").grants), 1)
+
+        self.within(2, dev, "No node answers", lambda: [node.kill() for node in cluster.nodes])
+        self.within(2, dev, "The console doesn't answer", dev.console.process.kill)
+        self.nothing_serious(dev, "no console")
+
+    def test_one_node_that_stands_still_stops_nothing(self):
+        cluster = self.cluster_of(3)
+        dev = self.visitor(cluster, "dev1")
+        for i, node in enumerate(cluster.nodes):  # one of them is the console's
+            node.pause()
+            cluster.request_active(node=cluster.nodes[i - 1], resource=f"db/prod/orders-{i}")
+            dev.sees(f"db/prod/orders-{i}", "Live")
+            node.resume()
+
+    def test_a_silent_point_is_waited_out_and_only_a_confirmed_one_is_green(self):
+        cluster = self.cluster_of(1, settings=LONG_LEASES)
+        self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
+        self.enterContext(Point(cluster, "checks-only", lease_ms=60000, ends="NOTHING", scope=["db/test/*"]))
+        grant, other = cluster.request_active(), cluster.request_active(resource="db/test/orders")
+        operator = self.visitor(cluster, "operator")
+        operator.go(f"request/{grant.id}")
+        operator.sees("Active", "oncall agreed")
+        self.assertEqual(operator.browser.execute_script(GREEN), [])
+        silent = self.enterContext(Point(cluster, "edge-2", lease_ms=5000))
+        silent.acknowledges = False
+        cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="laptop stolen")
+        operator.go(f"revoke/{grant.id}")
+        operator.sees("1 of 2 enforcement points confirmed, 1 waited out", "Nobody is let in any more after")
+        self.assertNotIn("ended everywhere", operator.text())
+        self.assertEqual({(text or "edge-1").split()[0] for text in operator.browser.execute_script(GREEN)}, {"edge-1"})
+        self.nothing_serious(operator, "waited out")
+        eventually("the evidence says so, too", lambda: "1 of 2 confirmed, 1 waited out" in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout)
+        cluster.grants("oncall", "Revoke", grant_id=other.id, reason="laptop stolen")
+        operator.go(f"revoke/{other.id}")
+        operator.sees("1 can only deny", "What was open before may go on at 1 point")
+        self.assertNotIn("checks-only", str(operator.browser.execute_script(GREEN)))
