@@ -87,7 +87,7 @@ export async function call(method, message = {}, { signal } = {}) {
       if (answer.revision) noteBeginning(`${answer.epoch}-${answer.revision}`);
       return answer;
     } catch (error) {
-      await recover(error, (!outage.get() || ++inOutage < OUTAGE_READS) && performance.now() < untilMs);
+      await recover(error, !signal?.aborted && (!outage.get() || ++inOutage < OUTAGE_READS) && performance.now() < untilMs);
     }
   }
 }

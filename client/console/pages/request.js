@@ -1,7 +1,7 @@
 // Asking for access, by a form that knows the policies: what one may ask for, how long, and who will decide.
 
 import { html, useEffect, useLayoutEffect, useState } from './preact.js';
-import { change } from './api.js';
+import { call, change, outage } from './api.js';
 import { useAnswer } from './data.js';
 import { awaitsLogin, foresee, longest, rulesOf } from './policy.js';
 import { go, link } from './route.js';
@@ -14,6 +14,7 @@ const MINUTE = 60_000;
 const TIMES = [15, 30, 60, 120, 240, 480].map(minutes => minutes * MINUTE);
 const OTHER = 'other';
 const FEW = 12; // places that are named
+const FIND_MS = 3000;
 
 export function Request({ query }) {
   const { answer, error } = useAnswer('Policies/List', { mine: true }, { list: 'policies', after: ['EVENT_POLICY_APPLIED', 'EVENT_POLICY_REMOVED'] });
@@ -31,6 +32,13 @@ const begin = query => findDraft() ?? ({
 
 const isComplete = request => request.resource && request.actions.length > 0 && request.durationMs > 0 && request.justification.trim();
 
+/** Why a grant would open nothing, if the doors say so; otherwise null. Nobody is kept from asking because this can't be found out. */
+async function findMissing({ resource, actions, emergency }) {
+  if (emergency || outage.get()) return null;
+  const asked = call('Grants/FindOffer', { resource: resource.trim(), actions }, { signal: AbortSignal.timeout(FIND_MS) });
+  return asked.then(found => (found.missing ? found.message : null), () => null);
+}
+
 async function submit(request) {
   const { grant } = await change('Grants/Request', {
     subject: request.subject || info.get().name, resource: request.resource.trim(), actions: request.actions,
@@ -47,7 +55,13 @@ function Form({ rules, query }) {
   useEffect(() => () => state.get() === IN && keepDraft(null), []); // they have left the form, not been logged out
   const set = name => value => setRequest(before => ({ ...before, [name]: value }));
   const forecast = foresee(rules, request);
-  const { run, busy, error } = useAction(() => submit(request));
+  const what = JSON.stringify([request.resource, request.actions]);
+  const [missing, setMissing] = useState({}); // {what, message, isMeant}
+  const isMissing = missing.what === what;
+  const { run, busy, error } = useAction(async () => {
+    const message = !(isMissing && missing.isMeant) && await findMissing(request);
+    return message ? setMissing({ what, message }) : submit(request);
+  });
   const isPossible = isComplete(request) && forecast.rule && !forecast.denied;
   return html`
     <form class="split" onSubmit=${run}>
@@ -55,6 +69,12 @@ function Form({ rules, query }) {
         <${What} rules=${rules} request=${request} set=${set} />
         <${HowLong} rule=${forecast.rule} request=${request} set=${set} />
         <${Why} ...${forecast} request=${request} set=${set} />
+        ${isMissing && html`
+          <${Failure} error=${missing} />
+          <label class="check">
+            <input type="checkbox" checked=${Boolean(missing.isMeant)} onChange=${event => setMissing({ ...missing, isMeant: event.target.checked })} />
+            <span>Ask for it all the same</span>
+          </label>`}
         <${Failure} error=${error} />
         <div class="buttons">
           <${Button} kind="primary" type="submit" busy=${busy} disabled=${!isPossible}>Request access<//>
@@ -69,16 +89,18 @@ function Form({ rules, query }) {
 
 function What({ rules, request, set }) {
   const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
-  const places = [...new Set(allowing.flatMap(rule => rule.resources ?? []))].sort();
+  const offers = useAnswer('Grants/ListOffers', {}, { list: 'offers' }).answer?.offers ?? []; // what doors serve
+  const places = [...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])])].filter(place => place !== '*').sort();
+  const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
   const about = foresee(rules, { ...request, actions: [] }).rule;
   const hint = request.resource && !about ? 'No policy lets you ask for this.'
-    : places.length > 0 && html`You may ask for something in ${places.slice(0, FEW).map((place, i) => [i > 0 && ', ', html`<code>${shown(place)}</code>`])}${
+    : places.length > 0 && html`You may ask for ${places.slice(0, FEW).map((place, i) => [i > 0 && ', ', html`<code>${shown(place)}</code>`])}${
       places.length > FEW && ` and ${count(places.length - FEW, 'other place')}`}.`;
   return html`
     <${Field} label="Resource" list="places" class="mono" required placeholder="db/prod/orders" spellcheck="false" hint=${hint}
       value=${request.resource} onValue=${set('resource')} />
     <datalist id="places">${places.map(place => html`<option value=${place.replace(/\*$/, '')} />`)}</datalist>
-    <${Actions} known=${allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
+    <${Actions} known=${served.length > 0 ? served : about && !about.actions ? [] : allowing.flatMap(rule => rule.actions ?? [])} chosen=${request.actions} onValue=${set('actions')} />
     ${about?.subjects && html`<${Field} label="For whom" placeholder="yourself" value=${request.subject} onValue=${set('subject')} />`}
     ${rules.some(rule => rule.break_glass) && html`
       <label class="check">
@@ -87,12 +109,12 @@ function What({ rules, request, set }) {
       </label>`}`;
 }
 
-/** Those that rules name, as buttons; where none does, whatever one types. */
+/** Those that doors or rules name, as buttons; where none does, whatever one types. */
 function Actions({ known, chosen, onValue }) {
   const label = 'Action';
   if (known.length === 0) {
     const typed = text => onValue(text.split(/[\s,]+/));
-    return html`<${Field} label=${label} required placeholder="connect, read" value=${chosen.join(', ')} onValue=${typed} />`;
+    return html`<${Field} label=${label} required placeholder="read" value=${chosen.join(', ')} onValue=${typed} />`;
   }
   const options = [...new Set([...known, ...chosen])].sort().map(action => [action, plain(action)]);
   const toggle = action => onValue(chosen.includes(action) ? chosen.filter(each => each !== action) : [...chosen, action]);

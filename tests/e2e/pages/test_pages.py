@@ -149,6 +149,25 @@ class Access(Pages):
         grant, = cluster.grants("dev1", "List").grants
         self.assertEqual((grant.rule, grant.duration_ms), ("read-databases", 3600_000))
 
+    def test_the_form_knows_what_doors_serve_and_asks_nobody_for_what_does_not_exist(self):
+        cluster = self.cluster_of(1, settings=LONG_LEASES)
+        self.enterContext(Point(cluster, "db-1", scope=["db/prod/*"], lease_ms=60000))
+        cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "db-1", "entries": [{"resource": "db/prod/orders", "actions": ["read", "write"]}]})
+        dev = self.visitor(cluster, "dev1")
+        dev.go("request")
+        dev.sees("You may ask for db/prod/orders")
+        dev.types("Resource", "db/prod/orders")
+        dev.press("read")
+        dev.types("Resource", "db/prod/order")
+        dev.types("Reason", "order 4711 hangs")
+        dev.press("Request access")
+        dev.sees("did you mean db/prod/orders?")
+        self.nothing_serious(dev, "did you mean")
+        self.assertEqual(len(cluster.grants("dev1", "List").grants), 0)
+        dev.press("Ask for it all the same")
+        dev.press("Request access")
+        dev.sees("Waiting for approval")
+
     def test_locks_and_offboarding_show_before_what_they_will_end(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
         self.enterContext(Point(cluster, "edge-1", lease_ms=60000))
