@@ -3,6 +3,7 @@
 has the library that it says it has, and shows hidden characters as base/text.c does."""
 
 import hashlib
+import json
 import pathlib
 import re
 import shutil
@@ -14,6 +15,9 @@ ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
 PAGES = ROOT / "client/console/pages"
 # preact.js is htm 3.1.1's preact/standalone.module.js, byte by byte: docs/decisions/0043-console-pages.md.
 PREACT = "72284e8e9079c87817145df1110f74e8a2aa040b2fc384922e18dfcb46fc1fd7"
+# All modules in one process, which takes longer to start than to parse them.
+PARSE = """for (const [name, text] of Object.entries(JSON.parse(require('fs').readFileSync(0, 'utf8'))))
+  try { new (require('vm').SourceTextModule)(text); } catch (error) { console.log(`${name}: ${error.message}`); }"""
 
 
 def ranges(text, name):
@@ -37,10 +41,9 @@ def faults():
     for name, text in files.items():
         if name not in ("licences.txt", "preact.js") and re.search(r"https?://(?!www\.w3\.org/2000/svg)", text):
             yield f"{name}: names an address elsewhere"
-    for name in scripts if shutil.which("node") else ():
-        checked = subprocess.run(["node", "--input-type=module", "--check"], input=scripts[name], capture_output=True, text=True, check=False)
-        if checked.returncode != 0:
-            yield f"{name}: {checked.stderr}"
+    if shutil.which("node"):
+        checked = subprocess.run(["node", "--experimental-vm-modules", "--no-warnings", "-e", PARSE], input=json.dumps(scripts), capture_output=True, text=True, check=True)
+        yield from checked.stdout.splitlines()
 
 
 wrong = list(faults())

@@ -620,8 +620,8 @@ class Looks(Pages):
         issuer.people["dev1"], issuer.person = {"preferred_username": "dev1"}, "dev1"
         command = [LAPSE, "login", f"127.0.0.1:{cluster.login_ports[0]}", "--trust", cluster.pki.dir / "ca.pem"]
         environment = {**Person(cluster, "dev1").environment(), "BROWSER": "true"}
-        with Visitor("dev1") as dev, alone(), subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as login:
-            dev.browser.get(next(line.strip() for line in login.stderr if line.strip().startswith("https://")))
+        with Visitor("dev1") as dev, alone(), subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as login:
+            dev.browser.get(next(line.strip() for line in login.stderr if line.strip().startswith(issuer.url)))
             dev.sees("Go back to the terminal")
             self.assertEqual(dev.browser.execute_script("return getComputedStyle(document.querySelector('h1')).fontSize"), "22px", "its style is allowed")
             self.nothing_serious(dev, "logged in")
