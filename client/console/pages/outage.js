@@ -38,9 +38,9 @@ async function diagnose(timeoutMs) {
 async function pulse(usualMs) {
   let isAnswered;
   const asked = hasQuorum().then(answer => { isAnswered = answer; });
-  await Promise.race([asked, pause(LATE_MS + usualMs)]);
+  await Promise.race([asked, pause(Math.max(LATE_MS, 1.5 * usualMs))]);
   while (!isAnswered) {
-    const found = await Promise.race([diagnose(NODE_MS + usualMs), asked.then(() => isAnswered || new Promise(() => {}))]);
+    const found = await Promise.race([diagnose(Math.max(NODE_MS, 1.5 * usualMs)), asked.then(() => isAnswered || new Promise(() => {}))]);
     if (isAnswered) break;
     const before = outage.get();
     outage.set({ ...found, sinceMs: before?.sinceMs ?? now() });
