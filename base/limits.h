@@ -127,6 +127,16 @@
 #define LIMIT_POINT_OWNERS 65536u
 #define LIMIT_POINT_OWNERS_PER_PRINCIPAL 1024u
 #define LIMIT_POINT_OWNED_MS (30LL * 24 * 3600 * 1000)
+/* Catalogs, in all and of one principal: a list of what somebody may ask for reads all of them, in a few milliseconds.
+ * One holds what a proxy or a provisioner can serve. */
+#define LIMIT_CATALOGS 1024u
+#define LIMIT_CATALOGS_PER_PRINCIPAL 128u
+#define LIMIT_CATALOG_ENTRIES 8u
+#define LIMIT_CATALOG_ACTIONS 16u
+/* Pairs of resource and action that one call judges, each as a request is judged. */
+#define LIMIT_OFFERS_JUDGED 256u
+/* With more enforcers' bindings over a resource nobody looks whether all of them have said what they serve. */
+#define LIMIT_CATALOG_BINDINGS 16u
 /* The address where programs reach what a point guards, and how many points one answer names: a program needs only
  * one. */
 #define LIMIT_POINT_ADDRESS 256

@@ -66,7 +66,7 @@ agent_lib = static_library('lapse-agent', schema_tables[1],
   files(
     'agent/programs/program_files.c', 'agent/programs/programs.c'),
   files(
-    'point/config.c', 'point/counters.c', 'point/databases.c', 'point/history_file.c',
+    'point/catalog.c', 'point/config.c', 'point/counters.c', 'point/databases.c', 'point/history_file.c',
     'point/metrics.c', 'point/metrics_port.c', 'point/own_directory.c', 'point/point.c', 'point/readers.c', 'point/worker_pool.c'),
   files(
     'agent/http/decide.c', 'agent/http/ext_authz.c', 'agent/http/ext_authz_message.c', 'agent/http/http.c',
@@ -161,7 +161,7 @@ console_page_table = custom_target('console pages',
   depend_files: files('../proto/embed.py'), command: [python, '@INPUT0@', '@OUTPUT@', openapi, console_pages])
 cli_sources = [
   files(
-  'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/flags.c', 'cli/help.c', 'cli/lists.c', 'cli/man.c',
+  'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/flags.c', 'cli/help.c', 'cli/lists.c', 'cli/man.c', 'cli/offers.c',
   'cli/nobody.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
   'cli/profile.c', 'cli/run.c'),
   files(

@@ -19,13 +19,13 @@ store_lib = static_library('lapse-store',
   files(
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/bulk_revocation_match.c',
     'enforcement/bulk_revocation_walk.c', 'enforcement/bulk_revocations.c', 'enforcement/point_owners.c',
-    'enforcement/use_records.c'),
+    'enforcement/catalogs.c', 'enforcement/use_records.c'),
   files(
     'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c',
     'snapshot/view_points.c'),
   files(
     'operations/apply.c', 'operations/apply_approve.c', 'operations/apply_request.c', 'operations/binding.c',
-    'operations/command_validate.c', 'operations/known.c', 'operations/points.c', 'operations/presenters.c', 'operations/query.c', 'operations/store.c', 'operations/waiting.c'),
+    'operations/command_validate.c', 'operations/known.c', 'operations/offers.c', 'operations/points.c', 'operations/presenters.c', 'operations/query.c', 'operations/store.c', 'operations/waiting.c'),
   implicit_include_directories: false, # our limits.h is not libc's
   override_options: busy_options, dependencies: model_dep)
 store_dep = declare_dependency(link_with: store_lib, dependencies: model_dep)

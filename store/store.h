@@ -332,6 +332,7 @@ struct store_previewer {
     struct slice caller, login; /* as in a command */
     /* Whom the caller has seen as a door, with `key` only if it is a login's. Without a subject the caller is meant. */
     struct grant_query presenter;
+    bool any_login; /* what a rule wants of the login counts as given: they can log in again */
 };
 /* What a request for this would come to at `now_ms`; it changes nothing. Adds to `*looked` how many grants it has
  * looked at. The prospect's slices are valid until the next apply or preview, its refusal lies in `error`.
@@ -339,6 +340,28 @@ struct store_previewer {
 lapse_result store_preview(const struct store *store, const struct store_previewer *who, struct slice resource,
                            struct slice action, int64_t now_ms, struct prospect *prospect, uint32_t *looked,
                            struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Offers: what enforcement points serve, as far as the caller has it or may ask for it (docs/decisions/0073-catalogs.md).
+ * `who` has no presenter.
+ *
+ * Visits them by resource and action from `*cursor` on, which is 0 at first. Each is valid during its visit. Returns
+ * whether there may be more: then `*cursor` says where they begin. */
+bool store_list_offers(const struct store *store, const struct store_previewer *who, int64_t now_ms, uint64_t *cursor,
+                       void (*visit)(void *arg, const struct offer *offer), void *arg);
+/* As lapse.v1.FindOfferRequest and FindOfferResponse. The answer's slices are valid until the next apply. */
+struct offer_question {
+    struct slice resource;
+    struct slice actions; /* a space between each */
+    bool connects;
+};
+struct offer_answer {
+    bool missing;
+    char message[1024];
+    struct slice actions[LIMIT_CATALOG_ACTIONS];
+    uint32_t n_actions;
+};
+void store_find_offer(const struct store *store, const struct store_previewer *who, int64_t now_ms,
+                      const struct offer_question *question, struct offer_answer *answer);
 
 /* Snapshots. `store_freeze` fixes the state in O(slabs) (well under 10 ms at a million grants); afterwards the store
  * goes on applying commands, copying what it changes (copy-on-write by slab). `store_view_read` may run on another

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "client/cli/offers.h"
 #include "client/cli/output.h"
 #include "client/program/keeper.h"
 #include "net/tls/tls.h"
@@ -332,11 +333,26 @@ static void say_access(const struct access *access)
     fprintf(stderr, " for %s, until %s, by grant %s\n", time, end, access->grant_id);
 }
 
-int access_begin(struct cli *cli, const char *resource, bool may_use, struct access *access)
+/* Nobody is asked to approve what doesn't exist. */
+static int take_actions(struct access *access, bool connects)
+{
+    access->n_actions = cli_list(access->cli, "action", &access->actions);
+    if (access->n_actions > 0 || !connects)
+        return offers_check(access->cli,
+                            &(struct lapse_find_offer_args){access->resource, (const char *const *)access->actions,
+                                                            access->n_actions, connects});
+    access->actions = mem_calloc(1, sizeof *access->actions);
+    access->actions[access->n_actions++] = mem_calloc(1, LIMIT_ACTION + 1);
+    return offers_find_action(access->cli, access->resource, access->actions[0]);
+}
+
+int access_begin(struct cli *cli, const char *resource, bool connects, struct access *access)
 {
     struct lapse_error error;
     *access = (struct access){.cli = cli, .resource = resource};
-    access->n_actions = cli_list(cli, "action", &access->actions);
+    int code = take_actions(access, connects);
+    if (code != CLI_OK)
+        return code;
     const size_t len = strlen(access->resource);
     lapse_result result = find_identity(access, &error);
     if (lapse_is_ok(result))
@@ -346,7 +362,7 @@ int access_begin(struct cli *cli, const char *resource, bool may_use, struct acc
         (void)snprintf(access->within, sizeof access->within, "%.*sx", (int)len - 1, access->resource);
     else
         (void)snprintf(access->within, sizeof access->within, "%s", access->resource);
-    if (lapse_is_ok(result) && may_use)
+    if (lapse_is_ok(result) && connects)
         result = use(access, &error);
     if (lapse_is_ok(result))
         result = watch(access, &error);
@@ -354,7 +370,7 @@ int access_begin(struct cli *cli, const char *resource, bool may_use, struct acc
         result = request(access, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    int code = access->active ? CLI_OK : wait_for_decision(access);
+    code = access->active ? CLI_OK : wait_for_decision(access);
     if (code == CLI_OK && !access_holds(access))
         code = CLI_DENIED;
     if (code == CLI_OK)

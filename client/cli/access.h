@@ -22,10 +22,10 @@ struct access {
     int64_t until_us; /* end of the access as last known; clock_boot_us */
 };
 
-/* Reads the flags --action, --for, --justification, --ticket, --policy and --break-glass. `may_use`: use an active
- * grant of the caller that allows it, and leave it active. Returns CLI_OK when access has begun. Call access_end after
- * any result. */
-int access_begin(struct cli *cli, const char *resource, bool may_use, struct access *access);
+/* Reads the flags --action, --for, --justification, --ticket, --policy, --break-glass and --yes. `connects`: a proxy must
+ * serve the resource, --action may be left out where there is only one, and an active grant of the caller that allows it
+ * is used, and left active. Returns CLI_OK when access has begun. Call access_end after any result. */
+int access_begin(struct cli *cli, const char *resource, bool connects, struct access *access);
 
 /* Asks the cluster whether access still holds; each event about it calls keeper_wake. Returns false when access has
  * ended, and has printed why. Without an answer access holds until its deadline. */

@@ -1,7 +1,8 @@
 /* Completion scripts for shells.
  *
  * bash and zsh: a function with a case for each command, which offers its flags, or the values of the last flag. zsh
- * runs the script of bash by bashcompinit. fish: a `complete` line for each command and flag. */
+ * runs the script of bash by bashcompinit. fish: a `complete` line for each command and flag. All three get resources
+ * and actions from `lapse completion`, which reads the command line for them (offers.h). */
 #include "client/cli/cli.h"
 
 #include <string.h>
@@ -45,9 +46,17 @@ static void print_next_words(FILE *out, const char *prefix)
     }
 }
 
+/* Whether the cluster knows the flag's values. */
+static bool is_offered(const struct cli_flag *flag)
+{
+    return strcmp(flag->name, "resource") == 0 || strcmp(flag->name, "action") == 0;
+}
+
 static void print_bash_value(FILE *out, const struct cli_flag *flag)
 {
-    if (flag->kind == CLI_FILE)
+    if (is_offered(flag))
+        fprintf(out, "        --%s) _lapse_offers %ss; return ;;\n", flag->name, flag->name);
+    else if (flag->kind == CLI_FILE)
         fprintf(out, "        --%s) COMPREPLY=($(compgen -f -- \"$cur\")); return ;;\n", flag->name);
     else if (flag->kind == CLI_DIRECTORY)
         fprintf(out, "        --%s) COMPREPLY=($(compgen -d -- \"$cur\")); return ;;\n", flag->name);
@@ -131,7 +140,12 @@ static void print_bash_group(FILE *out, const char *words)
 
 static void print_bash(FILE *out)
 {
-    fputs("# bash completion for lapse; written by: lapse completion bash\n_lapse()\n{\n", out);
+    fputs("# bash completion for lapse; written by: lapse completion bash\n"
+          "_lapse_offers()\n{\n"
+          "    local names=\"$(\"${COMP_WORDS[0]}\" completion bash \"--$1=$COMP_LINE\" 2>/dev/null)\"\n"
+          "    COMPREPLY=($(compgen -W \"${names//$'\\n'/ }\" -- \"$cur\"))\n"
+          "}\n_lapse()\n{\n",
+          out);
     print_bash_words(out);
     fputs("    case \"$prev\" in\n", out);
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL; flag++)
@@ -140,7 +154,7 @@ static void print_bash(FILE *out)
         for (const struct cli_flag *flag = command->flags; flag != NULL && flag->name != NULL; flag++)
             if (!seen_before(command, flag))
                 print_bash_value(out, flag);
-    fputs("    esac\n", out);
+    fputs("    esac\n    if [[ $words == connect && $cur != -* ]]; then _lapse_offers resources; return; fi\n", out);
     fputs("    local offer=\"\"\n    case \"$words\" in\n", out);
     print_bash_group(out, "");
     fputs("    lock) offer=\"subject resource point\" ;;\n", out);
@@ -171,7 +185,9 @@ static void print_fish_text(FILE *out, const char *text)
 static void print_fish_flag(FILE *out, const char *condition, const struct cli_flag *flag)
 {
     fprintf(out, "complete -c lapse%s -l %s", condition, flag->name);
-    if (flag->kind == CLI_FILE || flag->kind == CLI_DIRECTORY)
+    if (is_offered(flag))
+        fprintf(out, " -xa '(__lapse_offers %ss)'", flag->name);
+    else if (flag->kind == CLI_FILE || flag->kind == CLI_DIRECTORY)
         fputs(" -rF", out);
     else if (flag->choices != NULL)
         fprintf(out, " -xa '%s'", flag->choices);
@@ -210,8 +226,13 @@ static void print_fish(FILE *out)
           "    set -e words[1]\n"
           "    string match -q -- \"$argv*\" (string join ' ' -- (string match -v -- '-*' $words))\n"
           "end\n"
+          "function __lapse_offers\n"
+          "    set -l words (commandline -opc)\n"
+          "    $words[1] completion fish \"--$argv=$words\" 2>/dev/null\n"
+          "end\n"
           "complete -c lapse -f\n"
           "complete -c lapse -n '__lapse_words lock' -a 'subject resource point'\n"
+          "complete -c lapse -n '__fish_seen_subcommand_from connect' -a '(__lapse_offers resources)'\n"
           "complete -c lapse -n '__lapse_words completion' -a 'bash zsh fish'\n",
           out);
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL; flag++)

@@ -28,6 +28,7 @@ LIST(issuers, lapse_list_issuers, issuer, name, false);
 LIST(leavers, lapse_list_leavers, leaver, name, false);
 LIST(locks, lapse_list_locks, lock, name, false);
 LIST(logins, lapse_list_logins, login, name, false);
+LIST(offers, lapse_list_offers, offer, resource, false);
 LIST(points, lapse_list_points, point, id, false);
 LIST(policies, lapse_list_policies, policy, name, false);
 LIST(reviews, lapse_list_reviews, review, name, false);

@@ -930,6 +930,99 @@ lapse_result lapse_preview_async(struct lapse_client *client, const struct lapse
                                  uint32_t timeout_ms, lapse_preview_cb callback, void *arg, struct lapse_call **call,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 
+/* An action on a resource that some enforcement point serves. */
+struct lapse_offer {
+    const char *resource, *action;
+    /* REFUSED only for a limit, which passes. A rule's demands on the login count as met. */
+    struct lapse_prospect prospect;
+    int64_t deadline_ms; /* with LAPSE_OUTLOOK_HAS: when that grant ends, in cluster time */
+    bool connects;       /* `lapse connect` opens it */
+    bool away;           /* none of the points that serve it is registered now */
+};
+
+struct lapse_list_offers_args {
+    const char *page_token; /* from the previous page; NULL: the first */
+};
+
+struct lapse_offer_list {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    const struct lapse_offer *offers; /* by resource and action; a page may have none, and others follow it */
+    size_t n_offers;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_offer_list_free(struct lapse_offer_list *list);
+typedef void (*lapse_list_offers_cb)(void *arg, const struct lapse_offer_list *result, const struct lapse_error *error);
+
+/* What enforcement points serve (lapse_set_catalog), as far as the caller has access to it or may ask for it. Nothing
+ * below feature level 4; UNIMPLEMENTED from a node that is older. */
+lapse_result lapse_list_offers(struct lapse_client *client, const struct lapse_list_offers_args *args,
+                               uint32_t timeout_ms, struct lapse_offer_list *result,
+                               struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_offers_async(struct lapse_client *client, const struct lapse_list_offers_args *args,
+                                     uint32_t timeout_ms, lapse_list_offers_cb callback, void *arg,
+                                     struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_find_offer_args {
+    const char *resource;       /* a path or a subtree */
+    const char *const *actions; /* at most 16; none: any will do */
+    size_t n_actions;
+    bool connects; /* only what `lapse connect` opens counts */
+};
+
+struct lapse_offer_found {
+    uint64_t epoch;
+    uint64_t revision;
+    int64_t time_ms;
+    /* A grant would open nothing: all who could serve this have said that they don't. False also where nobody knows. */
+    bool missing;
+    const char
+        *message; /* for people. With `missing`: what is wrong, and what was probably meant; else a doubt, or "" */
+    const char *const *actions; /* that are served on the resource, and that the caller has or may ask for */
+    size_t n_actions;
+};
+void lapse_offer_found_free(struct lapse_offer_found *found);
+typedef void (*lapse_find_offer_cb)(void *arg, const struct lapse_offer_found *result, const struct lapse_error *error);
+
+/* Whether anything serves what a request would ask for; lapse_request doesn't look. It tells the caller nothing about
+ * what they may not ask for. INVALID_ARGUMENT; UNIMPLEMENTED from a node that doesn't know feature level 4. */
+lapse_result lapse_find_offer(struct lapse_client *client, const struct lapse_find_offer_args *args,
+                              uint32_t timeout_ms, struct lapse_offer_found *result,
+                              struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_find_offer_async(struct lapse_client *client, const struct lapse_find_offer_args *args,
+                                    uint32_t timeout_ms, lapse_find_offer_cb callback, void *arg,
+                                    struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_catalog_entry {
+    const char *resource;       /* a path */
+    const char *const *actions; /* 1 to 16 */
+    size_t n_actions;
+};
+
+/* All that an enforcement point serves. It allows nothing and denies nothing. */
+struct lapse_catalog {
+    const char *point;                         /* its id */
+    const struct lapse_catalog_entry *entries; /* at most 8 */
+    size_t n_entries;
+    bool connects; /* `lapse connect` opens them through this point */
+};
+
+struct lapse_set_catalog_args {
+    const char *request_id;
+    struct lapse_catalog catalog;
+};
+
+/* Replaces a point's catalog. It is kept while the point restarts, for as long as the id is the caller's.
+ * PERMISSION_DENIED: the caller hasn't registered the point, or may not guard a resource. FAILED_PRECONDITION below
+ * feature level 4. RESOURCE_EXHAUSTED: too many catalogs. */
+lapse_result lapse_set_catalog(struct lapse_client *client, const struct lapse_set_catalog_args *args,
+                               uint32_t timeout_ms, struct lapse_roles_change *result,
+                               struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_set_catalog_async(struct lapse_client *client, const struct lapse_set_catalog_args *args,
+                                     uint32_t timeout_ms, lapse_set_roles_cb callback, void *arg,
+                                     struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
 struct lapse_find_points_args {
     const char *grant_id;
     const char *resource; /* a part of the grant's, when that is a subtree; NULL: all of it */

@@ -114,6 +114,7 @@ static void on_signal(uv_signal_t *handle, int signal)
         (void)sd_notify(0, "READY=1");
         buf_free(&changed);
         buf_free(&held);
+        point->catalog.told = false;
         (void)read_certificate(point, false);
         return;
     }
@@ -131,6 +132,8 @@ static void on_timer(uv_timer_t *timer)
     (void)sd_notify(0, "WATCHDOG=1"); /* one that hangs ends nothing */
     lapse_guard_get_status(point->guard, &status);
     point->put_out = status.state == LAPSE_GUARD_FENCED;
+    if (point->callbacks.catalog != NULL)
+        catalog_sender_tick(point, status.state == LAPSE_GUARD_DECIDING);
     point->callbacks.tick(point);
 }
 
@@ -182,6 +185,7 @@ lapse_result point_serve(struct point *point, struct lapse_error *error)
 
 void point_end(struct point *point)
 {
+    lapse_client_free(point->catalog.client);
     metrics_port_stop(&point->metrics);
     tls_watch_stop(&point->certificate);
     for (size_t i = 0; i < ARRAY_LEN(point->signals); i++)

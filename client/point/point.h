@@ -12,6 +12,7 @@
 #include <uv.h>
 
 #include "client/include/lapse_guard.h"
+#include "client/point/catalog.h"
 #include "client/point/config.h"
 #include "client/point/counters.h"
 #include "client/point/history_file.h"
@@ -33,6 +34,8 @@ struct point_callbacks {
     void (*stop)(struct point *point, int signal);
     void (*tick)(struct point *point);
     uint32_t tick_ms;
+    /* Adds all that it serves, as its settings are now. NULL: it can't say. */
+    void (*catalog)(struct point *point, struct point_catalog *catalog);
     /* Writes metrics that only this program has, on a thread of its own. NULL: there are none. */
     void (*metrics)(void *point, struct exposition *page);
 };
@@ -53,6 +56,7 @@ struct point {
     struct history_file *history; /* NULL: nothing is kept */
     struct counters counters;     /* of decisions, for the program to count */
     struct metrics_port metrics;
+    struct catalog_sender catalog;
     struct tls_watch certificate;
     uv_loop_t loop;
     uv_signal_t signals[3];

@@ -85,6 +85,14 @@ static void on_tick(struct point *point)
         uv_stop(&point->loop);
 }
 
+static void add_catalog(struct point *point, struct point_catalog *served)
+{
+    const struct provisioner_config *config = CONTAINER_OF(point, struct provisioner, point)->config;
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        point_catalog_add(served, config->databases[i].resource, config->databases[i].roles,
+                          config->databases[i].n_roles);
+}
+
 static void write_metrics(void *point, struct exposition *page)
 {
     scanners_write_metrics(CONTAINER_OF(point, struct provisioner, point)->scanners, LIMIT_PROVISIONER_DATABASES, page);
@@ -118,6 +126,7 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
+                      .catalog = add_catalog,
                       .metrics = write_metrics}};
     return point_begin(&provisioner->point, &options, error);
 }

@@ -220,6 +220,14 @@ static void on_tick(struct point *point)
     }
 }
 
+static void add_catalog(struct point *point, struct point_catalog *served)
+{
+    const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
+    served->catalog.connects = config->address[0] != '\0';
+    for (const struct proxy_database *each = config->databases; each < config->databases + config->n_databases; each++)
+        point_catalog_add(served, each->resource, each->roles, each->n_roles);
+}
+
 static void write_metrics(void *point, struct exposition *page)
 {
     scanners_write_metrics(CONTAINER_OF(point, struct proxy, point)->scanners, LIMIT_PROXY_DATABASES, page);
@@ -259,6 +267,7 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 100,
+                      .catalog = add_catalog,
                       .metrics = write_metrics}};
     return point_begin(&proxy->point, &options, error);
 }

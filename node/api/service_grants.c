@@ -1,5 +1,6 @@
 /* lapse.v1.Grants except for its streams (Watch, RevokeAndFollow): each method turns its message into a question to the
  * core. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -161,6 +162,35 @@ static lapse_result prepare_preview(const struct unary_request *request, struct 
     return result;
 }
 
+static lapse_result prepare_list_offers(const struct unary_request *request, struct core_call *call,
+                                        struct lapse_error *error)
+{
+    lapse_v1_ListOffersRequest message;
+    lapse_result result = proto_decode(lapse_v1_ListOffersRequest_fields, request->bytes, &message, error);
+    if (lapse_is_ok(result) && message.page_token[0] != '\0')
+        result = parse_page_token(message.page_token, &call->scan.cursor, error);
+    return result;
+}
+
+static lapse_result prepare_find_offer(const struct unary_request *request, struct core_call *call,
+                                       struct lapse_error *error)
+{
+    lapse_v1_FindOfferRequest message;
+    char actions[sizeof message.actions + 1];
+    size_t len = 0;
+    lapse_result result = proto_decode(lapse_v1_FindOfferRequest_fields, request->bytes, &message, error);
+    if (lapse_is_ok(result))
+        result = resource_validate(slice_str(message.resource), true, error);
+    for (pb_size_t i = 0; lapse_is_ok(result) && i < message.actions_count; i++) {
+        result = action_validate(slice_str(message.actions[i]), error);
+        len += (size_t)snprintf(actions + len, sizeof actions - len, "%s%s", i > 0 ? " " : "", message.actions[i]);
+    }
+    if (lapse_is_ok(result))
+        call->offer = (struct offer_question){core_call_keep(call, message.resource, strlen(message.resource)),
+                                              core_call_keep(call, actions, len), message.connects};
+    return result;
+}
+
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Grants/Request", CORE_WRITE, prepare_request, .takes_turns = true),
     UNARY_METHOD("/lapse.v1.Grants/Approve", CORE_WRITE, prepare_decision, .command = COMMAND_APPROVE,
@@ -176,6 +206,8 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Grants/List", CORE_LIST, prepare_list),
     UNARY_METHOD("/lapse.v1.Grants/Check", CORE_CHECK, prepare_check),
     UNARY_METHOD("/lapse.v1.Grants/Preview", CORE_PREVIEW, prepare_preview),
+    UNARY_METHOD("/lapse.v1.Grants/ListOffers", CORE_OFFERS, prepare_list_offers),
+    UNARY_METHOD("/lapse.v1.Grants/FindOffer", CORE_FIND_OFFER, prepare_find_offer),
     UNARY_METHOD("/lapse.v1.Grants/Explain", CORE_EXPLAIN, prepare_explain),
 };
 

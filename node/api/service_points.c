@@ -110,12 +110,26 @@ static lapse_result prepare_end_session(const struct unary_request *request, str
     return result;
 }
 
+static lapse_result prepare_set_catalog(const struct unary_request *request, struct core_call *call,
+                                        struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_SET_CATALOG};
+    DECODE(lapse_v1_SetCatalogRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result = parse_nested(request->bytes, lapse_v1_SetCatalogRequest_catalog_tag, "catalog", &command.value, error);
+    if (lapse_is_ok(result))
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    free(message);
+    return result;
+}
+
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Enforcement/ListPoints", CORE_POINTS, prepare_list_points),
     UNARY_METHOD("/lapse.v1.Enforcement/FindPoints", CORE_FIND_POINTS, prepare_find_points),
     UNARY_METHOD("/lapse.v1.Enforcement/ListSessions", CORE_SESSIONS, prepare_list_sessions),
     UNARY_METHOD("/lapse.v1.Enforcement/EndSession", CORE_END_SESSION, prepare_end_session, .takes_turns = true),
     UNARY_METHOD("/lapse.v1.Enforcement/GetBarrier", CORE_BARRIER, prepare_get_barrier),
+    UNARY_METHOD("/lapse.v1.Enforcement/SetCatalog", CORE_SET_ROLES, prepare_set_catalog, .takes_turns = true),
 };
 
 const struct grpc_method *service_points_methods(size_t *n)

@@ -299,6 +299,8 @@ static const struct {
     [CORE_LIST] = {run_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_CHECK] = {run_check, .quorum = true},
     [CORE_PREVIEW] = {run_preview, .quorum = true, .is_long = true},
+    [CORE_OFFERS] = {core_offers_list, .quorum = true, .stale = true, .is_long = true},
+    [CORE_FIND_OFFER] = {core_offers_find, .quorum = true, .is_long = true},
     [CORE_EXPLAIN] = {core_explain, .quorum = true, .is_long = true},
     [CORE_EVALUATE] = {answer_check, .quorum = true, .unasked = true},
     [CORE_CALLER] = {core_call_answer},

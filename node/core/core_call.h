@@ -19,6 +19,8 @@ enum core_op {
     CORE_LIST,         /* `scan` -> ListResponse */
     CORE_CHECK,        /* `check` -> CheckResponse */
     CORE_PREVIEW,      /* `preview` -> PreviewResponse */
+    CORE_OFFERS,       /* `scan.cursor` -> ListOffersResponse */
+    CORE_FIND_OFFER,   /* `offer` -> FindOfferResponse */
     CORE_EXPLAIN,      /* `explain` -> ExplainResponse */
     CORE_EVALUATE,     /* the same without a caller: who asks was admitted by the configuration (http_evaluation.h) */
     CORE_CALLER,       /* -> `roles`; without a quorum, unless there are none */
@@ -146,6 +148,7 @@ struct core_call {
         struct grant_query check; /* CHECK, EVALUATE */
         struct core_explain explain;
         struct core_preview preview;
+        struct offer_question offer;
         struct core_node node; /* TRANSFER, ADD_NODE, REMOVE_NODE */
         struct core_find find;
         struct core_upgrade upgrade;

@@ -232,6 +232,10 @@ void core_objects_list(struct core_call *call);
 void core_cluster_status(struct core_call *call);
 void core_find(struct core_call *call);
 void core_find_leavers(struct core_call *call);
+
+/* core_offers.c */
+void core_offers_list(struct core_call *call);
+void core_offers_find(struct core_call *call);
 void core_cluster_roles(struct core_call *call);
 void core_cluster_transfer(struct core_call *call);
 void core_cluster_add_node(struct core_call *call);

@@ -71,7 +71,8 @@ enum command_type {
     COMMAND_SCIM_DELETE = 57,  /* internal, likewise: `name` */
     COMMAND_SCIM_MEMBERS = 58, /* internal, likewise: `name`, `value`: ids; `count` 1: they join, 0: they leave */
     COMMAND_ENABLE = 59,       /* `name`: a leaver's, `text` */
-    COMMAND_LAST = COMMAND_ENABLE
+    COMMAND_SET_CATALOG = 60,  /* `value`: a lapse.v1.Catalog; by its enforcement point */
+    COMMAND_LAST = COMMAND_SET_CATALOG
 };
 
 /* Roles as a bit set. A principal without a binding has none and is denied everything. */

@@ -12,6 +12,7 @@ static const struct inner {
     enum level_part part;
 } inner[] = {
     {LEVEL_USE_BATCH, FIELD_USE_BATCH_USES, LEVEL_GRANT_USE},
+    {LEVEL_CATALOG, FIELD_CATALOG_ENTRIES, LEVEL_CATALOG_ENTRY},
     {LEVEL_COMMAND, DISK_COMMAND_TERMS, LEVEL_GRANT_TERMS},
     {LEVEL_COMMAND, DISK_COMMAND_RECEIPTS, LEVEL_RECEIPTS},
     {LEVEL_COMMAND, DISK_COMMAND_FILTER, LEVEL_FILTER},
@@ -58,6 +59,8 @@ static enum level_part value_of(uint64_t type)
         return LEVEL_USE_BATCH;
     case COMMAND_REPORT_DOOR:
         return LEVEL_DOOR_REPORT;
+    case COMMAND_SET_CATALOG:
+        return LEVEL_CATALOG;
     case COMMAND_SET_LIFECYCLE:
         return LEVEL_LIFECYCLE;
     case COMMAND_REPORT_STANDING:

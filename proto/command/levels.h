@@ -33,6 +33,8 @@
 #define LEVEL_MOVERS 4u
 /* Enforcement points report standing access at databases (0063). */
 #define LEVEL_STANDING_ACCESS 4u
+/* Enforcement points say what they serve (0073). */
+#define LEVEL_CATALOGS 4u
 /* The record of use (0062). */
 #define LEVEL_USE 4u
 /* Roles by grants, and terms of standing ones (0061). */
@@ -75,6 +77,8 @@ enum level_part {
     LEVEL_SCIM_SENDER,
     LEVEL_SCIM_RESOURCE,
     LEVEL_DOOR_REPORT,
+    LEVEL_CATALOG,
+    LEVEL_CATALOG_ENTRY,
     LEVEL_LIFECYCLE,
     LEVEL_STANDING_SCAN,
     LEVEL_STANDING_FINDING,

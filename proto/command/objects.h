@@ -39,6 +39,7 @@ enum object_kind {
     OBJECT_TASK = 25,
     OBJECT_TASK_MEMBER = 26,  /* only a name, "TASK PRINCIPAL": the agent or a helper */
     OBJECT_TASK_CARRIED = 27, /* the same as "PRINCIPAL TASK"; and " REQUESTER TASK" */
+    OBJECT_CATALOG = 28,      /* lapse.v1.Catalog, by its point's id */
     OBJECT_KINDS
 };
 

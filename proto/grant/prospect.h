@@ -31,4 +31,12 @@ struct prospect {
     bool held;
 };
 
+/* As lapse.v1.Offer, likewise. */
+struct offer {
+    struct slice resource, action;
+    struct prospect prospect;
+    int64_t deadline_ms;
+    bool connects, away;
+};
+
 #endif

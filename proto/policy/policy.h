@@ -125,6 +125,7 @@ struct policy_request {
     bool long_ago;    /* the groups of that time are forgotten, so they neither deny anything nor are missed */
     bool granted;     /* it is a grant already: uncertain groups count for it, and no login is asked for */
     bool previews;    /* what a rule wants of duration, uses, binding and texts counts as given */
+    bool any_login;   /* and so does what it wants of the login */
     bool plain_roles; /* below LEVEL_POWER: the resources of roles (power.h) are like any others */
 };
 

@@ -260,7 +260,7 @@ static lapse_result require_login(const struct requirement *at, const struct pol
     for (uint32_t i = 0; i < ways->n; i++)
         len += (size_t)snprintf(by + len, sizeof by - len, "%s%.*s", i > 0 ? " " : "", (int)ways->items[i].len,
                                 (const char *)ways->items[i].data);
-    if (request->long_ago || request->granted ||
+    if (request->long_ago || request->granted || request->any_login ||
         lapse_is_ok(login_meets(request->login, at->rule->login_within_ms, slice_of(by, len), request->now_ms, &error)))
         return lapse_ok();
     return UNMET(at, "%s", error.message);

@@ -42,7 +42,8 @@ static bool makes_access(const struct replica *replica, const struct command *co
     struct scim_resource resource = {0};
     switch (command->type) {
     case COMMAND_END_SESSION:
-    case COMMAND_RECORD_USE: /* it waits where it was counted */
+    case COMMAND_RECORD_USE:  /* it waits where it was counted */
+    case COMMAND_SET_CATALOG: /* its point says it again */
     case COMMAND_REQUEST:
     case COMMAND_APPROVE:
     case COMMAND_SET_TOKEN:

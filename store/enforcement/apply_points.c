@@ -314,6 +314,7 @@ static void end_point(struct apply *apply, uint32_t item, enum point_end end, in
                                     .not_ended = point_leaves_open(points_at(&store->points, item)->ends, end)};
     uint64_t answered_since = successor_since(store, item);
     tell_point(apply, STORE_EVENT_POINT_ENDED, item, end);
+    point_owner_left(apply, store_string(store, points_at(&store->points, item)->id));
     barriers_give_up(apply, item, &receipt, answered_since);
     if (receipt.not_ended && answered_since == UINT64_MAX) {
         /* It may have left something open: later barriers name it. */

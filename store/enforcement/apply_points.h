@@ -25,5 +25,10 @@ bool points_has_registered(const struct store *store, struct slice id);
 /* point_owners.c: whose an id is, also while nothing of it is registered. From LEVEL_PEOPLE on. */
 bool point_owner_allows(const struct store *store, struct slice id, struct slice principal);
 void point_owner_keep(struct apply *apply, struct slice id, struct slice principal);
+/* An instance of that id has ended. If the id has a catalog, both are kept for LIMIT_POINT_OWNED_MS from now. */
+void point_owner_left(struct apply *apply, struct slice id);
+
+/* catalogs.c: removes the catalog of this id, if it has one. */
+void catalogs_forget(struct store *store, struct slice id);
 
 #endif

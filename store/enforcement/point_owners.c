@@ -14,6 +14,12 @@ bool point_owner_allows(const struct store *store, struct slice id, struct slice
            (store_roles_of(store, owner->value) & ROLE_ENFORCER) == 0;
 }
 
+static void set_free(struct store *store, const struct object *owner)
+{
+    catalogs_forget(store, owner->name);
+    object_remove(&store->objects, &store->sum, OBJECT_POINT_OWNER, owner->name);
+}
+
 /* Of a principal's ids without an instance, the one that was registered longest ago makes way. */
 static bool make_room(struct store *store, struct slice principal)
 {
@@ -25,7 +31,7 @@ static bool make_room(struct store *store, struct slice principal)
             oldest = oldest == NULL || object->due_ms < oldest->due_ms ? object : oldest;
         }
     if (n >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
-        object_remove(&store->objects, &store->sum, OBJECT_POINT_OWNER, oldest->name);
+        set_free(store, oldest);
     return store->objects.kinds[OBJECT_POINT_OWNER].n < LIMIT_POINT_OWNERS;
 }
 
@@ -34,9 +40,19 @@ void point_owner_keep(struct apply *apply, struct slice id, struct slice princip
     struct store *store = apply->store;
     if (store->level < LEVEL_PEOPLE)
         return;
-    if (object_find(&store->objects, OBJECT_POINT_OWNER, id) != NULL || make_room(store, principal))
+    const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
+    if (owner != NULL && !slice_equal(owner->value, principal))
+        catalogs_forget(store, id);
+    if (owner != NULL || make_room(store, principal))
         governance_touch(store,
                          &(struct object){OBJECT_POINT_OWNER, id, principal, apply->now_ms + LIMIT_POINT_OWNED_MS});
+}
+
+void point_owner_left(struct apply *apply, struct slice id)
+{
+    const struct object_table *objects = &apply->store->objects;
+    if (object_find(objects, OBJECT_CATALOG, id) != NULL)
+        point_owner_keep(apply, id, object_find(objects, OBJECT_POINT_OWNER, id)->value);
 }
 
 /* --- the module --------------------------------------------------------------------------------------------------- */
@@ -57,7 +73,7 @@ static void due(struct apply *apply, const struct object *object)
         governance_touch(store, &(struct object){OBJECT_POINT_OWNER, object->name, object->value,
                                                  apply->now_ms + LIMIT_POINT_OWNED_MS});
     else
-        object_remove(&store->objects, &store->sum, OBJECT_POINT_OWNER, object->name);
+        set_free(store, object);
 }
 
 const struct object_module point_owner_module = {.check = check, .due = due};

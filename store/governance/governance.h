@@ -258,6 +258,11 @@ lapse_result cluster_time_apply(struct apply *apply) LAPSE_MUST_USE;
 lapse_result doors_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result doors_apply(struct apply *apply) LAPSE_MUST_USE;
 
+/* store/enforcement/catalogs.c */
+extern const struct object_module catalog_module;
+lapse_result catalogs_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result catalogs_apply(struct apply *apply) LAPSE_MUST_USE;
+
 /* standing.c */
 extern const struct object_module standing_scan_module, standing_finding_module;
 lapse_result standing_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;

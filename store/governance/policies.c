@@ -581,6 +581,7 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
         .responsible_groups = groups_of_responsible(apply->store, terms, &responsible),
         .waits = apply->waits,
         .previews = apply->previews,
+        .any_login = apply->any_login,
         .plain_roles = apply->store->level < LEVEL_POWER};
     lapse_result result = policy_decide((const struct policy *const *)index->policies, index->n, &request, &asked,
                                         &decision, apply_error(apply));

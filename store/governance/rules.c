@@ -101,6 +101,7 @@ static const struct transition transitions[] = {
     {COMMAND_ENABLE, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ENABLED, OPERATORS},
     {COMMAND_ALLOW_FAR_NODES, GRANT_NONE, BY_CLUSTER, GRANT_NONE, 0, CLUSTER},
     {COMMAND_REPORT_DOOR, GRANT_NONE, BY_PROBER, GRANT_NONE, STORE_EVENT_DOOR_TESTED, PROBERS},
+    {COMMAND_SET_CATALOG, GRANT_NONE, BY_ENFORCER, GRANT_NONE, 0, ENFORCERS},
     {COMMAND_SET_LIFECYCLE, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_LIFECYCLE_SET, OPERATORS},
     {COMMAND_CONFIRM_HOLD, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_HOLD_ENDED, OPERATORS},
     {COMMAND_DISMISS_HOLD, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_HOLD_ENDED, OPERATORS},
@@ -183,7 +184,8 @@ const char *command_name(int command)
                                         "SCIM_PUT",
                                         "SCIM_DELETE",
                                         "SCIM_MEMBERS",
-                                        "ENABLE"};
+                                        "ENABLE",
+                                        "SET_CATALOG"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

@@ -24,6 +24,7 @@ struct apply {
     uint32_t token_slot;            /* the grant whose token the requester has shown */
     uint32_t stopped_slot;          /* the one for the same that somebody else has denied or revoked */
     bool previews;                  /* what a rule wants of time, uses, binding and texts counts as given */
+    bool any_login;                 /* and so does what it wants of the login */
     const struct policy_rule *rule; /* that has allowed it; NULL: the built-in one. policies_decide() */
     bool records_refusal;           /* REQUEST: it is refused, and its task records that */
     /* While the command ends access that enforcement points must confirm: its events name the barrier and, once it is

@@ -329,7 +329,8 @@ lapse_result store_preview(const struct store *store, const struct store_preview
                           .now_ms = max_i64(now_ms, store->time_ms),
                           .outcome = &outcome,
                           .asks = true,
-                          .previews = true};
+                          .previews = true,
+                          .any_login = who->any_login};
     lapse_result result = is_door ? take_presenter(&apply, &command) : lapse_ok();
     if (lapse_is_ok(result))
         *looked += preview(&apply, &who->presenter, prospect);

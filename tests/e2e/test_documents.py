@@ -45,7 +45,7 @@ class DocumentsTest(unittest.TestCase):
 
     def test_using(self):
         reader = Reader(self, "docs/using.md")
-        point, orders = reader.point(), ("user:dev1", "db/prod/orders")
+        point, orders = reader.point(), ("user:dev1", "db/prod/orders", "read")
 
         pki = reader.dir / "cluster" / "pki"
         add = reader.take("lapse profile add").replace("lapse1.example.org:7400,lapse2.example.org:7400", reader.endpoints)
@@ -80,16 +80,16 @@ class DocumentsTest(unittest.TestCase):
 
         reader.does("lapse policy example")
         reader.does("lapse policy apply")
-        reader.shell("dev1", "lapse request --resource db/prod/orders --action connect --duration 15m --justification 'without a ticket'", code=5)
+        reader.shell("dev1", "lapse request --resource db/prod/orders --action read --duration 15m --justification 'without a ticket'", code=5)
         reader.shell("operator", "lapse cluster roles set user:oncall approver requester")
         reader.does("lapse request --break-glass", "oncall")
-        self.permitted(point, "user:oncall", "db/prod/orders")
-        reader.grant("dev2", "db/prod/orders", "--ticket INC-1")
-        self.permitted(point, "user:dev2", "db/prod/orders")
+        self.permitted(point, "user:oncall", "db/prod/orders", "read")
+        reader.grant("dev2", "db/prod/orders", "--ticket INC-1", action="read")
+        self.permitted(point, "user:dev2", "db/prod/orders", "read")
         reader.does("lapse lock subject user:dev2")
-        self.denied(point, "user:dev2", "db/prod/orders")
+        self.denied(point, "user:dev2", "db/prod/orders", "read")
         reader.does("lapse offboard user:dev2")
-        self.denied(point, "user:dev2", "db/prod/orders")
+        self.denied(point, "user:dev2", "db/prod/orders", "read")
         self.assertNotIn("user:dev2 ", reader.shell("operator", "lapse cluster roles list"))
         reader.is_through()
 

@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "client/cli/cli.h"
 #include "client/cli/command.h"
+#include "client/cli/offers.h"
 #include "client/cli/output.h"
 #include "client/text/value.h"
 #include "net/tls/tls.h"
@@ -147,6 +148,11 @@ static int cmd_request(struct cli *cli)
     int code = request_check(cli, &lists);
     if (code == CLI_OK) {
         request_fill(cli, &lists, &args);
+        /* A repetition has the first outcome, whatever has changed since. */
+        if (args.request_id == NULL)
+            code = offers_check(cli, &(struct lapse_find_offer_args){args.resource, args.actions, args.n_actions});
+    }
+    if (code == CLI_OK) {
         code = request_send(cli, &args);
     }
     cli_list_free(lists.actions, lists.n_actions);
@@ -223,7 +229,7 @@ static int cmd_use(struct cli *cli)
     {.name = "task", .value = "TASK", .kind = CLI_TEXT, .help = "what this is for, in your words"}
 static const struct cli_flag request_flags[] = {
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*"},
-    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions, for example read,connect"},
+    {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions, for example read,write"},
     {.name = "justification", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why"},
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "who gets the access; otherwise you"},
     {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long, from the grant's beginning; this or --deadline is needed"},
@@ -242,11 +248,12 @@ static const struct cli_flag request_flags[] = {
     {.name = "policy", .value = "NAME", .kind = CLI_TEXT, .help = "use only this policy; otherwise the first that allows the request"},
     {.name = "break-glass", .kind = CLI_SWITCH, .help = "use a break-glass rule, for an emergency that is reviewed afterwards"},
     REQUEST_ID_FLAG,
+    YES_FLAG,
     {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active or the request has ended"},
     END};
 EXAMPLES(request_examples) = {
     {"read one database for an hour, for a ticket",
-     "lapse request --resource db/prod/orders --action read,connect --duration 1h --ticket INC-1 --justification \"slow query\"", DEV, NULL, 0},
+     "lapse request --resource db/prod/orders --action read --duration 1h --ticket INC-1 --justification \"slow query\"", DEV, NULL, 0},
     {"only the id, for a script",
      "GRANT=$(lapse request --resource host/web1 --action sudo --duration 15m --justification restart --output id)", DEV, NULL, 0},
     {"for a workload, bound to its identity, at most three uses",

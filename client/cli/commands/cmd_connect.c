@@ -1,5 +1,5 @@
 /* lapse connect: opens a database behind `lapse proxy` in psql or another client, for as long as the caller has
- * access. */
+ * access. Alone it lists what they may open. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,6 +7,7 @@
 
 #include "base/random.h"
 #include "client/cli/command.h"
+#include "client/cli/offers.h"
 #include "client/cli/output.h"
 #include "client/cli/run.h"
 #include "client/connect/relay.h"
@@ -179,6 +180,12 @@ static void keeper_was_killed(void *arg)
 
 static int cmd_connect(struct cli *cli)
 {
+    if (cli->n_operands == 0) {
+        bool opens = cli->program != NULL;
+        for (const struct cli_flag *flag = cli->command->flags; flag->name != NULL; flag++)
+            opens = opens || cli_given(cli, flag->name);
+        return opens ? cli_usage_error(cli, "say which RESOURCE: `lapse connect` alone lists them") : offers_print(cli);
+    }
     if (cli_number(cli, "listen") > UINT16_MAX)
         return cli_usage_error(cli, "--listen is a port, from 0 (any) to 65535");
     if (cli_given(cli, "listen") && cli->program != NULL)
@@ -199,18 +206,20 @@ static int cmd_connect(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag connect_flags[] = {
-    {.name = "action", .value = "ACTION", .kind = CLI_TEXT, .required = true, .help = "the action, for example read"},
+    {.name = "action", .value = "ACTION", .kind = CLI_TEXT, .help = "the action, for example read; needed if you may ask for several"},
     {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "how long; needed if you have no access yet"},
     {.name = "justification", .value = "TEXT", .kind = CLI_TEXT, .help = "why; needed if you have no access yet"},
     ACCESS_FLAGS,
+    YES_FLAG,
     {.name = "listen", .value = "PORT", .kind = CLI_NUMBER, .help = "for clients other than psql: listen on this local port (0: any free one) and print a password"},
     END};
 EXAMPLES(connect_examples) = {
+    {"what you may open, for how long, and who approves", "lapse connect", DEV, NULL, 0},
     {"psql, for a quarter of an hour", "lapse connect db/prod/orders --action read --for 15m --justification \"order 4711 hangs\"", DEV, NULL, -1},
     {"one query", "lapse connect db/prod/orders --action read --for 5m --justification \"order 4711 hangs\" -- -c \"SELECT * FROM orders WHERE id = 4711\"", DEV, NULL, -1},
     {"for DBeaver, DataGrip and the like", "lapse connect db/prod/orders --action read --listen 5432", DEV, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_connect = {
-    "connect", "RESOURCE [-- ARGUMENT-OF-PSQL...]", 1, 1, "open a database behind `lapse proxy`, for as long as you have access",
-    "If you have an active grant that allows this, it is used and stays active. Otherwise the command requests one as `lapse run` does, waits for the approval, and completes the grant when the last of your commands on this machine that use it ends. Then psql opens the database through the proxy, with your certificate: you need no password and no address. The connection is for this resource only: another database (\\c) or user is refused, and the message says which command to use.\n\nThe exit code is psql's. When access is denied nothing opens and the exit code is 2, or 5 if the request ended in another way.",
+    "connect", "[RESOURCE] [-- ARGUMENT-OF-PSQL...]", 0, 1, "open a database for as long as you have access, or list those that you may",
+    "Without RESOURCE it lists the databases and actions that you have or may ask for.\n\nIf you have an active grant that allows this, it is used and stays active. Otherwise the command requests one as `lapse run` does, waits for the approval, and completes the grant when the last of your commands on this machine that use it ends. Then psql opens the database through the proxy, with your certificate: you need no password and no address. The connection is for this resource only: another database (\\c) or user is refused, and the message says which command to use.\n\nThe exit code is psql's. When access is denied nothing opens and the exit code is 2, or 5 if the request ended in another way. If no proxy serves the resource or the action, nobody is asked and the exit code is 3.",
     connect_flags, connect_examples, cmd_connect, true, .program = true};
 /* clang-format on */

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "client/cli/cli.h"
 #include "client/cli/command.h"
+#include "client/cli/offers.h"
 #include "client/cli/passphrase.h"
 #include "net/pki/pki.h"
 #include "net/pki/recovery_key.h"
@@ -31,6 +32,11 @@ static int cmd_help(struct cli *cli)
 
 static int cmd_completion(struct cli *cli)
 {
+    if (cli_given(cli, "resources") || cli_given(cli, "actions")) {
+        const bool actions = cli_given(cli, "actions");
+        offers_complete(cli->out, cli_text(cli, actions ? "actions" : "resources"), actions);
+        return CLI_OK;
+    }
     if (!cli_print_completion(cli->out, cli->operands[0]))
         return cli_usage_error(cli, "no completion for \"%s\": bash, zsh or fish", cli->operands[0]);
     return CLI_OK;
@@ -215,11 +221,17 @@ EXAMPLES(pki_recovery_key_examples) = {
 const struct cli_command command_pki_recovery_key = {
     "pki recovery-key", "", 0, 0, "make the key pair that signs a restored cluster", "Run this once for a cluster, and give the public key to lapsed init (--recovery-key). After a restore the private key signs the new epoch, and enforcement points accept no other.", pki_recovery_key_flags, pki_recovery_key_examples, cmd_pki_recovery_key, false};
 
+static const struct cli_flag completion_flags[] = {
+    {.name = "resources", .value = "LINE", .kind = CLI_TEXT, .help = "for the script: print the resources that can follow in this command line"},
+    {.name = "actions", .value = "LINE", .kind = CLI_TEXT, .help = "for the script: print the actions that can follow in it"},
+    END};
 EXAMPLES(completion_examples) = {
     {"in bash", "source <(lapse completion bash)", "", NULL, 0},
     {"in fish, for good", "lapse completion fish > lapse.fish", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_completion = {
-    "completion", "SHELL", 1, 1, "print a completion script for bash, zsh or fish", NULL, NULL, completion_examples, cmd_completion, false};
+    "completion", "SHELL", 1, 1, "print a completion script for bash, zsh or fish",
+    "The script completes commands and flags, and the resources and actions that `lapse connect` lists. For these it asks the cluster, and offers none if that takes more than a second and a half.",
+    completion_flags, completion_examples, cmd_completion, false};
 
 static const struct cli_flag help_flags[] = {
     {.name = "all", .kind = CLI_SWITCH, .help = "a line for each command, the flags for all commands, and the exit codes"},

@@ -49,7 +49,7 @@ static const struct cli_flag run_flags[] = {
     {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions that it needs, for example write"},
     {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .required = true, .help = "how long it may take"},
     {.name = "justification", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why"},
-    ACCESS_FLAGS, END};
+    ACCESS_FLAGS, YES_FLAG, END};
 EXAMPLES(run_examples) = {
     {"a migration, from a pipeline", "lapse run --resource db/prod/orders --action write --for 10m --justification \"release 4.2\" -- ./migrate --all", DEV, NULL, -1},
     {"in an emergency; the program knows its grant",

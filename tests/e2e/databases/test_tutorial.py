@@ -116,6 +116,8 @@ class TutorialTest(unittest.TestCase):
         eventually("the person reads why", lambda: why in said())
 
     def ask_and_connect(self):
+        listing = self.reader.take("lapse connect")
+        eventually("the database is listed", lambda: re.search(r"db/prod/orders +read", self.reader.shell("dev1", listing)))
         said, type_line = self.typing("lapse connect", "dev1")
         grant = eventually("it asks", lambda: re.search(r"lapse approve (\w{26})", said()))[1]
         self.reader.shell("oncall", f"lapse approve {grant}")

@@ -482,6 +482,11 @@ static void owned_point(struct story *story)
     raise.scope = slice_str("edge-2"); /* left behind */
     tell(story, raise);
     tell(story, command);
+    const struct catalog catalog = {.point = slice_str("edge-3"),
+                                    .entries = {{slice_str("db/prod/orders"), {slice_str("read")}, 1}},
+                                    .n_entries = 1,
+                                    .connects = true};
+    tell_seed(story, "set-catalog", fixture_set_catalog("user:ep", &catalog));
 }
 
 /* --- */

@@ -42,7 +42,7 @@ static enum command_type draw_kind(struct sim *sim)
                  {COMMAND_SET_ROLES, 4},      {COMMAND_SET_ROLE_TERM, 3},
                  {COMMAND_SET_DOMAIN, 1},     {COMMAND_REPORT_STANDING, 4},
                  {COMMAND_SET_LIFECYCLE, 4},  {COMMAND_CONFIRM_HOLD, 8},
-                 {COMMAND_DISMISS_HOLD, 2}};
+                 {COMMAND_DISMISS_HOLD, 2},   {COMMAND_SET_CATALOG, 2}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;
@@ -212,7 +212,7 @@ void governance_next(struct governance *governance, struct workload_op *op, cons
         command->grant = grant->id;
         command->text = (struct slice){0};
         act_as(op, "user:req", grant->requester);
-    } else if (command->type == COMMAND_REPORT_STANDING) {
+    } else if (command->type == COMMAND_REPORT_STANDING || command->type == COMMAND_SET_CATALOG) {
         command->text = (struct slice){0};
         act_as(op, "user:ep", sim_below(sim, 2));
     } else if (command->type == COMMAND_SET_ROLES) {
@@ -448,6 +448,20 @@ static void fill_standing(struct sim *sim, struct workload_op *op)
     end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
 }
 
+/* The point "ep1" belongs to "user:ep1". */
+static void fill_catalog(struct sim *sim, struct workload_op *op)
+{
+    const struct catalog catalog = {.point = slice_str(op->principal + strlen("user:")),
+                                    .entries = {{slice_str("db/r1/orders"), {slice_str("read")}, 1}},
+                                    .n_entries = 1,
+                                    .connects = sim_chance(sim, 500000)};
+    struct buf out;
+    buf_init(&out, sizeof(op->value));
+    struct wire_writer writer = wire_writer(&out);
+    catalog_write(&writer, &catalog);
+    end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
+}
+
 void governance_fill(struct governance *governance, struct workload_op *op, int64_t now_ms)
 {
     struct sim *sim = governance->sim;
@@ -466,6 +480,9 @@ void governance_fill(struct governance *governance, struct workload_op *op, int6
         break;
     case COMMAND_START_CAMPAIGN:
         fill_campaign(sim, op, now_ms);
+        break;
+    case COMMAND_SET_CATALOG:
+        fill_catalog(sim, op);
         break;
     case COMMAND_REPORT_STANDING:
         fill_standing(sim, op);

@@ -105,6 +105,17 @@ struct command fixture_report_door(const char *prober, const struct door_report 
     return (struct command){.type = COMMAND_REPORT_DOOR, .principal = slice_str(prober), .value = buf_slice(&bytes)};
 }
 
+struct command fixture_set_catalog(const char *principal, const struct catalog *catalog)
+{
+    static struct buf bytes;
+    buf_free(&bytes);
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&bytes);
+    catalog_write(&writer, catalog);
+    CHECK(!writer.failed);
+    return (struct command){.type = COMMAND_SET_CATALOG, .principal = slice_str(principal), .value = buf_slice(&bytes)};
+}
+
 struct command fixture_record_use(uint64_t instance, struct use_batch batch, uint64_t grant, struct grant_use use)
 {
     static struct buf bytes;

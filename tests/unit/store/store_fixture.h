@@ -2,6 +2,7 @@
 #ifndef LAPSE_TESTS_UNIT_STORE_STORE_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_STORE_FIXTURE_H
 
+#include "proto/grant/catalog.h"
 #include "proto/grant/door_report.h"
 #include "store/store.h"
 
@@ -26,7 +27,8 @@ struct command fixture_register(const char *id, uint64_t instance, const char *s
 /* COMMAND_RECEIPTS with one receipt of that time. Its bytes are valid until the next call. */
 struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt_level level, int64_t time_ms);
 
-/* REPORT_DOOR, likewise. */
+/* REPORT_DOOR and SET_CATALOG, likewise. */
+struct command fixture_set_catalog(const char *principal, const struct catalog *catalog);
 struct command fixture_report_door(const char *prober, const struct door_report *report);
 
 /* RECORD_USE by user:ep, likewise: `batch` with one use of that grant (0: none) in it. */

@@ -483,6 +483,17 @@ static void report_door(struct random_commands *world, struct command *command)
     command->value = buf_slice(&world->value);
 }
 
+static void set_catalog(struct random_commands *world, struct command *command)
+{
+    struct catalog catalog = {.entries = {{.resource = slice_str("db/prod/orders"), .n_actions = 1}}, .n_entries = 1};
+    catalog.point = PICK(world, points);
+    catalog.entries[0].actions[0] = PICK(world, titles);
+    struct wire_writer writer = wire_writer(random_value(world));
+    catalog_write(&writer, &catalog);
+    command->principal = random_chance(world, 80) ? slice_str("user:ep") : random_person(world);
+    command->value = buf_slice(&world->value);
+}
+
 /* Few findings, so that they come, change and go again. */
 static void report_standing(struct random_commands *world, struct command *command)
 {
@@ -571,6 +582,9 @@ static void fill(struct random_commands *world, struct command *command)
         break;
     case COMMAND_ALLOW_FAR_NODES:
         break;
+    case COMMAND_SET_CATALOG:
+        set_catalog(world, command);
+        break;
     case COMMAND_REPORT_STANDING:
         report_standing(world, command);
         break;
@@ -641,6 +655,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_RECORD_USE, 20},
         {COMMAND_REPORT_DOOR, 20},
         {COMMAND_REPORT_STANDING, 20},
+        {COMMAND_SET_CATALOG, 15},
         {COMMAND_SET_ROLE_TERM, 10},
         {COMMAND_SET_TIME, 20},
         {COMMAND_PUT_SCIM_SENDER, 10},

@@ -1,0 +1,270 @@
+#include "client/cli/offers.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/duration.h"
+#include "client/cli/lists.h"
+#include "proto/grant/grant.h"
+
+#define CELL_SIZE 512
+/* What a person waits for the tab key. */
+#define COMPLETE_MS 1500
+#define WORDS_MAX 64
+
+/* ---- The list */
+
+/* Appends to a text of CELL_SIZE bytes, which is cut when it is full. */
+#define APPEND(text, ...) (void)snprintf((text) + strlen(text), CELL_SIZE - strlen(text), __VA_ARGS__)
+
+/* "user:lead-* or group:dba, then 2 of any approvers" */
+static void describe_approval(const struct lapse_prospect *prospect, char text[CELL_SIZE])
+{
+    if (prospect->n_steps == 0)
+        APPEND(text, "any approver");
+    for (size_t i = 0; i < prospect->n_steps; i++) {
+        const struct lapse_grant_step *step = &prospect->steps[i];
+        struct slice patterns = slice_str(step->approvers), pattern;
+        APPEND(text, "%s", i > 0 ? ", then " : "");
+        if (step->count > 1)
+            APPEND(text, patterns.len == 0 ? "any %u approvers" : "%u of ", step->count);
+        else if (patterns.len == 0)
+            APPEND(text, "any approver");
+        for (const char *between = ""; scope_next(&patterns, &pattern); between = " or ")
+            APPEND(text, "%s%.*s", between, (int)pattern.len, (const char *)pattern.data);
+    }
+}
+
+struct listing {
+    struct output_table *table;
+    char command[2 * CELL_SIZE]; /* that opens the first one; "": none */
+};
+
+static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct listing *listing = arg;
+    const struct lapse_offer *offer = item;
+    const struct lapse_prospect *prospect = &offer->prospect;
+    const bool has = prospect->outlook == LAPSE_OUTLOOK_HAS;
+    const bool can_ask =
+        prospect->outlook == LAPSE_OUTLOOK_AT_ONCE || prospect->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL;
+    const int64_t longest_ms = prospect->max_duration_ms > 0 ? prospect->max_duration_ms : LIMIT_DURATION_MS_MAX;
+    char duration[32], time[CELL_SIZE] = "", approval[CELL_SIZE] = "", notes[CELL_SIZE] = "";
+    (void)error;
+    duration_format(has ? (offer->deadline_ms - now_ms) / 1000 * 1000 : longest_ms, duration, sizeof duration);
+    if (has || can_ask)
+        APPEND(time, has ? "%s left" : "up to %s", duration);
+    if (has)
+        APPEND(approval, "you have access");
+    else if (prospect->outlook == LAPSE_OUTLOOK_AT_ONCE)
+        APPEND(approval, "none needed");
+    else if (can_ask || prospect->outlook == LAPSE_OUTLOOK_WAITS)
+        describe_approval(prospect, approval);
+    else
+        APPEND(notes, "; not now: %s", prospect->refusal);
+    if (prospect->outlook == LAPSE_OUTLOOK_WAITS)
+        APPEND(notes, "; you have asked: lapse get %s", prospect->grant_id);
+    if (prospect->needs_ticket)
+        APPEND(notes, "; needs --ticket");
+    if (!offer->connects)
+        APPEND(notes, "; by `lapse request` and your own client");
+    if (offer->away)
+        APPEND(notes, "; its enforcement point is down");
+    output_table_texts(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
+    if (listing->command[0] != '\0' || !offer->connects || !(has || can_ask))
+        return lapse_ok();
+    const int64_t minutes = longest_ms / 60000;
+    APPEND(listing->command, "lapse connect %s --action %s", offer->resource, offer->action);
+    if (can_ask)
+        APPEND(listing->command, " --for %d%s --justification \"WHY\"%s",
+               (int)(minutes == 0   ? longest_ms / 1000
+                     : minutes < 15 ? minutes
+                                    : 15),
+               minutes == 0 ? "s" : "m", prospect->needs_ticket ? " --ticket TICKET" : "");
+    return lapse_ok();
+}
+
+/* Each resource once; or the actions on `resource`, or on all. */
+struct names {
+    FILE *out;
+    bool actions;
+    const char *resource;
+    char last[LIMIT_RESOURCE + 1];
+};
+
+/* Shells expand what they complete: so only names come through that mean nothing to them, whatever a node sends. */
+static lapse_result print_name(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=";
+    struct names *names = arg;
+    const struct lapse_offer *offer = item;
+    const char *name = names->actions ? offer->action : offer->resource;
+    (void)now_ms, (void)error;
+    if (name[strspn(name, plain)] != '\0' || strcmp(name, names->last) == 0 ||
+        (names->resource != NULL && !resource_covers(slice_str(names->resource), slice_str(offer->resource))))
+        return lapse_ok();
+    fprintf(names->out, "%s\n", name);
+    (void)snprintf(names->last, sizeof names->last, "%s", name);
+    return lapse_ok();
+}
+
+int offers_print(struct cli *cli)
+{
+    static const char *const titles[] = {"RESOURCE", "ACTION", "FOR", "APPROVAL", "NOTE"};
+    const struct lapse_list_offers_args args = {.page_token = cli->page_token};
+    struct lapse_error error;
+    if (cli_output(cli) == CLI_JSON)
+        return cli_list_print(cli, &cli_offers, &args, &(struct cli_table){ARRAY_LEN(titles), titles});
+    struct listing listing = {output_table_new(ARRAY_LEN(titles), titles)};
+    const bool is_table = cli_output(cli) == CLI_TABLE;
+    lapse_result result = is_table
+                              ? cli_list_each(cli, &cli_offers, &args, add_row, &listing, &error)
+                              : cli_list_each(cli, &cli_offers, &args, print_name, &(struct names){cli->out}, &error);
+    if (lapse_is_ok(result) && is_table)
+        (void)output_table_print(
+            listing.table, cli->out,
+            "There is no database that you may ask for. `lapse whoami` shows your roles and groups. "
+            "An operator sees the proxies by `lapse points`; they are listed here from feature level 4 on.");
+    if (lapse_is_ok(result) && listing.command[0] != '\0') {
+        fputs("\nTo open one: ", cli->out);
+        output_text(cli->out, listing.command);
+        fputc('\n', cli->out);
+    }
+    output_table_free(listing.table);
+    if (result.code == LAPSE_UNIMPLEMENTED)
+        result = lapse_fail(&error, result.code, "this cluster is too old to list its databases: name the resource");
+    return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+}
+
+/* ---- Before a request */
+
+/* Returns an exit code. Without an answer `found` is empty: an old node gives none, and the request itself says what is
+ * wrong with its caller or its terms. */
+static int find(struct cli *cli, const struct lapse_find_offer_args *asked, struct lapse_offer_found *found)
+{
+    struct lapse_error error;
+    *found = (struct lapse_offer_found){0};
+    if (!lapse_is_ok(lapse_find_offer(cli->client, asked, cli->timeout_ms, found, &error)))
+        return cli_exit_code(error.code) == CLI_UNAVAILABLE || asked->n_actions == 0 ? cli_fail(&error) : CLI_OK;
+    if (found->message[0] != '\0') {
+        fputs("lapse: ", stderr);
+        output_text(stderr, found->message);
+        fputc('\n', stderr);
+    }
+    return CLI_OK;
+}
+
+int offers_check(struct cli *cli, const struct lapse_find_offer_args *asked)
+{
+    struct lapse_offer_found found;
+    if (cli_given(cli, "yes") || cli_given(cli, "break-glass"))
+        return CLI_OK;
+    int code = find(cli, asked, &found);
+    if (found.missing) {
+        fputs("Nothing was requested. `lapse connect` lists what you may open. To ask all the same, add --yes.\n",
+              stderr);
+        code = CLI_NOT_FOUND;
+    }
+    lapse_offer_found_free(&found);
+    return code;
+}
+
+int offers_find_action(struct cli *cli, const char *resource, char action[LIMIT_ACTION + 1])
+{
+    struct lapse_offer_found found;
+    char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 4)];
+    int code = find(cli, &(struct lapse_find_offer_args){.resource = resource, .connects = true}, &found);
+    if (code == CLI_OK && found.n_actions == 0) {
+        if (found.message[0] == '\0') /* otherwise that has said it */
+            fprintf(stderr, "lapse: %s is not in the list of what you may open\n", resource);
+        fputs("Nothing was requested. `lapse connect` lists what you may open. For anything else, name the --action.\n",
+              stderr);
+        code = CLI_NOT_FOUND;
+    } else if (found.n_actions > 1) {
+        output_join(found.actions, found.n_actions, " or ", list, sizeof list);
+        code = cli_usage_error(cli, "say which --action: %s", list);
+    } else if (code == CLI_OK) {
+        (void)snprintf(action, LIMIT_ACTION + 1, "%s", found.actions[0]);
+    }
+    lapse_offer_found_free(&found);
+    return code;
+}
+
+/* ---- Completion */
+
+/* Asks the cluster that the line names, or the usual one. Quotes are dropped, and no word can hold a blank. The process
+ * ends afterwards, so nothing is freed. */
+static void print_names(FILE *out, const char *line, bool actions)
+{
+    static const char *const of_cluster[] = {"--profile", "--endpoints", "--cert", "--key", "--ca"};
+    static struct cli cli;
+    char *argv[WORDS_MAX] = {"lapse", "connect", "--timeout", "5s"}, *text = strdup(line), *rest = NULL;
+    const char *before = "";
+    int argc = 4;
+    struct names names = {out, actions};
+    struct lapse_error error;
+    CHECK(text != NULL);
+    for (char *word; (word = strtok_r(text, " \t\"'", &rest)) != NULL; text = NULL) {
+        char *equals = strncmp(word, "--", 2) == 0 ? strchr(word, '=') : NULL;
+        if (equals != NULL) {
+            *equals = '\0';
+            before = word;
+            word = equals + 1;
+        }
+        if (strncmp(word, "~/", 2) == 0 && getenv("HOME") != NULL)
+            CHECK(asprintf(&word, "%s%s", getenv("HOME"), word + 1) > 0);
+        for (size_t i = 0; i < ARRAY_LEN(of_cluster) && argc + 2 < WORDS_MAX; i++)
+            if (strcmp(before, of_cluster[i]) == 0) {
+                argv[argc++] = (char *)(uintptr_t)of_cluster[i];
+                argv[argc++] = word;
+            }
+        if (actions && word[0] != '-' && (strcmp(before, "connect") == 0 || strcmp(before, "--resource") == 0))
+            names.resource = word;
+        before = word;
+    }
+    if (lapse_is_ok(cli_parse(&cli, argc, argv, &error)) && cli_connect(&cli) == CLI_OK)
+        (void)cli_list_each(&cli, &cli_offers, &(struct lapse_list_offers_args){cli.page_token}, print_name, &names,
+                            &error)
+            .code;
+    (void)fclose(out);
+    cli_disconnect(&cli);
+}
+
+/* A child asks, and is left alone when it takes too long: it may be renewing a login, which must not be cut short. */
+void offers_complete(FILE *out, const char *line, bool actions)
+{
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return;
+    if (fork() == 0) {
+        const int nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
+        FILE *names = fdopen(ends[1], "w");
+        for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+            (void)dup2(nothing, fd);
+        (void)setsid();
+        if (names != NULL)
+            print_names(names, line, actions);
+        _exit(0);
+    }
+    (void)close(ends[1]);
+    struct buf names;
+    buf_init(&names, LIMIT_MESSAGE_OUT);
+    struct pollfd end = {.fd = ends[0], .events = POLLIN};
+    char piece[4096];
+    ssize_t n = 1;
+    for (int64_t until_ms = clock_boot_ms() + COMPLETE_MS, left_ms;
+         n > 0 && (left_ms = until_ms - clock_boot_ms()) > 0;)
+        if (poll(&end, 1, (int)left_ms) == 1 && (n = read(ends[0], piece, sizeof piece)) > 0 &&
+            !lapse_is_ok(buf_append(&names, piece, (size_t)n)))
+            n = -1;
+    if (n == 0 &&
+        names.len > 0) /* all of them, or none: the shell would take the only one of a part for the right one */
+        (void)fwrite(names.data, 1, names.len, out);
+    buf_free(&names);
+    (void)close(ends[0]);
+}

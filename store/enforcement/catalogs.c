@@ -1,0 +1,87 @@
+/* Catalogs: what each enforcement point has said that it serves. No decision of the store depends on one, so none is an
+ * event. store/operations/offers.c reads them.
+ *
+ *   SET_CATALOG --> kept under the point's id, through restarts --the id is free, or another's (point_owners.c)--> gone */
+#include "proto/grant/catalog.h"
+#include "store/enforcement/apply_points.h"
+#include "store/governance/governance.h"
+
+/* A principal with many ids makes room among its own: `*former` is that of the id which is longest without an instance. */
+static lapse_result check_room(struct apply *apply, const struct object **former)
+{
+    const struct store *store = apply->store;
+    const struct object *catalog, *oldest = NULL;
+    uint32_t own = 0;
+    for (uint32_t i = 0; (catalog = object_at(&store->objects, OBJECT_CATALOG, i)) != NULL; i++) {
+        const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, catalog->name);
+        if (!slice_equal(owner->value, apply->command->principal))
+            continue;
+        own++;
+        if (!points_has_registered(store, owner->name) && (oldest == NULL || owner->due_ms < oldest->due_ms))
+            oldest = owner;
+    }
+    if (own < LIMIT_CATALOGS_PER_PRINCIPAL && store->objects.kinds[OBJECT_CATALOG].n < LIMIT_CATALOGS)
+        return lapse_ok();
+    *former = oldest;
+    return oldest != NULL ? lapse_ok()
+                          : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                                       "the cluster keeps %u catalogs, %u of one principal: that is the limit",
+                                       LIMIT_CATALOGS, LIMIT_CATALOGS_PER_PRINCIPAL);
+}
+
+lapse_result catalogs_validate(const struct command *command, struct lapse_error *error)
+{
+    struct catalog catalog;
+    return catalog_decode(command->value, &catalog, error);
+}
+
+lapse_result catalogs_apply(struct apply *apply)
+{
+    struct store *store = apply->store;
+    const struct command *command = apply->command;
+    struct catalog catalog;
+    lapse_result result = catalog_decode(command->value, &catalog, apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, catalog.point);
+    if (owner == NULL || !slice_equal(owner->value, command->principal))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "you have not registered a point %.*s; register it first", SHOWN(catalog.point));
+    for (uint32_t i = 0; i < catalog.n_entries; i++)
+        if (!roles_guard_all(&store->roles, command->principal, catalog.entries[i].resource))
+            return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                              "the role enforcer doesn't let it guard %.*s; ask an operator, or leave it out",
+                              SHOWN(catalog.entries[i].resource));
+    const struct object *was = object_find(&store->objects, OBJECT_CATALOG, catalog.point), *former = NULL;
+    if (was != NULL && slice_equal(was->value, command->value)) { /* as after most restarts: the log is spared */
+        apply->outcome->repeated = true;
+        apply->outcome->revision = store->revision;
+        return result;
+    }
+    if (was == NULL)
+        result = check_room(apply, &former);
+    if (!apply_acts(apply, result))
+        return result;
+    if (former != NULL)
+        catalogs_forget(store, former->name);
+    governance_touch(store, &(struct object){.kind = OBJECT_CATALOG, .name = catalog.point, .value = command->value});
+    return result;
+}
+
+void catalogs_forget(struct store *store, struct slice id)
+{
+    if (object_find(&store->objects, OBJECT_CATALOG, id) != NULL)
+        object_remove(&store->objects, &store->sum, OBJECT_CATALOG, id);
+}
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct catalog catalog;
+    return object->due_ms == 0 && lapse_is_ok(catalog_decode(object->value, &catalog, NULL)) &&
+                   slice_equal(catalog.point, object->name) &&
+                   object_find(&store->objects, OBJECT_POINT_OWNER, object->name) != NULL
+               ? NULL
+               : "bad catalog of a point";
+}
+
+const struct object_module catalog_module = {.check = check};

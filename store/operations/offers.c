@@ -1,0 +1,314 @@
+/* Offers: the catalogs of enforcement points, as one caller may see them (docs/decisions/0073-catalogs.md).
+ *
+ *   catalogs --within their points' roles--> served, by resource --a preview of each action--> offers
+ *
+ * All that is said about a resource comes from the caller's offers, or is about something that they may request: so
+ * nobody learns here what exists beyond their reach. Nothing is changed, and no request depends on an answer. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/suggest.h"
+#include "proto/command/levels.h"
+#include "proto/grant/catalog.h"
+#include "proto/model.h"
+#include "proto/policy/policy.h"
+#include "store/enforcement/apply_points.h"
+#include "store/governance/governance.h"
+
+/* An entry of a catalog. */
+struct served {
+    struct catalog_entry entry;
+    bool connects, away;
+};
+
+/* One call's look at the store. */
+struct survey {
+    const struct store *store;
+    struct store_previewer who;
+    int64_t now_ms;
+    struct served *served; /* by resource */
+    uint32_t n_served;
+    uint32_t judged, looked; /* previews so far, and the grants that they have looked at */
+    struct lapse_error refusal;
+};
+
+static int compare_served(const void *a, const void *b)
+{
+    return slice_compare(((const struct served *)a)->entry.resource, ((const struct served *)b)->entry.resource);
+}
+
+/* A point that has lost its role, or a part of its scope, serves that no more. Free `served`. */
+static struct survey survey_begin(const struct store *store, const struct store_previewer *who, int64_t now_ms)
+{
+    const uint32_t n = store->objects.kinds[OBJECT_CATALOG].n;
+    struct survey survey = {.store = store,
+                            .who = {.caller = who->caller, .login = who->login, .any_login = true},
+                            .now_ms = now_ms,
+                            .served = mem_calloc(n * LIMIT_CATALOG_ENTRIES + 1, sizeof *survey.served)};
+    for (uint32_t i = 0; i < n; i++) {
+        const struct object *object = object_at(&store->objects, OBJECT_CATALOG, i);
+        const struct slice principal = object_find(&store->objects, OBJECT_POINT_OWNER, object->name)->value;
+        const bool away = !points_has_registered(store, object->name);
+        struct catalog catalog = {0};
+        CHECK(catalog_read(object->value, &catalog));
+        for (uint32_t e = 0; e < catalog.n_entries; e++)
+            if (roles_guard_all(&store->roles, principal, catalog.entries[e].resource))
+                survey.served[survey.n_served++] = (struct served){catalog.entries[e], catalog.connects, away};
+    }
+    qsort(survey.served, survey.n_served, sizeof *survey.served, compare_served);
+    return survey;
+}
+
+static bool has_time(const struct survey *survey)
+{
+    return survey->judged < LIMIT_OFFERS_JUDGED && survey->looked < LIMIT_POLICY_LOOKS;
+}
+
+/* Whether the caller has this, or may ask for it: now, or when a limit of theirs has passed. */
+static bool may_ask(struct survey *survey, struct slice resource, struct slice action, struct prospect *prospect)
+{
+    survey->judged++;
+    CHECK(lapse_is_ok(store_preview(survey->store, &survey->who, resource, action, survey->now_ms, prospect,
+                                    &survey->looked, &survey->refusal))); /* only a presenter can be refused */
+    return prospect->outlook > OUTLOOK_PARTLY || survey->refusal.code == LAPSE_RESOURCE_EXHAUSTED;
+}
+
+/* Where the entries end that have the resource of entry `first`. */
+static uint32_t end_of_resource(const struct survey *survey, uint32_t first)
+{
+    uint32_t end = first + 1;
+    while (end < survey->n_served && compare_served(&survey->served[first], &survey->served[end]) == 0)
+        end++;
+    return end;
+}
+
+/* Moves `offer` to the next action that any of the entries `first` to `end` has; before the first it has none. Returns
+ * false past the last. */
+static bool next_action(const struct survey *survey, uint32_t first, uint32_t end, struct offer *offer)
+{
+    struct offer next = {.resource = survey->served[first].entry.resource};
+    for (const struct served *served = &survey->served[first]; served < &survey->served[end]; served++)
+        for (uint32_t a = 0; a < served->entry.n_actions; a++) {
+            const struct slice action = served->entry.actions[a];
+            const int order = next.action.len == 0 ? -1 : slice_compare(action, next.action);
+            if (order > 0 || (offer->action.len > 0 && slice_compare(action, offer->action) <= 0))
+                continue;
+            next.action = action;
+            next.connects = served->connects || (order == 0 && next.connects);
+            next.away = served->away && (order < 0 || next.away);
+        }
+    *offer = next;
+    return next.action.len > 0;
+}
+
+/* --- the list ----------------------------------------------------------------------------------------------------- */
+
+/* The cursor is a place, and no name: the last one that was looked at may be none of the caller's business. Its upper half
+ * is the resource's first entry, its lower half how many of its actions are done. */
+bool store_list_offers(const struct store *store, const struct store_previewer *who, int64_t now_ms, uint64_t *cursor,
+                       void (*visit)(void *arg, const struct offer *offer), void *arg)
+{
+    struct survey survey = survey_begin(store, who, now_ms);
+    uint32_t first = (uint32_t)(*cursor >> 32), done = (uint32_t)*cursor;
+    while (first < survey.n_served && has_time(&survey)) {
+        const uint32_t end = end_of_resource(&survey, first);
+        struct offer offer = {0};
+        struct grant grant;
+        for (uint32_t i = 0; has_time(&survey) && next_action(&survey, first, end, &offer); i++) {
+            if (i < done)
+                continue;
+            done++;
+            if (!may_ask(&survey, offer.resource, offer.action, &offer.prospect))
+                continue;
+            if (offer.prospect.outlook == OUTLOOK_HAS && store_get(store, offer.prospect.grant_id, &grant))
+                offer.deadline_ms = grant.deadline_ms;
+            visit(arg, &offer);
+        }
+        if (offer.action.len == 0) {
+            first = end;
+            done = 0;
+        }
+    }
+    free(survey.served);
+    *cursor = (uint64_t)first << 32 | done;
+    return first < survey.n_served;
+}
+
+/* --- whether the catalogs are all there is ------------------------------------------------------------------------ */
+
+static bool has_catalog(const struct store *store, struct slice id)
+{
+    return object_find(&store->objects, OBJECT_CATALOG, id) != NULL;
+}
+
+/* Whether a point without a catalog guards the resource. `connects`: one that has an address. */
+static bool has_silent_point(const struct store *store, struct slice resource, bool connects)
+{
+    struct point point;
+    for (uint32_t i = 0; store_point_at(store, i, &point); i++)
+        if ((!connects || point.address.len > 0) && scope_overlaps(point.scope, resource) &&
+            !has_catalog(store, point.id))
+            return true;
+    return false;
+}
+
+/* Whether the binding's member has points, and each of them has a catalog: also those that are away. */
+static bool has_told_all(const struct store *store, struct slice member)
+{
+    const struct object *owner;
+    bool any = false;
+    for (uint32_t i = 0; (owner = object_at(&store->objects, OBJECT_POINT_OWNER, i)) != NULL; i++) {
+        if (!principal_matches(member, owner->value))
+            continue;
+        if (!has_catalog(store, owner->name))
+            return false;
+        any = true;
+    }
+    return any;
+}
+
+/* Whether all who may guard the resource have said what they serve. That they don't serve it at all (`is_served` false)
+ * counts only inside a scope that an operator has named: "everything" is no such scope. */
+static bool is_complete(const struct store *store, struct slice resource, bool is_served)
+{
+    struct role_binding binding;
+    uint32_t n = 0;
+    bool is_inside = is_served;
+    for (uint32_t i = 0; store_role_at(store, i, &binding); i++) {
+        const bool guards_all = binding.scope.len == 0 || slice_starts_with(binding.scope, slice_str("*"));
+        if ((binding.roles & ROLE_ENFORCER) == 0 || (!guards_all && !scope_overlaps(binding.scope, resource)))
+            continue;
+        if ((guards_all && !is_served) || ++n > LIMIT_CATALOG_BINDINGS || !has_told_all(store, binding.member))
+            return false;
+        for (struct slice pattern; scope_next(&binding.scope, &pattern);)
+            is_inside = is_inside || resource_covers(pattern, resource);
+    }
+    return is_inside;
+}
+
+/* --- one question ------------------------------------------------------------------------------------------------- */
+
+static bool serves(const struct survey *survey, struct slice resource, struct slice action, bool connects)
+{
+    for (const struct served *served = survey->served; served < survey->served + survey->n_served; served++) {
+        if ((connects && !served->connects) || !resource_covers(resource, served->entry.resource))
+            continue;
+        for (uint32_t a = 0; a < served->entry.n_actions; a++)
+            if (action.len == 0 || slice_equal(action, served->entry.actions[a]))
+                return true;
+    }
+    return false;
+}
+
+/* The caller's offers on the resource of entry `first`; at most `most`. */
+static uint32_t find_actions(struct survey *survey, uint32_t first, bool connects, struct slice *actions, uint32_t most)
+{
+    const uint32_t end = end_of_resource(survey, first);
+    struct offer offer = {0};
+    uint32_t n = 0;
+    for (uint32_t i = 0;
+         i < LIMIT_OFFERS_JUDGED && n < most && has_time(survey) && next_action(survey, first, end, &offer); i++)
+        if ((offer.connects || !connects) && may_ask(survey, offer.resource, offer.action, &offer.prospect))
+            actions[n++] = offer.action;
+    return n;
+}
+
+/* "orders" is near "db/prod/orders", too. Among several that are equally near the first is taken. */
+static const char *suggest_resource(struct survey *survey, const struct offer_question *question,
+                                    char text[LIMIT_RESOURCE + 32])
+{
+    char typed[LIMIT_RESOURCE + 1], name[LIMIT_RESOURCE + 1];
+    size_t nearest = SIZE_MAX;
+    struct slice action;
+    text[0] = '\0';
+    CHECK(slice_to_cstr(question->resource, typed, sizeof typed));
+    for (uint32_t i = 0; i < survey->n_served; i = end_of_resource(survey, i)) {
+        struct suggestion suggestion = {.typed = typed};
+        CHECK(slice_to_cstr(survey->served[i].entry.resource, name, sizeof name));
+        const char *last = strrchr(name, '/');
+        suggest_offer(&suggestion, name);
+        if (last != NULL)
+            suggest_offer(&suggestion, last + 1);
+        if (suggest_name(&suggestion) == NULL || suggestion.distance >= nearest || strcmp(name, typed) == 0 ||
+            find_actions(survey, i, question->connects, &action, 1) == 0)
+            continue;
+        nearest = suggestion.distance;
+        (void)snprintf(text, LIMIT_RESOURCE + 32, "; did you mean %s?", name);
+    }
+    return text;
+}
+
+#define SAY(answer, ...) (void)snprintf((answer)->message, sizeof(answer)->message, __VA_ARGS__)
+
+static void say_actions(const struct offer_question *question, struct slice action, bool is_absent,
+                        struct offer_answer *answer)
+{
+    char list[LIMIT_CATALOG_ACTIONS * (LIMIT_ACTION + 2) + 1] = "";
+    size_t len = 0;
+    for (uint32_t i = 0; i < answer->n_actions; i++)
+        len += (size_t)snprintf(list + len, sizeof list - len, "%s%.*s", i == 0 ? "" : ", ", SHOWN(answer->actions[i]));
+    if (is_absent)
+        SAY(answer, "%.*s has no action %.*s%s%s", SHOWN(question->resource), SHOWN(action),
+            len > 0 ? "; you may ask for: " : "", list);
+    else
+        SAY(answer, "on %.*s you may ask for: %s", SHOWN(question->resource), list);
+}
+
+/* `action` is not among the caller's offers; empty: none was named, and they have none. */
+static void explain(struct survey *survey, const struct offer_question *question, struct slice action,
+                    struct offer_answer *answer)
+{
+    const struct store *store = survey->store;
+    const struct slice resource = question->resource, any = {0};
+    char near[LIMIT_RESOURCE + 32];
+    struct prospect prospect;
+    const bool is_silent = has_silent_point(store, resource, question->connects);
+    const bool is_served = serves(survey, resource, any, question->connects);
+    const bool may_know = action.len > 0 && may_ask(survey, resource, action, &prospect);
+    if (may_know && serves(survey, resource, action, question->connects))
+        return;
+    if (may_know && !is_silent)
+        answer->missing = question->connects || is_complete(store, resource, is_served);
+    if (answer->missing && is_served)
+        say_actions(question, action, true, answer);
+    else if (answer->missing && question->connects && serves(survey, resource, any, false))
+        SAY(answer,
+            "%.*s is not behind a `lapse proxy` with an address; ask with `lapse request`, then use your own client",
+            SHOWN(resource));
+    else if (answer->missing)
+        SAY(answer, "%s serves %.*s%s", question->connects ? "no `lapse proxy`" : "no enforcement point",
+            SHOWN(resource), suggest_resource(survey, question, near));
+    else if (answer->n_actions > 0 && !may_know && question->connects)
+        say_actions(question, action, false, answer);
+    else if (answer->n_actions == 0 && !(may_know && is_silent) && *suggest_resource(survey, question, near) != '\0')
+        SAY(answer, "%.*s is not in the list of what you may open%s", SHOWN(resource), near);
+}
+
+void store_find_offer(const struct store *store, const struct store_previewer *who, int64_t now_ms,
+                      const struct offer_question *question, struct offer_answer *answer)
+{
+    *answer = (struct offer_answer){0};
+    if (store->level < LEVEL_CATALOGS) /* no point can have said anything */
+        return;
+    struct survey survey = survey_begin(store, who, now_ms);
+    uint32_t first = 0;
+    while (first < survey.n_served && !slice_equal(survey.served[first].entry.resource, question->resource))
+        first++;
+    if (first < survey.n_served)
+        answer->n_actions = find_actions(&survey, first, question->connects, answer->actions, LIMIT_CATALOG_ACTIONS);
+    struct slice rest = question->actions, action = {0};
+    if (rest.len == 0 && answer->n_actions == 0)
+        explain(&survey, question, action, answer);
+    while (answer->message[0] == '\0' && scope_next(&rest, &action)) {
+        uint32_t i = 0;
+        while (i < answer->n_actions && !slice_equal(answer->actions[i], action))
+            i++;
+        if (i < answer->n_actions)
+            continue;
+        /* One is enough: each takes a walk over all points. */
+        explain(&survey, question, action, answer);
+        break;
+    }
+    free(survey.served);
+}

@@ -1,0 +1,174 @@
+#!/usr/bin/python3
+"""From README.md to a SELECT; what `lapse connect` lists and shells complete; and that nobody is asked for what doesn't exist. With a real proxy and server."""
+
+import json
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import unittest
+
+E2E = pathlib.Path(__file__).resolve().parents[1]
+sys.path[:0] = [str(E2E), str(E2E / "servers"), str(E2E / "login")]
+
+import documents
+import postgres
+from harness import DOMAIN, LAPSE, LONG_LEASES, PATIENCE_S, eventually, free_ports, run
+from login_cluster import Issuer, LoginCluster, Person
+from proxies import Process
+from test_connect import Terminal
+
+ORDERS, NOT_FOUND, USAGE = "db/prod/orders", 3, 64
+POLICY = """
+policy: databases
+rules:
+  - {name: secret, requesters: ["user:dev2"], resources: ["db/secret/*"], max_duration: 5m, ticket: {required: true},
+     approval: {steps: [{approvers: ["user:oncall", "group:leads"], count: 2}, {count: 1}]}}
+  - {name: prod, requesters: ["*"], resources: ["db/prod/*", "host/*"], max_duration: 1h, approval: {steps: [{count: 1}]}}
+"""
+
+
+@unittest.skipUnless(postgres.programs(), "there is no PostgreSQL server: install postgresql")
+class Offers(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cluster = cls.enterClassContext(LoginCluster(settings=LONG_LEASES))
+        cls.server = cls.enterClassContext(postgres.Postgres())
+        cls.server.sql("CREATE ROLE read LOGIN VALID UNTIL '1970-01-01'; CREATE ROLE lapse_proxy LOGIN; GRANT pg_signal_backend, pg_read_all_stats TO lapse_proxy;"
+                       "CREATE TABLE orders AS SELECT 4711 AS id, 'hangs' AS state; GRANT SELECT ON orders TO read")
+        (cluster.dir / "policy.yaml").write_text(POLICY)
+        cluster.lapse("operator", "policy", "apply", cluster.dir / "policy.yaml")
+        cluster.lapse("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/proxy1", "enforcer", "--scope", "db/*")
+        cls.port = free_ports(1)[0]
+        cls.configure()
+        cls.proxy = Process("proxy", cluster.dir, LAPSE, "proxy", cluster.dir / "proxy.conf").start()
+        cls.addClassCleanup(cls.proxy.stop, signal.SIGINT)
+        eventually("the proxy has told", cls.offers)
+
+    @classmethod
+    def configure(cls, more=""):
+        certificate, key, authorities = cls.cluster.pki.files("proxy1")
+        server = f"server = unix:{cls.server.socket}\ndatabase = postgres\nrole.read = read\n"
+        (cls.cluster.dir / "proxy.conf").write_text(
+            f"[cluster]\nendpoints = {cls.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}\n"
+            f"[point]\nid = orders\n[proxy]\nlisten = 127.0.0.1:{cls.port}\naddress = postgresql://127.0.0.1:{cls.port}\n"
+            f"[database merger]\nresource = db/secret/merger\n{server}[database orders]\nresource = {ORDERS}\n{server}role.write = read\n{more}")
+
+    @classmethod
+    def offers(cls):
+        return [(offer.action, offer.away) for offer in cls.cluster.grants("dev1", "ListOffers").offers]
+
+    def pending(self):
+        return self.cluster.grants("operator", "List", filter={"states": [1]}).grants
+
+    def test_three_commands_lead_from_the_readme_to_a_select(self):
+        shown = documents.block("README.md", "lapse login")
+        login, listing, connect = [shlex.split(command)[1:] for command in re.findall(r"^dev1 +\$ (.*)", shown, flags=re.M)]
+        with Issuer() as issuer:
+            self.cluster.apply_issuer(issuer)
+            self.cluster.lapse("operator", "cluster", "roles", "set", "group:dev", "requester", "--yes")
+            issuer.person, issuer.people["newcomer"] = "newcomer", {"preferred_username": "newcomer", "groups": ["dev"]}
+            person = Person(self.cluster, "newcomer")
+            self.assertEqual(login, ["login", "login.example.com"])
+            person.log_in()
+            table = person.lapse(*listing)
+            self.assertEqual([line.split() for line in table.splitlines()[:3]], [line.split() for line in shown.splitlines()[2:5]])
+            self.assertIn(f"To open one: lapse {shlex.join(connect[:-1])} ", table)
+            with Terminal(LAPSE, *connect, env=person.environment() | {"PAGER": "cat"}) as terminal:
+                terminal.shows("lapse approve")
+                self.assertRegex(person.lapse(*listing), r"read +any approver +you have asked")
+                self.cluster.grants("oncall", "Approve", grant_id=self.pending()[0].id)
+                terminal.shows(f"{ORDERS}=>")
+                terminal.types(re.search("=> (.*\n)", shown)[1])
+                terminal.shows("4711 | hangs")
+                self.assertRegex(person.lapse(*listing), r"read +\d+m.* left +you have access")
+                terminal.types("\\q\n")
+                self.assertEqual(terminal.process.wait(PATIENCE_S), 0)
+
+    def test_each_is_shown_their_own_with_who_approves(self):
+        self.assertNotIn("secret", self.cluster.said("dev1", "connect"))
+        self.assertRegex(self.cluster.said("dev2", "connect"), r"db/secret/merger +read +up to 5m +2 of .*user:oncall.*, then any approver +needs --ticket")
+        self.assertEqual(self.cluster.said("dev2", "connect", "--output", "id").split(), [ORDERS, "db/secret/merger"])
+        self.assertEqual(json.loads(self.cluster.said("dev1", "connect", "--output", "json").splitlines()[0])["resource"], ORDERS)
+
+    def test_nobody_is_asked_for_what_does_not_exist(self):
+        why = "--justification 'order 4711 hangs'"
+        for command, code, says in (
+                (f"connect db/prod/order --action read --for 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
+                (f"connect orders --for 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
+                (f"connect {ORDERS} --action connect --for 5m {why}", NOT_FOUND, "has no action connect; you may ask for: read, write"),
+                (f"connect {ORDERS} --for 5m {why}", USAGE, "say which --action: read or write"),
+                ("connect --action read", USAGE, "say which RESOURCE"),
+                (f"request --resource {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect"),
+                (f"run --resource db/prod/order --action read --for 5m {why} -- true", NOT_FOUND, f"did you mean {ORDERS}?")):
+            with self.subTest(command):
+                self.assertIn(says, self.cluster.said("dev1", *shlex.split(command), code=code))
+        self.assertEqual(list(self.pending()), [])
+        for more in "--resource db/prod/order --yes", "--resource host/web1":
+            grant = self.cluster.said("dev1", *shlex.split(f"request --action read --duration 5m --output id {why} {more}")).strip()
+            self.cluster.grants("dev1", "Cancel", grant_id=grant)
+
+    def test_the_only_action_need_not_be_named(self):
+        with Terminal(LAPSE, "connect", "db/secret/merger", "--for", "1m", "--justification", "to see", "--ticket", "INC-1", env=self.cluster.environment("dev2")) as terminal:
+            terminal.shows("lapse approve")
+            grant, = self.pending()
+            self.assertEqual(grant.actions, ["read"])
+            self.cluster.grants("dev2", "Cancel", grant_id=grant.id)
+
+    def test_a_reload_is_told_and_a_restart_takes_nothing_away(self):
+        self.configure("role.admin = read\n")
+        self.proxy.send(signal.SIGHUP)
+        eventually("the new action is listed", lambda: ("admin", False) in self.offers())
+        self.proxy.stop(signal.SIGINT)
+        eventually("all is listed as away", lambda: self.offers() == [("admin", True), ("read", True), ("write", True)])
+        self.assertIn("is down", self.cluster.said("dev1", "connect"))
+        self.configure()
+        self.proxy.start()
+        eventually("it is as before", lambda: self.offers() == [("read", False), ("write", False)])
+
+    def completed(self, shell, line, user="dev2"):
+        script = self.cluster.dir / f"completion.{shell}"
+        if not script.exists():
+            script.write_text(run(LAPSE, "completion", shell).stdout)
+        words = shlex.join(line.split(" "))
+        command = {"fish": ["fish", "--no-config", "-c", f"source {script}; complete -C {shlex.quote(line)}"],
+                   "bash": ["bash", "-c", f". {script}; COMP_LINE={shlex.quote(line)} COMP_WORDS=({words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _lapse; echo ${{COMPREPLY[*]}}"]}
+        done = run(*command[shell], env=self.cluster.environment(user))
+        self.assertEqual(done.stderr, "")
+        return re.sub("\t.*", "", done.stdout).split()  # without what fish says about each
+
+    def test_shells_complete_resources_and_actions(self):
+        certificate, key, _ = self.cluster.pki.files("dev1")
+        for shell in filter(shutil.which, ("bash", "fish")):
+            for line, expected in (("lapse connect db/", [ORDERS, "db/secret/merger"]), ("lapse connect db/secret/merger --action ", ["read"]),
+                                   (f"lapse request --cert {certificate} --key={key} --resource db/", [ORDERS])):
+                with self.subTest(shell=shell, line=line):  # on a busy machine it may give up
+                    self.assertEqual(eventually("it offers some", lambda: self.completed(shell, line)), expected)
+
+    @unittest.skipUnless(shutil.which("zsh"), "there is no zsh: install it")
+    def test_zsh_completes_at_its_prompt(self):
+        with Terminal("zsh", "-f", env=self.cluster.environment("dev2")) as terminal:
+            terminal.types("autoload -U compinit; compinit -D -u; source <(lapse completion zsh); echo ready$?\n")
+            terminal.shows("ready0")
+
+            def completes():
+                terminal.types("\x15lapse connect db/s\t\x01echo \x05 done$((1+1))\n")
+                terminal.shows("done2")
+                said, terminal.said = terminal.said, ""
+                return "db/secret/merger" in said
+            eventually("it completes", completes)
+
+    def test_completion_is_silent_and_gives_up_when_the_cluster_hangs(self):
+        node = self.cluster.nodes[0].process
+        node.send_signal(signal.SIGSTOP)
+        self.addCleanup(node.send_signal, signal.SIGCONT)
+        process = subprocess.Popen([LAPSE, "completion", "bash", "--resources=lapse connect "], env=self.cluster.environment("dev1"),
+                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.assertEqual((process.communicate(timeout=PATIENCE_S)[0], process.returncode), (b"", 0))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,255 @@
+/* Catalogs and offers: who may say what is served, who is shown what, and when something is known not to exist. */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "store/governance/governance.h"
+#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/points_fixture.h"
+#include "tests/unit/unit.h"
+
+#define ORDERS "db/prod/orders"
+#define PROXY "spiffe://a/proxy"
+#define OTHER "spiffe://a/other"
+
+/* `actions`: a space between each. */
+static struct command catalog(const char *principal, const char *point, const char *resource, const char *actions)
+{
+    struct catalog catalog = {slice_str(point), {{slice_str(resource)}}, 1, true};
+    struct catalog_entry *entry = catalog.entries;
+    for (struct slice rest = slice_str(actions); rest.len > 0;)
+        entry->n_actions += scope_next(&rest, &entry->actions[entry->n_actions]);
+    return fixture_set_catalog(principal, &catalog);
+}
+
+static void start(struct store *store, const char *principal, const char *point, uint64_t instance, const char *scope)
+{
+    struct command command = sent_by(principal, fixture_register(point, instance, scope));
+    command.count = LEVEL_CATALOGS;
+    command.address = slice_str(strcmp(point, "agent") == 0 ? "" : "postgresql://db1:6432");
+    command.ends = POINT_ENDS_ALWAYS;
+    fixture_must(store, command, store_time_ms(store));
+}
+
+static void must(struct store *store, struct command command)
+{
+    fixture_must(store, command, store_time_ms(store));
+}
+
+/* The only enforcer is a proxy with this scope. It serves ORDERS. */
+static struct store *store_with_proxy(struct policy_rule *rules, uint32_t n, const char *scope)
+{
+    struct store *store = n > 0 ? governed_store(rules, n) : fixture_store(NULL);
+    level_set(store, LEVEL_CATALOGS);
+    fixture_must(store, points_bind("user:ep", 0, ""), T0);
+    must(store, points_bind(PROXY, ROLE_ENFORCER, scope));
+    start(store, PROXY, "orders", 1, ORDERS);
+    must(store, catalog(PROXY, "orders", ORDERS, "write read"));
+    return store;
+}
+
+static void add_line(void *arg, const struct offer *offer)
+{
+    static const char *const outlooks[] = {"", "refused", "partly", "approval", "at once", "waits", "has"};
+    fprintf(arg, "%.*s %.*s %s%s\n", SHOWN(offer->resource), SHOWN(offer->action), outlooks[offer->prospect.outlook],
+            offer->away ? " away" : "");
+}
+
+static uint32_t n_pages;
+
+/* Valid until the next call. */
+static const char *list(const struct store *store, const char *caller)
+{
+    static char text[64 * 1024];
+    const struct store_previewer who = {slice_str(caller)};
+    uint64_t cursor = 0;
+    text[0] = '\0';
+    FILE *out = fmemopen(text, sizeof text, "w");
+    for (n_pages = 1; store_list_offers(store, &who, store_time_ms(store), &cursor, add_line, out);)
+        n_pages++;
+    fclose(out);
+    return text;
+}
+
+/* "missing: MESSAGE", or the message alone. */
+static const char *find_as(const struct store *store, const char *caller, const char *resource, const char *actions,
+                           bool connects)
+{
+    static char text[2048];
+    struct offer_answer answer;
+    store_find_offer(store, &(struct store_previewer){slice_str(caller)}, store_time_ms(store),
+                     &(struct offer_question){slice_str(resource), slice_str(actions), connects}, &answer);
+    snprintf(text, sizeof text, "%s%s", answer.missing ? "missing: " : "", answer.message);
+    return text;
+}
+
+#define CONNECT(resource, actions) find_as(store, "user:req1", resource, actions, true)
+#define REQUEST(resource, actions) find_as(store, "user:req1", resource, actions, false)
+#define BOTH ORDERS " read approval\n" ORDERS " write approval\n"
+#define DOUBT "db/prod/order is not in the list of what you may open; did you mean " ORDERS "?"
+
+Test(store_offers, a_point_speaks_for_its_own_id_and_scope_only)
+{
+    struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
+    must(store, points_bind(OTHER, ROLE_ENFORCER, "web/*"));
+    start(store, OTHER, "web", 2, "web/shop");
+    const char *const wrong[][3] = {{OTHER, "orders", "web/shop"},
+                                    {OTHER, "web", ORDERS},
+                                    {OTHER, "unregistered", "web/shop"},
+                                    {"user:ops", "orders", ORDERS}};
+    for (size_t i = 0; i < ARRAY_LEN(wrong); i++)
+        expect_eq(fixture_apply(store, catalog(wrong[i][0], wrong[i][1], wrong[i][2], "x"), T0).error.code,
+                  LAPSE_PERMISSION_DENIED, "case %zu", i);
+    expect_eq(fixture_apply(store, catalog(OTHER, "web", "web/*", "x"), T0).error.code, LAPSE_INVALID_ARGUMENT);
+    expect_eq(fixture_apply(store, catalog(OTHER, "web", "web/shop", ""), T0).error.code, LAPSE_INVALID_ARGUMENT);
+    expect_str_eq(list(store, "user:req1"), BOTH);
+    struct store_outcome outcome;
+    const struct command again = catalog(PROXY, "orders", ORDERS, "write read");
+    expect(!store_would_change(store, &again, T0, &outcome), "a restart writes to the log");
+    points_finish(store);
+}
+
+Test(store_offers, a_catalog_outlives_restarts_and_snapshots_but_not_its_role_or_its_id)
+{
+    struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
+    /* The restart falls on the moment at which its id is looked at. */
+    fixture_must(store, points_end(1, POINT_END_LEFT), T0 + LIMIT_POINT_OWNED_MS - 1);
+    catch_up_to(store, T0 + LIMIT_POINT_OWNED_MS + 1);
+    struct store *restored = restored_from(store);
+    expect_str_eq(list(restored, "user:req1"), ORDERS " read approval away\n" ORDERS " write approval away\n");
+    expect_str_eq(CONNECT(ORDERS, "read"), "");
+    catch_up_to(restored, T0 + 2 * LIMIT_POINT_OWNED_MS);
+    expect_str_eq(list(restored, "user:req1"), "");
+    points_finish(restored);
+
+    must(store, points_bind(PROXY, ROLE_ENFORCER, "db/staging/*"));
+    expect_str_eq(list(store, "user:req1"), "");
+    must(store, points_bind(PROXY, 0, ""));
+    must(store, points_bind(OTHER, ROLE_ENFORCER, "db/*"));
+    start(store, OTHER, "orders", 2, ORDERS);
+    expect_str_eq(list(store, "user:req1"), "", "the new owner of the id has said nothing yet");
+    points_finish(store);
+}
+
+Test(store_offers, each_sees_what_they_have_or_may_ask_for_and_learns_nothing_of_the_rest)
+{
+    struct policy_rule rule = governed_rule("reading", "db/prod/*");
+    rule.requesters.items[0] = slice_str("user:req1");
+    struct slice read = slice_str("read");
+    rule.actions = (struct policy_patterns){&read, 1};
+    rule.login_within_ms = 60000; /* which they can mend, so it hides nothing */
+    governed_step(&rule, 1, "");
+    struct store *store = store_with_proxy(&rule, 1, "db/*");
+    start(store, PROXY, "secret", 2, "db/secret/merger");
+    must(store, catalog(PROXY, "secret", "db/secret/merger", "read"));
+    expect_str_eq(list(store, "user:req1"), ORDERS " read approval\n");
+    expect_str_eq(list(store, "user:req2"), "");
+    const char *const guesses[][2] = {{"db/secret/merger", "read"}, {"db/secret/merger", "x"}, {"db/secret/merger", ""},
+                                      {"db/secret/merge", "read"},  {"db/secret/*", "read"},   {"merger", "read"}};
+    for (size_t i = 0; i < 2 * ARRAY_LEN(guesses); i++)
+        expect_str_eq(find_as(store, "user:req1", guesses[i / 2][0], guesses[i / 2][1], i % 2), "", "case %zu", i);
+    expect_str_eq(find_as(store, "user:req2", "db/prod/order", "read", true), "");
+    expect_str_eq(CONNECT(ORDERS, "write"), "on " ORDERS " you may ask for: read");
+    expect_str_eq(CONNECT(ORDERS, "no-such"), "on " ORDERS " you may ask for: read");
+    points_finish(store);
+}
+
+Test(store_offers, the_list_says_what_one_has_asked_for_and_has)
+{
+    struct store *store = store_with_proxy(NULL, 0, ORDERS);
+    must(store, sent_by("user:req1", fixture_request(1)));
+    must(store, points_bind("user:dev1", ROLE_REQUESTER, ""));
+    expect_str_eq(list(store, "user:dev1"), ORDERS " read waits\n" ORDERS " write approval\n");
+    must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"));
+    must(store, points_bind("user:dev1", ROLE_AUDITOR, ""));
+    expect_str_eq(list(store, "user:dev1"), ORDERS " read has\n");
+    points_finish(store);
+}
+
+Test(store_offers, connect_needs_a_proxy_that_serves_it)
+{
+    struct store *store = store_with_proxy(NULL, 0, "");
+    expect_str_eq(CONNECT(ORDERS, "read"), "");
+    expect_str_eq(CONNECT("db/prod/order", "read"),
+                  "missing: no `lapse proxy` serves db/prod/order; did you mean " ORDERS "?");
+    expect_str_eq(CONNECT("orders", "read"), "missing: no `lapse proxy` serves orders; did you mean " ORDERS "?");
+    expect_str_eq(CONNECT("host/web1", "read"), "missing: no `lapse proxy` serves host/web1");
+    expect_str_eq(CONNECT(ORDERS, "connect"),
+                  "missing: " ORDERS " has no action connect; you may ask for: read, write");
+    start(store, PROXY, "agent", 2, "*");
+    expect_str_eq(CONNECT("host/web1", "read"), "missing: no `lapse proxy` serves host/web1");
+    start(store, PROXY, "silent", 3, "db/*");
+    expect_str_eq(CONNECT("db/prod/order", "read"), "", "a proxy without a catalog may serve it");
+    expect_str_eq(CONNECT(ORDERS, "connect"), "");
+    points_finish(store);
+}
+
+Test(store_offers, below_the_feature_level_nothing_is_known_to_be_missing)
+{
+    struct store *store = fixture_store(NULL);
+    expect_str_eq(CONNECT(ORDERS, "read"), "");
+    store_free(store);
+}
+
+Test(store_offers, a_request_is_missing_only_where_all_who_may_guard_it_have_told_all)
+{
+    struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
+    expect_str_eq(REQUEST(ORDERS, "read write"), "");
+    expect_str_eq(REQUEST("db/prod/*", "read"), "");
+    expect_str_eq(REQUEST("db/prod/order", "read"),
+                  "missing: no enforcement point serves db/prod/order; did you mean " ORDERS "?");
+    expect_str_eq(REQUEST(ORDERS, "read connect"),
+                  "missing: " ORDERS " has no action connect; you may ask for: read, write");
+    expect_str_eq(REQUEST("host/web1", "sudo"), "", "that is beyond its scope");
+
+    must(store, points_bind(OTHER, ROLE_ENFORCER, "db/*"));
+    expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT, "the other one may ask by Check");
+    expect_str_eq(REQUEST(ORDERS, "connect"), "");
+    must(store, points_bind(OTHER, 0, ""));
+
+    start(store, PROXY, "agent", 2, "db/prod/*");
+    expect_str_eq(REQUEST("db/prod/order", "read"), "");
+    must(store, points_end(2, POINT_END_LEFT));
+    expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT, "the agent may be restarting");
+    points_finish(store);
+
+    for (const char *const *scope = (const char *const[]){ORDERS, "", "*", NULL}; *scope != NULL; scope++) {
+        store = store_with_proxy(NULL, 0, *scope);
+        expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT, "scope %s", *scope);
+        points_finish(store);
+    }
+}
+
+Test(store_offers, a_point_takes_nothing_away_that_another_serves)
+{
+    struct store *store = store_with_proxy(NULL, 0, "db/prod/*");
+    must(store, points_bind(OTHER, ROLE_ENFORCER, "db/prod/*"));
+    start(store, OTHER, "second", 2, ORDERS);
+    must(store, catalog(OTHER, "second", ORDERS, "read admin"));
+    must(store, points_end(2, POINT_END_LEFT));
+    expect_str_eq(list(store, "user:req1"), ORDERS " admin approval away\n" BOTH);
+    expect_str_eq(REQUEST(ORDERS, "write"), "");
+    points_finish(store);
+}
+
+Test(store_offers, pages_have_each_offer_once_and_a_principal_makes_room_among_its_own)
+{
+    struct store *store = store_with_proxy(NULL, 0, "db/*");
+    static char expected[64 * 1024];
+    char id[16], resource[32];
+    size_t len = 0;
+    for (uint32_t i = 1; i <= LIMIT_CATALOGS_PER_PRINCIPAL; i++) {
+        snprintf(id, sizeof id, "p%u", i);
+        snprintf(resource, sizeof resource, "db/x%03u", i);
+        start(store, PROXY, id, 1 + i, resource);
+        if (i == LIMIT_CATALOGS_PER_PRINCIPAL) {
+            expect_eq(fixture_apply(store, catalog(PROXY, id, resource, "a"), T0).error.code, LAPSE_RESOURCE_EXHAUSTED);
+            must(store, points_end(1, POINT_END_LEFT));
+        }
+        must(store, catalog(PROXY, id, resource, "c a b"));
+        for (const char *action = "abc"; *action != '\0'; action++)
+            len += (size_t)snprintf(expected + len, sizeof expected - len, "%s %c approval\n", resource, *action);
+    }
+    expect_str_eq(list(store, "user:req1"), expected);
+    expect_eq(n_pages, 2);
+    points_finish(store);
+}
