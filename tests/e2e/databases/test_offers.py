@@ -79,7 +79,7 @@ class Offers(unittest.TestCase):
             self.assertIn(f"To open one: lapse {shlex.join(connect[:-1])} ", table)
             with Terminal(LAPSE, *connect, env=person.environment() | {"PAGER": "cat"}) as terminal:
                 terminal.shows("lapse approve")
-                self.assertRegex(person.lapse(*listing), r"read +any approver +you have asked")
+                self.assertRegex(person.lapse(*listing), r"read +- +any approver +you have asked")
                 self.cluster.grants("oncall", "Approve", grant_id=self.pending()[0].id)
                 terminal.shows(f"{ORDERS}=>")
                 terminal.types(re.search("=> (.*\n)", shown)[1])
