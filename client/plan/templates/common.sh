@@ -55,6 +55,10 @@ request() {
     ${names:+-addext "subjectAltName=$names" -addext keyUsage=critical,digitalSignature -addext extendedKeyUsage=clientAuth,serverAuth}
 }
 
+has_name() {
+  grep -qxF "URI:$2" <(openssl x509 -in "$1" -noout -ext subjectAltName | tr -s ', ' '\n')
+}
+
 is_key_of() {
   [ -e "$1" ] && [ "$(openssl pkey -in "$1" -pubout)" = "$(openssl x509 -in "$2" -noout -pubkey)" ]
 }
@@ -64,8 +68,7 @@ install_certificate() {
   local key=/etc/lapse/$1.key
   [ -e "$1.pem" ] || die "$1.pem is missing; have $state/$1.csr signed first"
   openssl verify -CAfile ca.pem -untrusted "$1.pem" "$1.pem" >/dev/null || die "$1.pem is not valid under ca.pem; get another one"
-  [ -z "${3:-}" ] || grep -qxF "URI:$3" <(openssl x509 -in "$1.pem" -noout -ext subjectAltName | tr -s ', ' '\n') ||
-    die "$1.pem lacks the name $3; get one that has all names of the request"
+  [ -z "${3:-}" ] || has_name "$1.pem" "$3" || die "$1.pem lacks the name $3; get one that has all names of the request"
   if ! is_key_of "$key" "$1.pem"; then
     is_key_of "$state/$1.key" "$1.pem" || die "$1.pem is for a key that this machine doesn't have; get a new one: run.sh renew $part"
     chown "$2" "$state/$1.key"

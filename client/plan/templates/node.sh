@@ -6,6 +6,7 @@
 #   install.sh start     certificates, configuration, the service. First make the file `initialised` in the plan's node@ID@/
 #   install.sh restart   only if lapsed.conf has changed; one node after the other
 #   install.sh files     certificates and configuration alone: for a new machine that gets its data by a restore
+#   install.sh adopt     takes over a node that was installed by hand, and prints its lapsed.conf
 #
 # `lapse cluster plan` writes this file anew. Your own settings belong in lapsed.conf.
 set -euo pipefail
@@ -59,7 +60,7 @@ step_init() {
   fi
   systemctl stop lapsed # an earlier node of this machine
   step_files
-  put recovery.pub /etc/lapse/recovery.pub
+  [ "${how[0]}" = join ] || put recovery.pub /etc/lapse/recovery.pub
   install -d -m 700 -o lapse -g lapse $data
   said=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir $data 2>&1) || status=$?
   [ $status = 0 ] || [ $status = 73 ] || die "$said" # 73: an earlier attempt had finished
@@ -81,6 +82,18 @@ step_restart() {
   systemctl restart lapsed
   remember lapsed.conf
   echo "$part was restarted with its new lapsed.conf"
+}
+
+step_adopt() {
+  has_data || die "$data is empty; if this node is lost, replace it: lapse cluster plan --out DIR --replace @HOST@ NEW-HOST"
+  install_package lapse-server
+  if ! has_name /etc/lapse/node.pem $identity; then
+    die "this machine isn't $identity; correct the lines first and nodes in plan.conf, and run: lapse cluster plan --out DIR"
+  fi
+  put /dev/null "$state/begun"
+  put /dev/null "$state/started"
+  put /etc/lapse/lapsed.conf "$state/lapsed.conf"
+  cat /etc/lapse/lapsed.conf
 }
 
 run_step "$@"

@@ -10,6 +10,7 @@
 #   nodes     data directories and services; lost nodes go, new ones join
 #   others    backups and proxies, with their roles
 #   check     lapse cluster check
+#   adopt     only when you name it: takes over nodes that were installed by hand, with their lapsed.conf
 #
 # It reaches the machines by your ssh, as root or with sudo. SSH="ssh -l admin" gives it options. The passphrase is asked once,
 # or read from the file $LAPSE_PASSPHRASE_FILE. Exit codes: 0 done, 3 it waits for certificates, others: failed.
@@ -53,8 +54,8 @@ with_passphrase() {
     passphrase=$(head -n 1 "$passphrase_file")
   elif [ -z "${passphrase:-}" ]; then
     [ -t 0 ] || die "no terminal to ask for the passphrase; name a file that has it: LAPSE_PASSPHRASE_FILE"
-    IFS= read -rsp "Passphrase of the authority (at least 12 characters): " passphrase && echo
-    [ -d pki ] || { IFS= read -rsp "The same again: " again && echo && [ "$again" = "$passphrase" ]; } || die "the two differ; try again"
+    IFS= read -rsp "Passphrase of the authority (at least 12 characters): " passphrase && echo >&2
+    [ -e pki/login-ca.pem ] || { IFS= read -rsp "The same again: " again && echo >&2 && [ "$again" = "$passphrase" ]; } || die "the two differ; try again"
   fi
   "$@" --passphrase-file <(printf '%s\n' "$passphrase")
 }
@@ -85,7 +86,7 @@ step_keys() {
     sync pki.new/ca.pem
     mv pki.new pki
   fi
-  [ -d recovery ] || mv pki/recovery recovery
+  [ ! -d pki/recovery ] || mv pki/recovery recovery
   if [ ! -e pki/operator.key ]; then
     (umask 077 && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out pki/new.key)
     mv pki/new.key pki/operator.key
@@ -144,7 +145,7 @@ step_sign() {
     part=${part_of[$certificate]}
     cp "pki/$certificate.pem" "$part/${file_of[$certificate]}.pem"
     cp pki/ca.pem "$part"
-    [[ $part != node[0-9]* ]] || cp recovery/recovery.pub "$part"
+    [[ $part != node[0-9]* || ! -d recovery ]] || cp recovery/recovery.pub "$part"
   done
 }
 
@@ -190,7 +191,7 @@ step_nodes() {
     on "node$id" restart
     wait_for_voters
   done
-  grep -qx "$name" <<<"$(lapse profile list --output id)" || lapse profile add "$name"
+  grep -qx "$name" <<<"$(lapse profile list --output id)" || { lapse profile add "$name" >/dev/null && lapse profile use "$name"; }
 }
 
 # A role is given once: one that somebody has taken away stays away.
@@ -199,10 +200,24 @@ step_others() {
   for part in "${parts[@]:${#node_ids[@]}}"; do
     say "$part: starting"
     # shellcheck disable=SC2086 # a role, and its flags
-    [ -e "$part/has-role" ] || lapse cluster roles set "spiffe://$domain/${principal[$part]}" ${role[$part]} --reason "lapse cluster plan"
+    [ -e "$part/has-role" ] || lapse cluster roles set "spiffe://$domain/${principal[$part]}" ${role[$part]} --yes
     touch "$part/has-role"
     on "$part" start
   done
+}
+
+step_adopt() {
+  local id
+  [ -e pki/ca.pem ] || die "move the cluster's pki/ and recovery/ into $PWD first"
+  for id in "${node_ids[@]}"; do
+    [ ! -e "node$id/initialised" ] || continue
+    say "node$id: adopting ${host[node$id]}"
+    on "node$id" adopt >"node$id/lapsed.conf.new"
+    mv "node$id/lapsed.conf.new" "node$id/lapsed.conf"
+    date >"node$id/initialised"
+  done
+  [ -e pki/login-ca.pem ] || with_passphrase lapse pki login-authority --domain "$domain" >/dev/null
+  [[ $(<pki/ca.pem) = *"$(<pki/login-ca.pem)"* ]] || cat pki/login-ca.pem >>pki/ca.pem
 }
 
 step_check() {
