@@ -463,6 +463,15 @@
 /* Keys of one node: each lost disk makes a new one. More are not believed, so that no node crowds out the others. */
 #define LIMIT_AUDIT_KEYS_PER_NODE 8u
 
+/* A change set is one command, so it leaves room for the caller's name and login. Each item is carried out twice and
+ * taken back once, and one of roles looks at all bindings. */
+#define LIMIT_CHANGE_BYTES (LIMIT_COMMAND_BYTES - 1024u)
+#define LIMIT_CHANGE_ITEMS 500u
+#define LIMIT_CHANGE_SOURCE 256u
+/* A folder of `lapse apply`: its YAML files, and how deep they may lie. */
+#define LIMIT_FOLDER_FILES 4096u
+#define LIMIT_FOLDER_DEPTH 8u
+
 /* Commands and entries. The largest command is a request with every field full, about 16 KiB. */
 #define LIMIT_COMMAND_BYTES (24u * 1024)
 #define LIMIT_ENTRY_COMMANDS 512u

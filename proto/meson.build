@@ -60,7 +60,7 @@ model_lib = static_library('lapse-model', model_codecs,
   files(
   'command/command.c', 'command/event.c', 'command/filter.c', 'command/levels.c', 'command/levels_table.c', 'command/receipts.c'),
   files(
-  'policy/account.c', 'policy/eligibility.c', 'policy/identity_template.c', 'policy/issuer.c', 'policy/issuer_identify.c', 'policy/login.c', 'policy/names.c',
+  'policy/account.c', 'policy/change_set.c', 'policy/eligibility.c', 'policy/identity_template.c', 'policy/issuer.c', 'policy/issuer_identify.c', 'policy/login.c', 'policy/names.c',
   'policy/policy.c', 'policy/policy_codec.c', 'policy/policy_cover.c',
   'policy/policy_decide.c', 'policy/policy_purposes.c', 'policy/policy_validate.c', 'policy/power.c', 'policy/review.c', 'policy/scim.c', 'policy/starter.c',
   'policy/text_pattern.c'),

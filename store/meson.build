@@ -7,7 +7,7 @@ store_lib = static_library('lapse-store',
     'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c', 'state/requesters.c', 'state/roles.c',
     'state/sessions.c', 'state/slots.c', 'state/task_grants.c', 'state/timers.c'),
   files(
-    'governance/accounts.c', 'governance/accounts_index.c', 'governance/campaigns.c', 'governance/certificates.c', 'governance/cluster.c', 'governance/cluster_time.c', 'governance/domains.c', 'governance/doors.c', 'governance/eligibility.c', 'governance/eligibility_index.c', 'governance/epochs.c', 'governance/extensions.c', 'governance/feature_level.c', 'governance/governance.c',
+    'governance/accounts.c', 'governance/accounts_index.c', 'governance/campaigns.c', 'governance/certificates.c', 'governance/change_sets.c', 'governance/cluster.c', 'governance/cluster_time.c', 'governance/domains.c', 'governance/doors.c', 'governance/eligibility.c', 'governance/eligibility_index.c', 'governance/epochs.c', 'governance/extensions.c', 'governance/feature_level.c', 'governance/governance.c',
     'governance/leavers.c', 'governance/scim_resources.c', 'governance/scim_senders.c'),
   files(
     'governance/groups.c', 'governance/hooks.c', 'governance/issuers.c', 'governance/locks.c', 'governance/login_shares.c', 'governance/logins.c', 'governance/policies.c', 'governance/policy_usage.c',

@@ -90,7 +90,8 @@ enum store_event_type {
     STORE_EVENT_TASK_BEGAN = 65,
     STORE_EVENT_TASK_REFUSED = 66,
     STORE_EVENT_TASK_ENDED = 67,
-    STORE_EVENT_LAST = STORE_EVENT_TASK_ENDED
+    STORE_EVENT_CHANGES_APPLIED = 68,
+    STORE_EVENT_LAST = STORE_EVENT_CHANGES_APPLIED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -111,6 +112,7 @@ struct store_event {
     const struct bulk_revocation *bulk_revocation;
     const struct object *object; /* a policy, lock, ... as it is right after the event, or was right before its end */
     struct slice receipts;       /* RECEIPTS: encoded lapse.v1.Receipt messages of the event */
+    struct slice changes;        /* CHANGES_APPLIED: the encoded lapse.v1.ChangeSet */
     /* The barrier of what the event ended: its id (0: there is none) and, once it is known, how many points must
      * confirm. */
     uint64_t barrier_id;
@@ -176,7 +178,8 @@ void store_apply(struct store *store, const struct command *command, int64_t tim
                  void *arg, struct store_outcome *outcome);
 
 /* Whether store_apply() would change anything at `time_ms`. If not, `outcome` is what its caller would be told: why it
- * is refused, or what came of it earlier. Changes nothing itself. For commands that bear a request key: the cluster's
+ * is refused, or what came of it earlier. Changes nothing itself, but slices of the store
+ * are valid no longer, as after an apply. For commands that bear a request key: the cluster's
  * own may take effect without an event. */
 bool store_would_change(struct store *store, const struct command *command, int64_t time_ms,
                         struct store_outcome *outcome) LAPSE_MUST_USE;

@@ -107,6 +107,7 @@ static const struct mapping mappings[] = {
     {"EVENT_TASK_BEGAN", ENTITY, CREATE, "task", "id", INFORMATIONAL},
     {"EVENT_TASK_REFUSED", ENTITY, UPDATE, "task", "id", MEDIUM},
     {"EVENT_TASK_ENDED", ENTITY, DELETE, "task", "id", INFORMATIONAL},
+    {"EVENT_CHANGES_APPLIED", ENTITY, UPDATE, "changes", "source", MEDIUM},
 };
 
 static struct mapping mapping_of(const json_t *event)

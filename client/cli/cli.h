@@ -25,6 +25,7 @@ enum cli_exit {
     CLI_CONFLICT = 5,    /* the object is not in the required state */
     CLI_NOBODY = 6,      /* the command affects nobody and nothing: see nobody.h */
     CLI_NOT_ENDED = 7,   /* access has ended, but some points may keep open sessions */
+    CLI_DIFFERS = 8,     /* lapse diff --exit-code: there are differences */
     CLI_USAGE = 64
 };
 

@@ -495,6 +495,20 @@ lapse_result lapse_dismiss_hold_async(struct lapse_client *client, const struct 
                                       uint32_t timeout_ms, lapse_change_cb callback, void *arg,
                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
 
+struct lapse_apply_changes_args {
+    const char *request_id;
+    struct lapse_change_set changes;
+    bool dry_run; /* only tells whether it would be refused */
+};
+/* All items or none, each under the rules of its own call. FAILED_PRECONDITION: an item is no longer as you have read it. The
+ * result's revision is that of the event CHANGES_APPLIED. */
+lapse_result lapse_apply_changes(struct lapse_client *client, const struct lapse_apply_changes_args *args,
+                                 uint32_t timeout_ms, struct lapse_change *result,
+                                 struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_apply_changes_async(struct lapse_client *client, const struct lapse_apply_changes_args *args,
+                                       uint32_t timeout_ms, lapse_change_cb callback, void *arg,
+                                       struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
 #ifdef __cplusplus
 }
 #endif

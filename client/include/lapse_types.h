@@ -711,6 +711,48 @@ struct lapse_held_person {
     int64_t since_ms;
 };
 
+enum lapse_item_kind {
+    LAPSE_ITEM_DOMAIN = 1,
+    LAPSE_ITEM_ISSUER = 2,
+    LAPSE_ITEM_POLICY = 3,
+    LAPSE_ITEM_ELIGIBILITY = 4,
+    LAPSE_ITEM_ROLES = 5
+};
+
+/* A role binding with its term. */
+struct lapse_member_roles {
+    const char *const *roles;
+    size_t n_roles;
+    const char *scope; /* patterns, sorted, a space between each */
+    const char *owner; /* this and the end: as in struct lapse_set_role_term_args */
+    int64_t ends_ms;
+};
+
+/* One thing that a change set puts or removes. */
+struct lapse_change_item {
+    enum lapse_item_kind kind;
+    const char *name; /* of roles: the member */
+    bool remove;
+    uint64_t
+        version; /* as you have read it: of a policy or an issuer, or an eligibility's revision; 0: there was none */
+    /* The one of its kind, unless it is removed. The event has only `roles`: the others have events of their own. */
+    struct lapse_issuer issuer;
+    struct lapse_policy policy;
+    struct lapse_eligibility eligibility;
+    struct lapse_member_roles roles;
+    struct lapse_member_roles had; /* as you have read them; empty: there was no binding */
+    uint64_t barrier;              /* the cluster's: of the grants that this policy has ended at once */
+};
+
+/* Changes that take effect together or not at all. */
+struct lapse_change_set {
+    const char *reason;                    /* required */
+    const char *source;                    /* where it is kept: a repository and commit */
+    const struct lapse_change_item *items; /* 1 to 500 and 23 KiB, in their order, new domains first; none twice */
+    size_t n_items;
+    uint64_t first_revision; /* the cluster's: the events from here up to CHANGES_APPLIED belong to it */
+};
+
 /* How the present epoch of a cluster began, after a restore. `opened_ms` 0: closed, only operators are served. */
 struct lapse_epoch_start {
     const char *cluster;
@@ -796,7 +838,8 @@ enum lapse_event_type {
     LAPSE_EVENT_RETIRED = 64,
     LAPSE_EVENT_TASK_BEGAN = 65,
     LAPSE_EVENT_TASK_REFUSED = 66, /* the last one of the task's refusals */
-    LAPSE_EVENT_TASK_ENDED = 67
+    LAPSE_EVENT_TASK_ENDED = 67,
+    LAPSE_EVENT_CHANGES_APPLIED = 68 /* behind the events of its items */
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -844,6 +887,7 @@ struct lapse_event {
     struct lapse_scim_resource scim_resource;
     struct lapse_leaver leaver;
     struct lapse_task task;
+    struct lapse_change_set changes;
 };
 
 #ifdef __cplusplus

@@ -237,6 +237,7 @@ void lapse_request_id_make(char id[LAPSE_REQUEST_ID_SIZE])
                     offsetof(struct lapse_##args, request_id))
 
 /* clang-format off */
+CHANGE(apply_changes, "/lapse.v1.Changes/Apply", apply_changes_args)
 CHANGE(apply_policy, POLICIES "Apply", apply_policy_args)
 CHANGE(remove_policy, POLICIES "Remove", remove_args)
 CHANGE_THAT_WAITS(lock, LOCKS "Lock", lock_args)

@@ -14,8 +14,8 @@
 #include "proto/lapse/v1/login.pb.h"
 #include "store/operations/command_validate.h"
 
-/* Of ApplyPolicyRequest, PutIssuerRequest, TryIssuerRequest and AddAccountRequest; generated code leaves them out. */
-enum { APPLY_POLICY = 2, PUT_ISSUER = 2, TRY_ISSUER = 1, ADD_ACCOUNT = 2, PUT_SCIM_SENDER = 2 };
+/* Fields of ApplyPolicyRequest, PutIssuerRequest, ...; generated code leaves them out. */
+enum { APPLY_POLICY = 2, PUT_ISSUER = 2, TRY_ISSUER = 1, ADD_ACCOUNT = 2, PUT_SCIM_SENDER = 2, APPLY_CHANGES = 2 };
 
 /* --- changes ------------------------------------------------------------------------------------------------------ */
 
@@ -27,6 +27,20 @@ static lapse_result prepare_apply_policy(const struct unary_request *request, st
     command.revision = message->expected_version;
     if (lapse_is_ok(result))
         result = parse_nested(request->bytes, APPLY_POLICY, "policy", &command.value, error);
+    if (lapse_is_ok(result))
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    free(message);
+    return result;
+}
+
+static lapse_result prepare_apply_changes(const struct unary_request *request, struct core_call *call,
+                                          struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_APPLY_CHANGES};
+    DECODE(lapse_v1_ApplyChangesRequest, message, request->bytes, error);
+    command.count = message->dry_run;
+    if (lapse_is_ok(result))
+        result = parse_nested(request->bytes, APPLY_CHANGES, "changes", &command.value, error);
     if (lapse_is_ok(result))
         result = parse_command(call, &command, message->request_id, NULL, error);
     free(message);
@@ -346,6 +360,7 @@ static lapse_result prepare_get_lifecycle(const struct unary_request *request, s
 }
 
 static const struct grpc_method methods[] = {
+    UNARY_METHOD("/lapse.v1.Changes/Apply", CORE_CHANGE, prepare_apply_changes),
     UNARY_METHOD("/lapse.v1.Policies/Apply", CORE_CHANGE, prepare_apply_policy),
     UNARY_METHOD("/lapse.v1.Policies/Remove", CORE_CHANGE, prepare_remove, .command = COMMAND_REMOVE_POLICY),
     UNARY_METHOD("/lapse.v1.Policies/List", CORE_OBJECTS, prepare_list, .list = OBJECT_POLICY),

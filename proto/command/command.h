@@ -67,12 +67,13 @@ enum command_type {
     COMMAND_SET_ROLE_TERM = 53, /* as SET_ROLES (`roles` 0: as they are); `name`: owner; `until_ms`; `text` */
     COMMAND_PUT_SCIM_SENDER = 54,    /* `value`; `count` 1: a new token, and the old one is good until `until_ms` */
     COMMAND_REMOVE_SCIM_SENDER = 55, /* `name`, `text` */
-    COMMAND_SCIM_PUT = 56,     /* internal, after a sender's word: `value`; `revision`: what it replaces, 0: new */
-    COMMAND_SCIM_DELETE = 57,  /* internal, likewise: `name` */
-    COMMAND_SCIM_MEMBERS = 58, /* internal, likewise: `name`, `value`: ids; `count` 1: they join, 0: they leave */
-    COMMAND_ENABLE = 59,       /* `name`: a leaver's, `text` */
-    COMMAND_SET_CATALOG = 60,  /* `value`: a lapse.v1.Catalog; by its enforcement point */
-    COMMAND_LAST = COMMAND_SET_CATALOG
+    COMMAND_SCIM_PUT = 56,      /* internal, after a sender's word: `value`; `revision`: what it replaces, 0: new */
+    COMMAND_SCIM_DELETE = 57,   /* internal, likewise: `name` */
+    COMMAND_SCIM_MEMBERS = 58,  /* internal, likewise: `name`, `value`: ids; `count` 1: they join, 0: they leave */
+    COMMAND_ENABLE = 59,        /* `name`: a leaver's, `text` */
+    COMMAND_SET_CATALOG = 60,   /* `value`: a lapse.v1.Catalog; by its enforcement point */
+    COMMAND_APPLY_CHANGES = 61, /* `value`: a lapse.v1.ChangeSet; `count` 1: a dry run */
+    COMMAND_LAST = COMMAND_APPLY_CHANGES
 };
 
 /* Roles as a bit set. A principal without a binding has none and is denied everything. */

@@ -33,7 +33,8 @@ struct event_message {
     const struct object *object;
     struct slice receipts; /* fields FIELD_EVENT_RECEIPTS, encoded */
     struct slice domains;
-    uint64_t barrier_id; /* the barrier that points confirm; 0: there is none */
+    struct slice changes; /* a lapse.v1.ChangeSet, encoded */
+    uint64_t barrier_id;  /* the barrier that points confirm; 0: there is none */
     bool has_barrier_points;
     uint32_t barrier_points;
     uint32_t level;

@@ -45,6 +45,8 @@
 #define LEVEL_TASKS 4u
 /* Fallback rules and rules without wildcards, as in the starter policy (0071). */
 #define LEVEL_STARTER 4u
+/* Several changes in one command (0072). */
+#define LEVEL_CHANGE_SETS 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"
@@ -84,6 +86,9 @@ enum level_part {
     LEVEL_STANDING_FINDING,
     LEVEL_USE_BATCH,
     LEVEL_GRANT_USE,
+    LEVEL_CHANGE_SET,
+    LEVEL_CHANGE_ITEM,
+    LEVEL_MEMBER_ROLES,
     LEVEL_PARTS
 };
 

@@ -10,7 +10,7 @@
 /* The highest type of command, and the highest field of each message that a command can hold. */
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1   2   3   4 */                                             \
-    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 60)                                                                      \
+    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 61)                                                                      \
     ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 33)                                                           \
     ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 45)                                                   \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
@@ -39,6 +39,9 @@
     ROW(LEVEL_GRANT_USE, FIELD_GRANT_USE_HIGHEST, 0, 0, 0, 7)                                                          \
     ROW(LEVEL_STANDING_SCAN, FIELD_STANDING_SCAN_HIGHEST, 0, 0, 0, 14)                                                 \
     ROW(LEVEL_STANDING_FINDING, FIELD_STANDING_FINDING_HIGHEST, 0, 0, 0, 7)                                            \
+    ROW(LEVEL_CHANGE_SET, FIELD_CHANGE_SET_HIGHEST, 0, 0, 0, 4)                                                        \
+    ROW(LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_HIGHEST, 0, 0, 0, 10)                                                     \
+    ROW(LEVEL_MEMBER_ROLES, FIELD_MEMBER_ROLES_HIGHEST, 0, 0, 0, 4)                                                    \
     ROW(LEVEL_DOOR_REPORT, FIELD_DOOR_REPORT_HIGHEST, 0, 0, 0, 12)                                                     \
     ROW(LEVEL_CATALOG, FIELD_CATALOG_HIGHEST, 0, 0, 0, 3)                                                              \
     ROW(LEVEL_CATALOG_ENTRY, FIELD_CATALOG_ENTRY_HIGHEST, 0, 0, 0, 2)                                                  \

@@ -280,11 +280,61 @@ static lapse_result make_lock_name(struct command *command, struct making *makin
     return result;
 }
 
+lapse_result change_item_canonical(struct change_item *item, struct slice own, struct arena *arena,
+                                   struct lapse_error *error)
+{
+    struct command one = change_item_command(&(struct command){0}, &(struct change_set){0}, item);
+    lapse_result result = command_canonical(&one, own, arena, error);
+    if (item->kind == ITEM_ROLES)
+        item->name = one.member;
+    if (one.type == COMMAND_SET_ROLE_TERM)
+        item->roles.owner = one.name;
+    if (one.type == COMMAND_APPLY_POLICY)
+        item->policy = one.value;
+    if (one.type == COMMAND_PUT_ELIGIBILITY)
+        item->eligibility = one.value;
+    return result;
+}
+
+/* The items' names are made with the domains that the set adds. What is malformed is left to command_validate(). */
+static lapse_result make_items(struct command *command, struct making *making, struct lapse_error *error)
+{
+    struct change_set set = {0};
+    struct change_item item;
+    struct buf own, items, made;
+    if (command->value.len > LIMIT_CHANGE_BYTES || !change_set_read(command->value, &set))
+        return lapse_ok();
+    buf_init(&own, making->own.len + LIMIT_CHANGE_BYTES);
+    buf_init(&items, LIMIT_MESSAGE_OUT);
+    buf_init(&made, LIMIT_MESSAGE_OUT);
+    struct wire_writer writer = wire_writer(&items);
+    lapse_result result = buf_append(&own, making->own.data, making->own.len);
+    while (lapse_is_ok(result) && change_item_next(&set.items, &item)) {
+        if (item.kind == ITEM_DOMAIN && !item.remove)
+            result =
+                buf_printf(&own, "%s%.*s", own.len > 0 ? " " : "", (int)item.name.len, (const char *)item.name.data);
+        if (lapse_is_ok(result))
+            result = change_item_canonical(&item, buf_slice(&own), making->arena, error);
+        change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &item);
+    }
+    set.items = buf_slice(&items);
+    if (lapse_is_ok(result) && (writer.failed || !lapse_is_ok(change_set_encode(&set, &made))))
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: too long; send fewer items");
+    if (lapse_is_ok(result))
+        command->value = arena_copy(making->arena, buf_slice(&made));
+    buf_free(&made);
+    buf_free(&items);
+    buf_free(&own);
+    return result;
+}
+
 lapse_result command_canonical(struct command *command, struct slice own, struct arena *arena,
                                struct lapse_error *error)
 {
     struct making making = {own, arena};
     struct names names = {.visit = make, .arg = &making, .error = error, .result = lapse_ok()};
+    if (command->type == COMMAND_APPLY_CHANGES)
+        return make_items(command, &making, error);
     if (command->type == COMMAND_REQUEST) {
         tell(&names, &command->terms.subject, "subject");
         tell(&names, &command->terms.binding.spiffe_id, "binding.spiffe_id");

@@ -6,6 +6,7 @@
 #include "base/arena.h"
 #include "proto/command/command.h"
 #include "proto/command/objects.h"
+#include "proto/policy/change_set.h"
 #include "proto/policy/policy.h"
 
 /* Called with each name and pattern, none of them empty. It may replace the name. */
@@ -20,6 +21,8 @@ lapse_result object_each_name(enum object_kind kind, struct slice value, bool st
 /* Makes all names in the command canonical; new texts lie in `arena`. `own` as in principal_canonical(). */
 lapse_result command_canonical(struct command *command, struct slice own, struct arena *arena,
                                struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result change_item_canonical(struct change_item *item, struct slice own, struct arena *arena,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result policy_each_name(struct policy *policy, name_visit visit, void *arg,
                               struct lapse_error *error) LAPSE_MUST_USE;
 /* The same for a policy that was read from a file. Doesn't validate it again. */

@@ -40,6 +40,8 @@ static uint32_t roles_bound_to(const struct store *store, struct slice member)
 static bool makes_access(const struct replica *replica, const struct command *command)
 {
     struct scim_resource resource = {0};
+    struct change_set set = {0};
+    struct change_item item;
     switch (command->type) {
     case COMMAND_END_SESSION:
     case COMMAND_RECORD_USE:  /* it waits where it was counted */
@@ -53,6 +55,13 @@ static bool makes_access(const struct replica *replica, const struct command *co
         return true;
     case COMMAND_SCIM_PUT: /* what can't disable anybody only takes room */
         return !scim_resource_read(command->value, &resource) || !resource.inactive;
+    case COMMAND_APPLY_CHANGES:
+        for (bool good = change_set_read(command->value, &set); good && change_item_next(&set.items, &item);) {
+            const struct command one = change_item_command(command, &set, &item);
+            if (makes_access(replica, &one))
+                return true;
+        }
+        return false;
     case COMMAND_SCIM_MEMBERS:
         return command->count != 0;
     case COMMAND_SET_ROLES:

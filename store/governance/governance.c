@@ -153,6 +153,19 @@ void governance_remove(struct apply *apply, enum store_event_type type, enum obj
     object_remove(&store->objects, &store->sum, kind, was->name);
 }
 
+void governance_take_back(struct store *store, const struct object_journal *journal)
+{
+    for (uint32_t i = journal->n; i > 0; i--) {
+        const struct object *object = &journal->changes[i - 1].held->object;
+        if (journal->changes[i - 1].was_there) {
+            (void)replace(store, object);
+        } else {
+            on_remove(store, object_find(&store->objects, object->kind, object->name));
+            object_remove(&store->objects, &store->sum, object->kind, object->name);
+        }
+    }
+}
+
 uint32_t governance_advance(struct apply *apply, uint32_t count)
 {
     struct object_table *objects = &apply->store->objects;

@@ -26,6 +26,7 @@
  *   role_grants.c, role_terms.c   power over Lapse itself, for hours or with a term: see power.h
  *   tasks.c, task_requests.c      grants that have one budget and end together: see tasks.h
  *   certificates.c  when the certificates end that operators keep offline
+ *   change_sets.c   several commands as one: all or nothing
  *   feature_level.c what the log may hold: a number in the store
  *
  * Each module owns one kind of object (or two) and the indexes over it. Its functions for the other modules are
@@ -52,6 +53,8 @@ void governance_remove(struct apply *apply, enum store_event_type type, enum obj
                        const struct object *last);
 /* Puts an object without an event: for counters that nobody watches. */
 void governance_touch(struct store *store, const struct object *object);
+/* Takes back what the journal has noted, the indexes included. The table must have stopped writing to it. */
+void governance_take_back(struct store *store, const struct object_journal *journal);
 
 /* After a restore: checks all objects and derives the indexes. NULL or what is wrong. */
 const char *governance_link(struct store *store);
@@ -87,6 +90,9 @@ lapse_result policies_confirm(struct apply *apply, const struct grant *grant) LA
 /* Whether the grant in `slot` is under an earlier version of its policy and the present one would not allow it: such
  * grants a bulk revocation with BULK_REVOCATION_DISALLOWED takes. */
 bool policies_disallow(const struct store *store, uint32_t slot);
+/* After a change set has applied this policy: revokes what `end_disallowed` takes, as APPLY_POLICY does, if that takes
+ * judging at most `*judged_max` grants, which it counts down. Otherwise movers.c ends them. Returns the barrier; 0: none. */
+uint64_t policies_end_disallowed(struct apply *apply, struct slice name, uint32_t *judged_max);
 /* Whether a rule lets somebody request this role (one of POWER_ROLES). */
 bool policies_offer_role(const struct store *store, uint32_t role);
 /* policy_purposes_differ() over all policies. */
@@ -96,6 +102,8 @@ void policies_each_resource(const struct store *store, store_name_cb visit, void
 /* The patterns of people and workloads that rules name. */
 void policies_each_person(const struct store *store, store_name_cb visit, void *arg);
 void policies_free(struct store *store);
+/* 0: there is no policy of this name. */
+uint64_t policies_version(const struct store *store, struct slice name);
 
 /* locks.c */
 lapse_result locks_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
@@ -193,6 +201,14 @@ size_t accounts_bytes(const struct store *store);
 /* issuers.c */
 lapse_result issuers_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result issuers_apply(struct apply *apply) LAPSE_MUST_USE;
+/* 0 for NULL. */
+uint64_t issuers_version(const struct object *object);
+
+/* change_sets.c. The items' commands are checked and carried out by the functions that all commands go through. */
+typedef lapse_result (*change_validate_fn)(const struct command *command, struct lapse_error *error);
+lapse_result change_sets_validate(const struct command *command, change_validate_fn validate,
+                                  struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result change_sets_apply(struct apply *apply, lapse_result (*dispatch)(struct apply *)) LAPSE_MUST_USE;
 
 /* certificates.c */
 lapse_result certificates_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;

@@ -27,7 +27,7 @@ static const struct object *find(const struct store *store, struct slice name)
     return object_find(&store->objects, OBJECT_ISSUER, name);
 }
 
-static uint64_t version_of(const struct object *object)
+uint64_t issuers_version(const struct object *object)
 {
     struct issuer *issuer;
     if (object == NULL)
@@ -71,7 +71,7 @@ static lapse_result check_accounts(struct apply *apply, const struct object *was
 static lapse_result check_put(struct apply *apply, const struct issuer *issuer)
 {
     const struct object *was = find(apply->store, issuer->name);
-    uint64_t expected = apply->command->revision, version = expected == 0 ? 0 : version_of(was);
+    uint64_t expected = apply->command->revision, version = expected == 0 ? 0 : issuers_version(was);
     if (expected != version)
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,

@@ -84,6 +84,12 @@ static const struct policy *find(const struct store *store, struct slice name)
     return index == NULL || i == index->n ? NULL : index->policies[i];
 }
 
+uint64_t policies_version(const struct store *store, struct slice name)
+{
+    const struct policy *policy = find(store, name);
+    return policy == NULL ? 0 : policy->version;
+}
+
 static uint32_t rules_in_all(const struct store *store)
 {
     return store->policies == NULL ? 0 : store->policies->n_rules;
@@ -305,6 +311,18 @@ static void end_disallowed(struct apply *apply, const struct policy *policy)
     bulk_revocations_begin(apply, &bulk_revocation, true);
 }
 
+uint64_t policies_end_disallowed(struct apply *apply, struct slice name, uint32_t *judged_max)
+{
+    const struct policy *policy = find(apply->store, name);
+    const struct index_list *list = index_find(apply->store, INDEX_POLICY, name);
+    const uint64_t before = apply->store->revision;
+    if (!policy->end_disallowed || list == NULL || list->count > *judged_max)
+        return 0;
+    *judged_max -= list->count;
+    end_disallowed(apply, policy);
+    return apply->store->revision > before ? before + 1 : 0;
+}
+
 static lapse_result check_apply(struct apply *apply, const struct policy *was, const struct policy *policy)
 {
     lapse_result result = check_version(apply, was);
@@ -329,7 +347,8 @@ static lapse_result put(struct apply *apply, struct policy *policy)
     if (apply_acts(apply, result)) {
         governance_put(apply, STORE_EVENT_POLICY_APPLIED,
                        &(struct object){.kind = OBJECT_POLICY, .name = policy->name, .value = buf_slice(&bytes)});
-        end_disallowed(apply, policy);
+        if (!apply->is_item)
+            end_disallowed(apply, policy);
         movers_lost(apply, slice_str("*"));
     }
     buf_free(&bytes);

@@ -108,6 +108,7 @@ static const struct transition transitions[] = {
     {COMMAND_REPORT_STANDING, GRANT_NONE, BY_ENFORCER, GRANT_NONE, STORE_EVENT_STANDING_SCANNED, SCANNERS},
     {COMMAND_RECORD_USE, GRANT_NONE, BY_ENFORCER | BY_CLUSTER, GRANT_NONE, STORE_EVENT_USE_RECORDED, ENFORCERS},
     {COMMAND_SET_ROLE_TERM, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ROLES_CHANGED, OPERATORS},
+    {COMMAND_APPLY_CHANGES, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_CHANGES_APPLIED, OPERATORS},
 };
 
 const struct transition *transitions_at(size_t n)
@@ -185,7 +186,8 @@ const char *command_name(int command)
                                         "SCIM_DELETE",
                                         "SCIM_MEMBERS",
                                         "ENABLE",
-                                        "SET_CATALOG"};
+                                        "SET_CATALOG",
+                                        "APPLY_CHANGES"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

@@ -31,6 +31,8 @@ static void hand_over(struct apply *apply, struct store_event *event)
 {
     struct store *store = apply->store;
     CHECK(!apply->asks);
+    if (apply->rehearses)
+        return;
     event->revision = store->revision;
     event->time_ms = apply->now_ms;
     event->actor = apply->command->principal;
@@ -52,6 +54,7 @@ static void hand_over(struct apply *apply, struct store_event *event)
         .actor = event->actor,
         .object = event->object,
         .receipts = event->receipts,
+        .changes = event->changes,
         .domains = event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_DOMAINS_CHANGED
                        ? own_domains_list(&store->own_domains)
                        : (struct slice){0},

@@ -27,6 +27,8 @@ struct apply {
     bool any_login;                 /* and so does what it wants of the login */
     const struct policy_rule *rule; /* that has allowed it; NULL: the built-in one. policies_decide() */
     bool records_refusal;           /* REQUEST: it is refused, and its task records that */
+    bool is_item;                   /* of a change set, which ends grants when all items are done: change_sets.c */
+    bool rehearses;                 /* the item will be taken back: its events are not told */
     /* While the command ends access that enforcement points must confirm: its events name the barrier and, once it is
      * known, how many points that waits for. id 0: it doesn't end any. */
     struct {

@@ -347,6 +347,8 @@ static lapse_result dispatch(struct apply *apply)
         result = logins_permit(apply);
     if (!lapse_is_ok(result))
         return result;
+    if (type == COMMAND_APPLY_CHANGES)
+        return change_sets_apply(apply, dispatch);
     bool is_here = (size_t)type < ARRAY_LEN(handlers) && handlers[type] != NULL;
     result = is_here ? handlers[type](apply) : governance_apply(apply);
     if (apply->arrived != 0)

@@ -237,6 +237,8 @@ lapse_result command_validate(const struct command *command, struct lapse_error 
         return validate_session_id(command, error);
     case COMMAND_RECORD_USE:
         return validate_use(command, error);
+    case COMMAND_APPLY_CHANGES:
+        return change_sets_validate(command, command_validate, error);
     case COMMAND_REVOKE_MATCHING:
         return filter_validate(&command->filter, error);
     default:

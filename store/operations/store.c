@@ -88,7 +88,8 @@ const char *store_event_name(enum store_event_type type)
                                         "RETIRED",
                                         "TASK_BEGAN",
                                         "TASK_REFUSED",
-                                        "TASK_ENDED"};
+                                        "TASK_ENDED",
+                                        "CHANGES_APPLIED"};
     return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
 }
 

@@ -181,8 +181,25 @@ static struct held_object *hold(const struct object *object)
     return held;
 }
 
+static void note(struct object_journal *journal, struct held_object *held, bool was_there)
+{
+    if (journal == NULL)
+        return;
+    ARRAY_GROW(journal->changes, journal->n, journal->capacity);
+    journal->changes[journal->n++] = (struct object_change){held, was_there};
+    held->refs++;
+}
+
+void object_journal_free(struct object_journal *journal)
+{
+    for (uint32_t i = 0; i < journal->n; i++)
+        unref(journal->changes[i].held);
+    free(journal->changes);
+}
+
 static void forget(struct object_table *table, struct store_digest *sum, struct held_object *held)
 {
+    note(table->journal, held, true);
     digest_sub(sum, digest_of_object(held));
     if (held->place != 0)
         heap_remove(table, held);
@@ -204,6 +221,7 @@ const struct object *object_put(struct object_table *table, struct store_digest 
         memmove(list->held + at + 1, list->held + at, (list->n - at) * sizeof(struct held_object *));
         list->held[at] = held;
         list->n++;
+        note(table->journal, held, false);
     }
     digest_add(sum, digest_of_object(held));
     if (held->object.due_ms != 0) {

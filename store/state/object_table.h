@@ -17,10 +17,22 @@ struct object_list {
     uint32_t n, capacity;
 };
 
+/* One change of the table: the object that was replaced or removed, or else the new one. */
+struct object_change {
+    struct held_object *held;
+    bool was_there;
+};
+
+struct object_journal {
+    struct object_change *changes; /* the oldest first */
+    uint32_t n, capacity;
+};
+
 struct object_table {
     struct object_list kinds[OBJECT_KINDS];
     struct held_object **heap; /* by (due_ms, kind, name from the last on); from 1 on */
     uint32_t n_heap, heap_capacity;
+    struct object_journal *journal; /* notes each change, so that it can be taken back; NULL: none */
 };
 
 void object_table_free(struct object_table *table);
@@ -37,6 +49,7 @@ void object_remove(struct object_table *table, struct store_digest *sum, enum ob
 /* The object that is due first; NULL: none will ever be. */
 const struct object *object_next_due(const struct object_table *table);
 size_t object_table_bytes(const struct object_table *table);
+void object_journal_free(struct object_journal *journal);
 
 /* For a view: all objects in the order of kind and name, shared with the table. Released on the owner's thread. */
 struct held_object **object_table_freeze(const struct object_table *table, uint32_t *n);

@@ -28,7 +28,8 @@ static void print_about(FILE *out, const json_t *event)
         "session.point",      "session.description", "sweep.reason",     "grant.reason",  "door.door",
         "door.finding",       "use.grant_id",        "use.subject",      "use.resource",  "standing.resource",
         "standing.problem",   "leaver.name",         "leaver.person",    "leaver.state",  "scim_sender.name",
-        "scim_resource.name", "account.name",        "task.id",          "task.agent",    "task.reason"};
+        "scim_resource.name", "account.name",        "task.id",          "task.agent",    "task.reason",
+        "changes.source",     "changes.reason"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         const char *text = audit_text(event, paths[i]);
         if (*text == '\0')

@@ -107,6 +107,9 @@ static void print_object(FILE *out, const struct lapse_event *event)
         output_text(out, refused               ? task->refusals[task->n_refusals - 1].resource
                          : task->ended_ms != 0 ? task->reason
                                                : task->description);
+    } else if (event->changes.n_items > 0) {
+        fprintf(out, "%zu changes from %" PRIu64 " on  ", event->changes.n_items, event->changes.first_revision);
+        output_text(out, event->changes.reason);
     } else if (*event->leaver.name != '\0') {
         output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
     } else if (*event->scim_sender.name != '\0' || *event->scim_resource.name != '\0') {

@@ -378,6 +378,15 @@ static void role_term(struct story *story)
     tell_seed(story, "set-role-term", command);
 }
 
+static void changes(struct story *story, struct policy_rule *rule)
+{
+    struct command singles[] = {governed_policy(rule, 1), by_ops(COMMAND_SET_ROLE_TERM, "user:ops", "")};
+    singles[1].member = slice_str("group:reviewers");
+    singles[1].roles = ROLE_APPROVER;
+    singles[1].until_ms = T0 + 90 * DAY_MS;
+    tell_seed(story, "apply-changes", fixture_changes(story->store, singles, 2));
+}
+
 /* Two people lose their role at once, which is more than may: confirmed, dismissed, and left open. */
 static void holds(struct story *story)
 {
@@ -527,6 +536,7 @@ void seed_events(void)
     holds(&story);
     tasks(&story);
     leavers(&story);
+    changes(&story, &rule);
     new_epoch(&story);
     wrong_clocks(&story);
     seed_governed_snapshot(story.store);

@@ -42,7 +42,8 @@ static enum command_type draw_kind(struct sim *sim)
                  {COMMAND_SET_ROLES, 4},      {COMMAND_SET_ROLE_TERM, 3},
                  {COMMAND_SET_DOMAIN, 1},     {COMMAND_REPORT_STANDING, 4},
                  {COMMAND_SET_LIFECYCLE, 4},  {COMMAND_CONFIRM_HOLD, 8},
-                 {COMMAND_DISMISS_HOLD, 2},   {COMMAND_SET_CATALOG, 2}};
+                 {COMMAND_DISMISS_HOLD, 2},   {COMMAND_SET_CATALOG, 2},
+                 {COMMAND_APPLY_CHANGES, 8}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;
@@ -462,6 +463,28 @@ static void fill_catalog(struct sim *sim, struct workload_op *op)
     end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
 }
 
+/* A policy and an eligibility that the caller takes for new ones. Sometimes a third item is refused behind them. */
+static void fill_changes(struct governance *governance, struct workload_op *op, int64_t now_ms)
+{
+    struct sim *sim = governance->sim;
+    struct buf out;
+    buf_init(&out, sizeof(op->value));
+    struct wire_writer writer = wire_writer(&out);
+    change_set_write(&writer, &(struct change_set){.reason = slice_str("as planned")});
+    fill_policy(governance, op);
+    if (op->name[0] == 'p' && op->command.value.len < sizeof(op->value) - 200) {
+        change_item_put(&writer, FIELD_CHANGE_SET_ITEMS,
+                        &(struct change_item){ITEM_POLICY, slice_str(op->name), .policy = op->command.value});
+    }
+    fill_eligibility(sim, op, now_ms);
+    change_item_put(&writer, FIELD_CHANGE_SET_ITEMS,
+                    &(struct change_item){ITEM_ELIGIBILITY, slice_str(op->name), .eligibility = op->command.value});
+    if (sim_chance(sim, 200000)) {
+        change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &(struct change_item){ITEM_ISSUER, slice_str("none"), true});
+    }
+    end_value(op, &out, writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok());
+}
+
 void governance_fill(struct governance *governance, struct workload_op *op, int64_t now_ms)
 {
     struct sim *sim = governance->sim;
@@ -486,6 +509,10 @@ void governance_fill(struct governance *governance, struct workload_op *op, int6
         break;
     case COMMAND_REPORT_STANDING:
         fill_standing(sim, op);
+        break;
+    case COMMAND_APPLY_CHANGES:
+        op->name[0] = '\0';
+        fill_changes(governance, op, now_ms);
         break;
     case COMMAND_SET_TOKEN:
         fill_token(governance, op);

@@ -229,3 +229,90 @@ uint32_t fixture_pick(struct fixture_random *random, uint32_t n)
 {
     return (uint32_t)(fixture_random(random) % n);
 }
+
+static struct member_roles member_roles_of(uint32_t bits, struct slice scope, struct slice owner, int64_t ends_ms)
+{
+    struct member_roles roles = {.scope = scope, .owner = owner, .ends_ms = ends_ms};
+    for (uint32_t role = 1; role <= ROLE_ALL; role <<= 1)
+        if ((bits & role) != 0)
+            roles.roles[roles.n_roles++] = slice_str(role_name(role));
+    return roles;
+}
+
+static struct change_item roles_item(const struct store *store, const struct command *command)
+{
+    struct change_item item = {.kind = ITEM_ROLES, .name = command->member, .remove = command->roles == 0};
+    const struct object *object = store_object(store, OBJECT_ROLE_TERM, item.name);
+    struct role_term term = {0};
+    struct role_binding binding;
+    CHECK(object == NULL || role_term_read(object->value, &term));
+    if (!item.remove)
+        item.roles = member_roles_of(command->roles, command->scope, command->name, command->until_ms);
+    for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
+        if (slice_equal(binding.member, item.name))
+            item.had = member_roles_of(binding.roles, binding.scope, term.owner, term.ends_ms);
+    return item;
+}
+
+/* Empty where the message has no such field. */
+static struct wire_field field_of(struct slice message, uint32_t number)
+{
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    while (wire_next(&reader, &field))
+        if (field.number == number)
+            return field;
+    return (struct wire_field){0};
+}
+
+static struct change_item item_of(const struct store *store, const struct command *command)
+{
+    struct change_item item = {.name = command->name, .remove = command->value.len == 0};
+    enum object_kind kind = OBJECT_POLICY;
+    uint32_t version = FIELD_POLICY_VERSION;
+    if (command->type == COMMAND_SET_ROLES || command->type == COMMAND_SET_ROLE_TERM)
+        return roles_item(store, command);
+    if (command->type == COMMAND_SET_DOMAIN)
+        return (struct change_item){ITEM_DOMAIN, command->name, command->count == 0};
+    if (command->type == COMMAND_PUT_ISSUER || command->type == COMMAND_REMOVE_ISSUER) {
+        item.kind = ITEM_ISSUER;
+        item.issuer = command->value;
+        kind = OBJECT_ISSUER;
+        version = FIELD_ISSUER_VERSION;
+    } else if (command->type == COMMAND_PUT_ELIGIBILITY || command->type == COMMAND_REMOVE_ELIGIBILITY) {
+        item.kind = ITEM_ELIGIBILITY;
+        item.eligibility = command->value;
+        kind = OBJECT_ELIGIBILITY;
+        version = FIELD_ELIGIBILITY_REVISION;
+    } else {
+        item.kind = ITEM_POLICY;
+        item.policy = command->value;
+    }
+    if (!item.remove)
+        item.name = field_of(command->value, 1).bytes;
+    const struct object *object = store_object(store, kind, item.name);
+    item.version = object == NULL ? 0 : field_of(object->value, version).value;
+    return item;
+}
+
+struct command fixture_changes(const struct store *store, const struct command *commands, uint32_t n)
+{
+    static uint8_t kept[2 * LIMIT_COMMAND_BYTES];
+    struct buf bytes;
+    buf_init(&bytes, sizeof kept);
+    struct wire_writer writer = wire_writer(&bytes);
+    change_set_write(&writer,
+                     &(struct change_set){.reason = slice_str("reviewed"), .source = slice_str("access@1f3c")});
+    for (uint32_t i = 0; i < n; i++) {
+        const struct change_item item = item_of(store, &commands[i]);
+        change_item_put(&writer, FIELD_CHANGE_SET_ITEMS, &item);
+    }
+    CHECK(!writer.failed);
+    const struct command command = {.type = COMMAND_APPLY_CHANGES,
+                                    .principal = commands[0].principal,
+                                    .login = commands[0].login,
+                                    .names = store_own_domains(store)->revision,
+                                    .value = slice_of(memcpy(kept, bytes.data, bytes.len), bytes.len)};
+    buf_free(&bytes);
+    return command;
+}

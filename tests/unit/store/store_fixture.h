@@ -55,4 +55,8 @@ uint64_t fixture_random(struct fixture_random *random);
 /* Below `n`. */
 uint32_t fixture_pick(struct fixture_random *random, uint32_t n);
 
+/* APPLY_CHANGES that does what these single commands do, by the caller of the first, who has just read the store. Its
+ * bytes are valid until the next call. */
+struct command fixture_changes(const struct store *store, const struct command *commands, uint32_t n);
+
 #endif

@@ -546,6 +546,31 @@ static void set_role_term(struct random_commands *world, struct command *command
         random_chance(world, 70) ? random_time(world) : -LIMIT_ROLE_TERM_BRIEF_MS * random_pick(world, 2);
 }
 
+static void fill(struct random_commands *world, struct command *command);
+
+/* Some of these kinds, each at most once. */
+static void apply_changes(struct random_commands *world, struct command *command)
+{
+    static const enum command_type types[] = {COMMAND_SET_DOMAIN,         COMMAND_PUT_ISSUER,   COMMAND_APPLY_POLICY,
+                                              COMMAND_PUT_ELIGIBILITY,    COMMAND_SET_ROLES,    COMMAND_SET_ROLE_TERM,
+                                              COMMAND_REMOVE_ELIGIBILITY, COMMAND_REMOVE_POLICY};
+    struct command singles[ARRAY_LEN(types)];
+    struct arena values = {0};
+    uint32_t n = 0;
+    for (size_t i = 0; i < ARRAY_LEN(types); i++) {
+        if (!random_chance(world, 25) && (n > 0 || i + 1 < ARRAY_LEN(types)))
+            continue;
+        singles[n] = (struct command){.type = types[i]};
+        fill(world, &singles[n]);
+        if (singles[n].value.len > 0)
+            singles[n].value = arena_copy(&values, singles[n].value);
+        n++;
+    }
+    *command = fixture_changes(world->store, singles, n);
+    command->count = random_chance(world, 10);
+    arena_free(&values);
+}
+
 static void fill(struct random_commands *world, struct command *command)
 {
     switch (command->type) {
@@ -593,6 +618,9 @@ static void fill(struct random_commands *world, struct command *command)
         break;
     case COMMAND_SET_ROLE_TERM:
         set_role_term(world, command);
+        break;
+    case COMMAND_APPLY_CHANGES:
+        apply_changes(world, command);
         break;
     case COMMAND_REPORT_DOOR:
         report_door(world, command);
@@ -657,6 +685,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_REPORT_STANDING, 20},
         {COMMAND_SET_CATALOG, 15},
         {COMMAND_SET_ROLE_TERM, 10},
+        {COMMAND_APPLY_CHANGES, 20},
         {COMMAND_SET_TIME, 20},
         {COMMAND_PUT_SCIM_SENDER, 10},
         {COMMAND_REMOVE_SCIM_SENDER, 1},

@@ -1,0 +1,142 @@
+#include "proto/policy/change_set.h"
+
+#include "base/check.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+
+const char *item_kind_words(enum item_kind kind)
+{
+    static const char *const words[] = {"item", "domain", "issuer", "policy", "eligibility", "roles of"};
+    return (size_t)kind < ARRAY_LEN(words) ? words[kind] : words[0];
+}
+
+uint32_t member_roles_bits(const struct member_roles *roles)
+{
+    uint32_t bits = 0;
+    for (uint32_t i = 0; i < roles->n_roles; i++) {
+        uint32_t role = 1;
+        while (role <= ROLE_ALL && !slice_equal(roles->roles[i], slice_str(role_name(role))))
+            role <<= 1;
+        bits |= role;
+    }
+    return bits;
+}
+
+static struct slice value_of(const struct change_item *item)
+{
+    return item->kind == ITEM_ISSUER ? item->issuer : item->kind == ITEM_POLICY ? item->policy : item->eligibility;
+}
+
+struct command change_item_command(const struct command *whole, const struct change_set *set,
+                                   const struct change_item *item)
+{
+    static const enum command_type types[][2] = {
+        [ITEM_DOMAIN] = {COMMAND_SET_DOMAIN, COMMAND_SET_DOMAIN},
+        [ITEM_ISSUER] = {COMMAND_PUT_ISSUER, COMMAND_REMOVE_ISSUER},
+        [ITEM_POLICY] = {COMMAND_APPLY_POLICY, COMMAND_REMOVE_POLICY},
+        [ITEM_ELIGIBILITY] = {COMMAND_PUT_ELIGIBILITY, COMMAND_REMOVE_ELIGIBILITY},
+        [ITEM_ROLES] = {COMMAND_SET_ROLES, COMMAND_SET_ROLES}};
+    struct command command = {.type = types[item->kind][item->remove],
+                              .principal = whole->principal,
+                              .login = whole->login,
+                              .names = whole->names,
+                              .text = set->reason};
+    if (item->kind == ITEM_ROLES) {
+        command.member = item->name;
+        command.roles = member_roles_bits(&item->roles);
+        command.scope = item->roles.scope;
+        command.name = item->roles.owner;
+        command.until_ms = item->roles.ends_ms;
+        if (command.name.len > 0 || command.until_ms != 0)
+            command.type = COMMAND_SET_ROLE_TERM;
+    } else if (item->kind == ITEM_DOMAIN || item->remove) {
+        command.name = item->name;
+        command.count = !item->remove;
+    } else {
+        command.value = value_of(item);
+    }
+    return command;
+}
+
+static bool has_roles(const struct member_roles *roles)
+{
+    return roles->n_roles > 0 || roles->scope.len > 0 || roles->owner.len > 0 || roles->ends_ms != 0;
+}
+
+/* Issuer, Policy and Eligibility all begin with their name. */
+static bool bears_name(struct slice value, struct slice name)
+{
+    struct wire_reader reader = wire_reader(value);
+    struct wire_field field;
+    return wire_next(&reader, &field) && field.number == 1 && field.type == WIRE_BYTES &&
+           slice_equal(field.bytes, name);
+}
+
+/* NULL or what is wrong. */
+static const char *check_item(const struct change_item *item)
+{
+    const bool is_roles = item->kind == ITEM_ROLES, puts = !item->remove && item->kind != ITEM_DOMAIN;
+    const int values =
+        (item->issuer.len > 0) + (item->policy.len > 0) + (item->eligibility.len > 0) + has_roles(&item->roles);
+    if (item->kind == 0 || item->name.len == 0 || !slice_is_text(item->name, false))
+        return "give its kind and its name";
+    if (values != puts || (puts && (is_roles ? item->roles.n_roles == 0 : !bears_name(value_of(item), item->name))))
+        return "give one value of its kind and with its name, or none for a removal or a domain";
+    if ((member_roles_bits(&item->roles) | member_roles_bits(&item->had)) > ROLE_ALL)
+        return "the roles are requester, approver, operator, auditor, enforcer and prober";
+    if ((!is_roles && has_roles(&item->had)) || (item->version != 0 && (is_roles || item->kind == ITEM_DOMAIN)))
+        return "`had` is for roles, and `version` for issuers, policies and eligibility";
+    return item->barrier != 0 ? "barrier is the cluster's; leave it out" : NULL;
+}
+
+static lapse_result check_items(struct slice items, struct lapse_error *error)
+{
+    struct {
+        enum item_kind kind;
+        struct slice name;
+    } seen[LIMIT_CHANGE_ITEMS];
+    struct change_item item;
+    bool behind_domains = false;
+    for (uint32_t n = 0; change_item_next(&items, &item); n++) {
+        const char *why = check_item(&item);
+        const bool adds_domain = item.kind == ITEM_DOMAIN && !item.remove;
+        if (adds_domain && behind_domains)
+            why = "new domains come first, since the names behind them depend on them";
+        for (uint32_t i = 0; i < n && why == NULL; i++)
+            if (seen[i].kind == item.kind && slice_equal(seen[i].name, item.name))
+                why = "an earlier item is about the same; leave one out";
+        if (why != NULL)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: item %u: %s", n + 1, why);
+        behind_domains = !adds_domain;
+        seen[n].kind = item.kind;
+        seen[n].name = item.name;
+    }
+    return lapse_ok();
+}
+
+lapse_result change_set_decode(struct slice bytes, struct change_set *out, struct lapse_error *error)
+{
+    struct change_set set = {0};
+    if (bytes.len > LIMIT_CHANGE_BYTES || !change_set_read(bytes, &set) || set.n_items == 0 || set.first_revision != 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "changes: send a lapse.v1.ChangeSet of 1 to %u items and at most %u bytes, without "
+                          "first_revision",
+                          LIMIT_CHANGE_ITEMS, LIMIT_CHANGE_BYTES);
+    if (set.reason.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "changes: reason is missing; say why");
+    lapse_result result = text_validate(set.reason, LIMIT_REASON, "reason", error);
+    if (lapse_is_ok(result))
+        result = text_validate(set.source, LIMIT_CHANGE_SOURCE, "source", error);
+    if (lapse_is_ok(result))
+        result = check_items(set.items, error);
+    if (lapse_is_ok(result))
+        *out = set;
+    return result;
+}
+
+lapse_result change_set_encode(const struct change_set *set, struct buf *out)
+{
+    struct wire_writer writer = wire_writer(out);
+    change_set_write(&writer, set);
+    return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
+}

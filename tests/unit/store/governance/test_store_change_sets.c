@@ -1,0 +1,242 @@
+#include "base/check.h"
+#include "proto/model.h"
+#include "tests/unit/store/governance/movers_fixture.h"
+#include "tests/unit/store/governance/power_fixture.h"
+#include "tests/unit/store/random/random_commands.h"
+#include "tests/unit/unit.h"
+
+#define CHANGES(store, ...)                                                                                            \
+    fixture_changes(store, (struct command[]){__VA_ARGS__}, ARRAY_LEN(((struct command[]){__VA_ARGS__})))
+
+struct told {
+    enum store_event_type types[64];
+    uint32_t n;
+    uint8_t bytes[4096];
+    struct change_set set;
+};
+
+static void note(void *arg, const struct store_event *event)
+{
+    struct told *told = arg;
+    if (told->n < ARRAY_LEN(told->types))
+        told->types[told->n++] = event->type;
+    if (event->type != STORE_EVENT_CHANGES_APPLIED)
+        return;
+    expect(event->changes.len <= sizeof told->bytes);
+    memcpy(told->bytes, event->changes.data, event->changes.len);
+    expect(change_set_read(slice_of(told->bytes, event->changes.len), &told->set));
+}
+
+static struct store_outcome apply_told(struct store *store, struct command command, struct told *told)
+{
+    struct store_outcome outcome;
+    *told = (struct told){0};
+    store_apply(store, &command, T0, note, told, &outcome);
+    expect_eq(outcome.error.code, LAPSE_OK, "%s", outcome.error.message);
+    return outcome;
+}
+
+static void expect_nothing(struct store *store, struct command command, enum lapse_code code, const char *words)
+{
+    const struct store_digest before = store_digest(store);
+    expect_refused(store, command, code, words);
+    const struct store_digest after = store_digest(store);
+    expect_eq(memcmp(&before, &after, sizeof before), 0);
+}
+
+static struct command eligible(const char *name, const char *member)
+{
+    return company_eligibility(name, member, "web/*", T0 + DAY_MS);
+}
+
+static struct command domain(const char *name, bool own)
+{
+    struct command command = company_named(COMMAND_SET_DOMAIN, name);
+    command.count = own;
+    return command;
+}
+
+/* A policy with one automatic rule, which says `on_change: end`. */
+static struct command ending_policy(const char *name, const char *resources)
+{
+    struct policy_rule rule = governed_rule("all", resources);
+    const struct policy policy = {.name = slice_str(name), .rules = &rule, .n_rules = 1, .end_disallowed = true};
+    struct command command = sent_by("user:ops", (struct command){.type = COMMAND_APPLY_POLICY});
+    struct buf bytes;
+    rule.automatic = true;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(policy_encode(&policy, &bytes)));
+    command.value = keep(&bytes);
+    buf_free(&bytes);
+    return command;
+}
+
+Test(store_change_sets, all_items_take_effect_and_one_event_says_who_and_why)
+{
+    static const enum store_event_type types[] = {STORE_EVENT_DOMAINS_CHANGED, STORE_EVENT_ISSUER_PUT,
+                                                  STORE_EVENT_POLICY_APPLIED,  STORE_EVENT_ELIGIBILITY_PUT,
+                                                  STORE_EVENT_ROLES_CHANGED,   STORE_EVENT_CHANGES_APPLIED};
+    struct store *store = power_store();
+    struct told told;
+    const uint64_t before = store_revision(store);
+    struct command command =
+        CHANGES(store, domain("new.example", true), put_issuer("other"), ending_policy("p", "db/*"),
+                eligible("e", "user:dev1"), give_term("user:aud", ROLE_AUDITOR, T0 + DAY_MS));
+    command.key = fixture_key(1);
+    const struct store_outcome outcome = apply_told(store, command, &told);
+    expect(told.n == ARRAY_LEN(types) && memcmp(told.types, types, sizeof types) == 0);
+    expect(outcome.revision == before + told.n && told.set.first_revision == before + 1 && told.set.n_items == 5);
+    expect(slice_equal(told.set.reason, slice_str("reviewed")) &&
+           slice_equal(told.set.source, slice_str("access@1f3c")));
+    expect_eq(term_for(store, "user:aud").ends_ms, T0 + DAY_MS);
+    expect(apply_told(store, command, &told).repeated && told.n == 0, "sent again, it does nothing");
+    struct store *restored = restored_from(store);
+    expect(fixture_same_digest(store, restored));
+    store_free(restored);
+    store_free(store);
+}
+
+Test(store_change_sets, a_refused_item_takes_those_before_it_back)
+{
+    struct store *store = power_store();
+    fixture_must(store, eligible("old", "user:dev2"), T0);
+    expect_nothing(store,
+                   CHANGES(store, domain("new.example", true), ending_policy("test", "db/*"),
+                           give_roles("user:app1", 0), company_named(COMMAND_REMOVE_ELIGIBILITY, "old"),
+                           eligible("mine", "user:ops")),
+                   LAPSE_PERMISSION_DENIED, "eligibility mine: nobody makes themselves eligible");
+    expect_eq(store_own_domains(store)->len, 0);
+    struct command request = fixture_request(1);
+    request.terms.resource = slice_str("web/shop");
+    fixture_must(store, request, T0); /* the old policy decides */
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+    store_free(store);
+}
+
+Test(store_change_sets, a_dry_run_tells_the_refusal_and_changes_nothing)
+{
+    struct store *store = power_store();
+    struct store_outcome outcome;
+    struct command command = CHANGES(store, eligible("e", "user:dev1"));
+    command.count = 1;
+    expect(!store_would_change(store, &command, T0, &outcome) && outcome.error.code == LAPSE_OK);
+    expect_eq(fixture_must(store, command, T0).n_events, 0);
+    command = CHANGES(store, eligible("e", "user:ops"));
+    command.count = 1;
+    expect_nothing(store, command, LAPSE_PERMISSION_DENIED, "nobody makes themselves eligible");
+    store_free(store);
+}
+
+Test(store_change_sets, it_is_refused_when_somebody_changed_the_same_and_only_then)
+{
+    for (int same = 0; same < 8; same++) {
+        struct store *store = power_store();
+        fixture_must(store, give_term("user:aud", ROLE_AUDITOR, T0 + DAY_MS), T0);
+        struct command command =
+            CHANGES(store, domain("new.example", true), put_issuer("corp"), ending_policy("test", "db/*"),
+                    eligible("e", "user:dev1"), give_roles("user:app1", 0), give_roles("user:aud", ROLE_APPROVER));
+        const struct command meanwhile[] = {
+            domain("new.example", true),           put_issuer("corp"),
+            ending_policy("test", "web/*"),        eligible("e", "user:dev2"),
+            give_roles("user:app1", ROLE_AUDITOR), give_term("user:aud", 0, T0 + 2 * DAY_MS),
+            eligible("other", "user:dev2"),        give_roles("user:app2", ROLE_AUDITOR)};
+        fixture_must(store, meanwhile[same], T0);
+        command.names = store_own_domains(store)->revision;
+        if (same < 6)
+            expect_nothing(store, command, LAPSE_FAILED_PRECONDITION, "changed since it was read");
+        else
+            fixture_must(store, command, T0);
+        store_free(store);
+    }
+}
+
+Test(store_change_sets, nobody_shuts_themselves_out_or_removes_the_last_policy)
+{
+    struct store *store = power_store();
+    expect_nothing(store, CHANGES(store, give_roles("user:ops", 0)), LAPSE_FAILED_PRECONDITION, "the last operator");
+    expect_nothing(store, CHANGES(store, give_roles("user:op2", ROLE_OPERATOR), give_roles("user:ops", 0)),
+                   LAPSE_FAILED_PRECONDITION, "you would be an operator no longer");
+    expect_nothing(store, CHANGES(store, company_named(COMMAND_REMOVE_POLICY, "test")), LAPSE_FAILED_PRECONDITION,
+                   "no policy would be left");
+    fixture_must(store, CHANGES(store, company_named(COMMAND_REMOVE_POLICY, "test"), ending_policy("p", "db/*")), T0);
+    store_free(store);
+}
+
+Test(store_change_sets, who_may_not_send_the_single_command_may_not_send_it_as_an_item)
+{
+    struct store *store = power_store();
+    expect_nothing(store, sent_by("user:app1", CHANGES(store, eligible("e", "user:dev1"))), LAPSE_PERMISSION_DENIED,
+                   "only an operator");
+    expect_nothing(store, CHANGES(store, give_term("user:ops", ROLE_OPERATOR, T0 + 366 * DAY_MS)),
+                   LAPSE_PERMISSION_DENIED, "nobody prolongs");
+    fixture_must(store, ask_for_role(1, "user:req1", ROLE_OPERATOR), T0);
+    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+    fixture_must(store, sent_by("user:req1", CHANGES(store, eligible("e", "user:dev1"))), T0);
+    expect_nothing(
+        store, sent_by("user:req1", CHANGES(store, eligible("f", "user:dev1"), give_roles("user:req1", ROLE_OPERATOR))),
+        LAPSE_PERMISSION_DENIED, "temporary operator");
+    fixture_must(store, give_roles("user:op2", ROLE_OPERATOR), T0);
+    fixture_must(store, lock_on(LOCK_SUBJECT, "user:op2", 0), T0);
+    expect_nothing(store, sent_by("user:op2", CHANGES(store, eligible("g", "user:dev1"))), LAPSE_PERMISSION_DENIED,
+                   "locked");
+    fixture_must(store, give_roles("user:*", ROLE_OPERATOR), T0);
+    expect_nothing(store,
+                   sent_by("user:x@new.example", CHANGES(store, domain("new.example", true), eligible("h", "user:x"))),
+                   LAPSE_FAILED_PRECONDITION, "your own name");
+    store_free(store);
+}
+
+Test(store_change_sets, each_policy_that_ends_grants_names_its_barrier)
+{
+    struct store *store = company(5, 2, DBA);
+    struct told told;
+    struct change_item item;
+    struct barrier barrier;
+    fixture_must(store, ending_policy("q", "k8s/*"), T0);
+    fixture_must(store, company_request(1, 0, "db/orders"), T0);
+    fixture_must(store, company_request(2, 1, "k8s/prod"), T0);
+    fixture_must(store, fixture_register("edge", 1, "*"), T0);
+    (void)apply_told(store, CHANGES(store, ending_policy("p", "db/test"), ending_policy("q", "k8s/test")), &told);
+    expect(fixture_state(store, 1) == GRANT_REVOKED && fixture_state(store, 2) == GRANT_REVOKED);
+    expect_eq(told.types[told.n - 1], STORE_EVENT_CHANGES_APPLIED);
+    while (change_item_next(&told.set.items, &item))
+        expect(store_barrier_get(store, item.barrier, &barrier) && barrier.grants == 1 && barrier.points == 1);
+    store_free(store);
+}
+
+Test(store_change_sets, a_change_that_hits_many_is_held)
+{
+    struct store *store = company(2, 4, DBA);
+    for (uint32_t i = 0; i < 4; i++)
+        fixture_must(store, company_request(1 + i, i, "db/orders"), T0);
+    fixture_must(store, CHANGES(store, ending_policy("p", "db/test")), T0);
+    catch_up_to(store, T0);
+    expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
+    fixture_must(store, company_named(COMMAND_CONFIRM_HOLD, "policy:p"), T0);
+    catch_up_to(store, T0);
+    expect_eq(fixture_state(store, 1), GRANT_REVOKED);
+    store_free(store);
+}
+
+Test(store_change_sets, a_set_of_the_wrong_form_is_refused)
+{
+    static struct command many[LIMIT_CHANGE_ITEMS + 1];
+    static char names[ARRAY_LEN(many)][16];
+    struct store *store = power_store();
+    expect_nothing(store, CHANGES(store, eligible("e", "user:dev1"), eligible("e", "user:dev2")),
+                   LAPSE_INVALID_ARGUMENT, "item 2: an earlier item is about the same");
+    expect_nothing(store, CHANGES(store, eligible("e", "user:dev1"), domain("new.example", true)),
+                   LAPSE_INVALID_ARGUMENT, "new domains come first");
+    expect_nothing(store, CHANGES(store, give_roles("a*b", ROLE_REQUESTER)), LAPSE_INVALID_ARGUMENT, "roles of a*b: ");
+    for (size_t i = 0; i < ARRAY_LEN(many); i++) {
+        (void)snprintf(names[i], sizeof names[i], "user:n%zu", i);
+        many[i] = give_roles(names[i], ROLE_REQUESTER);
+    }
+    expect_nothing(store, fixture_changes(store, many, ARRAY_LEN(many)), LAPSE_INVALID_ARGUMENT, "1 to 500 items");
+    expect_eq(fixture_must(store, fixture_changes(store, many, LIMIT_CHANGE_ITEMS), T0).n_events, ARRAY_LEN(many));
+    store_free(store);
+    store = store_of_people();
+    expect_nothing(store, CHANGES(store, give_roles("user:x", ROLE_REQUESTER)), LAPSE_FAILED_PRECONDITION,
+                   "feature level 4");
+    store_free(store);
+}
