@@ -168,7 +168,7 @@ cli_sources = [
   'cli/commands/cmd_mcp.c', 'cli/commands/cmd_scim.c',
   'cli/commands/cmd_account.c', 'cli/commands/cmd_archive.c', 'cli/commands/cmd_audit.c', 'cli/commands/cmd_backup.c', 'cli/commands/cmd_break_glass.c',
   'cli/commands/cmd_campaign_show.c', 'cli/commands/cmd_change.c', 'cli/commands/cmd_cluster.c', 'cli/commands/cmd_role_terms.c', 'cli/commands/cmd_connect.c', 'cli/commands/cmd_console.c', 'cli/commands/cmd_point.c',
-  'cli/commands/cmd_eligibility.c',
+  'cli/commands/cmd_eligibility.c', 'cli/commands/cmd_apply.c', 'cli/changes.c', 'cli/issuers.c',
   'cli/commands/cmd_enforcement.c', 'cli/commands/cmd_evidence.c', 'cli/commands/cmd_issuer.c', 'cli/commands/cmd_lifecycle.c', 'cli/commands/cmd_task.c', 'cli/commands/cmd_local.c', 'cli/commands/cmd_login.c',
   'cli/commands/cmd_lock.c', 'cli/commands/cmd_offboard.c', 'cli/commands/cmd_open.c', 'cli/commands/cmd_policy.c',
   'cli/commands/cmd_policy_check.c', 'cli/commands/cmd_probe.c', 'cli/commands/cmd_profile.c', 'cli/commands/cmd_read.c', 'cli/commands/cmd_report.c',
@@ -185,7 +185,7 @@ cli_sources = [
     'records/use_source.c'),
   files(
   'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_take.c',
-  'policy/yaml_tree.c')]
+  'policy/yaml_tree.c', 'policy/folder.c')]
 cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories: false,
   dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
 cli_dep = declare_dependency(link_with: cli_lib,

@@ -42,6 +42,9 @@ const struct cli_command *const cli_commands[] = {
     &command_task_list,
     &command_task_show,
 
+    &command_export,
+    &command_diff,
+    &command_apply,
     &command_policy_example,
     &command_policy_test,
     &command_policy_diff,
@@ -134,7 +137,7 @@ const struct cli_section cli_sections[] = {
     {"Every day", &command_login},
     {"If you ask for access", &command_extend},
     {"If access must end now", &command_lock},
-    {"If you decide who may ask for what", &command_policy_example},
+    {"If you decide who may ask for what", &command_export},
     {"If you review or audit", &command_audit_query},
     {"If you guard a resource", &command_agent},
     {"If you run the cluster", &command_cluster_status},
@@ -160,6 +163,7 @@ const struct cli_exit_text cli_exit_texts[] = {
     {CLI_CONFLICT, "the grant or another object is not in the state that the command needs"},
     {CLI_NOBODY, "the command affects nobody and nothing: a mistyped name, or nothing matched"},
     {CLI_NOT_ENDED, "access has ended, but connections that were already open may go on at the named enforcement points"},
+    {CLI_DIFFERS, "lapse diff --exit-code: the cluster is not as the files say"},
     {CLI_USAGE, "the command was used wrongly"},
     {0, NULL}};
 

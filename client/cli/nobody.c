@@ -6,6 +6,7 @@
 #include "base/suggest.h"
 #include "client/cli/output.h"
 #include "client/include/lapse_governance.h"
+#include "proto/policy/login.h"
 
 /* ---- Names of objects */
 
@@ -95,6 +96,41 @@ void nobody_tell(struct cli *cli, enum lapse_lock_kind kind, const char *name)
     if (!found.known)
         print_unknown("Note: ", kind, &found);
     lapse_found_free(&found);
+}
+
+/* Roles are for callers, and these are people or have a SPIFFE ID: nobody ever calls as "workload:NAME". */
+static int check_kind(struct cli *cli, const char *member)
+{
+    static const char *const kinds[] = {"user:", "group:", "spiffe:", "lapse:"};
+    const char *colon = strchr(member, ':');
+    struct lapse_cluster_status status;
+    struct lapse_error error;
+    for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
+        if (colon == NULL || strncasecmp(member, kinds[i], strlen(kinds[i])) == 0)
+            return CLI_OK;
+    if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
+        return cli_fail(&error);
+    const char *domains = status.domains[0] != '\0' ? status.domains : "DOMAIN";
+    fprintf(stderr,
+            "lapse: no certificate is called %s, so nobody would get these roles: a workload goes by its SPIFFE ID.\n"
+            "Did you mean spiffe://%.*s/%.*s/%s?\nNothing was changed. If the name is right, repeat the command with "
+            "--yes.\n",
+            member, (int)strcspn(domains, " "), domains, (int)(colon - member), member, colon + 1);
+    lapse_cluster_status_free(&status);
+    return CLI_NOBODY;
+}
+
+int nobody_check_member(struct cli *cli, const char *member)
+{
+    char one_form[CLI_TARGET_SIZE];
+    int code = cli_given(cli, "yes") ? CLI_OK : check_kind(cli, member);
+    if (code != CLI_OK)
+        return code;
+    if (strchr(member, '*') != NULL)
+        return nobody_check(cli, LAPSE_LOCK_SUBJECT, member, one_form);
+    if (!cli_given(cli, "yes") || principal_is_group(slice_str(member)))
+        nobody_tell(cli, LAPSE_LOCK_SUBJECT, member);
+    return CLI_OK;
 }
 
 void nobody_tell_filter(struct cli *cli, const struct lapse_filter *filter)

@@ -12,6 +12,9 @@
  * CLI_NOBODY: it doesn't exist; prints that, with the most similar names. */
 int nobody_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, char one_form[CLI_TARGET_SIZE]);
 
+/* As nobody_check, for who is to get roles. A principal may get roles before the first login, so an unknown name is only reported. A prefix must match somebody,
+ * unless --yes is given. An unknown group is always reported: a typing error would go unnoticed. */
+int nobody_check_member(struct cli *cli, const char *member);
 /* Only prints a note when `name` doesn't exist. */
 void nobody_tell(struct cli *cli, enum lapse_lock_kind kind, const char *name);
 

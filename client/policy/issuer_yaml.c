@@ -1,8 +1,11 @@
 #include "client/policy/issuer_yaml.h"
 
+#include "base/arena.h"
 #include "base/check.h"
 
 #define TESTS_MAX 16
+/* What a plain pattern may have, and a regular expression only behind a backslash. */
+#define ESCAPED ".\\+{}]()|^$"
 
 /* Arrays are inside the structs, as YAML_STEPS needs them. */
 struct tests {
@@ -134,7 +137,7 @@ static lapse_result take_pattern(struct issuer_file *file, const struct yaml_at 
         if (open && i + 1 < text.len)
             return yaml_fail(file->tree, at, error,
                              "a pattern has one asterisk at most, at its end: it stands for whatever follows");
-        if (open || is_one_of(".\\+{}]()|^$", text.data[i]))
+        if (open || is_one_of(ESCAPED, text.data[i]))
             made[n++] = open ? '.' : '\\';
         made[n++] = text.data[i];
     }
@@ -221,4 +224,54 @@ void issuer_file_free(struct issuer_file *file)
     yaml_tree_free(file->tree);
     buf_free(&file->notes);
     *file = (struct issuer_file){0};
+}
+
+/* ---- Writing */
+
+/* The reverse of take_pattern(): the plain form of a regular expression if it has one, or else the expression. */
+static struct slice pattern_in_file(struct slice pattern, struct arena *arena)
+{
+    uint8_t *plain = arena_alloc(arena, pattern.len + 1);
+    size_t n = 0;
+    for (size_t i = 0; i < pattern.len; i++) {
+        const uint8_t c = pattern.data[i], next = i + 1 < pattern.len ? pattern.data[i + 1] : '\0';
+        if ((c == '\\' && is_one_of(ESCAPED, next)) || (c == '.' && next == '*' && i + 2 == pattern.len))
+            i++;
+        else if (c == '*' || is_one_of(ESCAPED, c))
+            return pattern;
+        plain[n++] = pattern.data[i];
+    }
+    return is_expression(slice_of(plain, n)) ? pattern : slice_of(plain, n);
+}
+
+static bool tests_in_file(const struct claim_test *when, uint32_t n, struct tests *tests, struct arena *arena)
+{
+    for (; tests->n < n && tests->n < TESTS_MAX; tests->n++)
+        tests->items[tests->n] =
+            (struct claim_test){when[tests->n].claim, pattern_in_file(when[tests->n].pattern, arena)};
+    return n <= TESTS_MAX;
+}
+
+lapse_result issuer_yaml_put(const struct issuer *issuer, struct buf *out)
+{
+    struct arena arena = {0};
+    struct issuer_form *form = arena_alloc(&arena, sizeof *form);
+    const struct policy_patterns *groups = &issuer->person.only_groups;
+    form->issuer = *issuer;
+    form->issuer.person.only_groups.items = arena_alloc(&arena, (groups->n + 1) * sizeof groups->items[0]);
+    for (uint32_t i = 0; i < groups->n; i++)
+        form->issuer.person.only_groups.items[i] = pattern_in_file(groups->items[i], &arena);
+    bool fits = tests_in_file(issuer->person.when, issuer->person.n_when, &form->when, &arena) &&
+                issuer->n_workloads <= ARRAY_LEN(form->workloads);
+    for (; fits && form->n_workloads < issuer->n_workloads; form->n_workloads++) {
+        const struct workload_rule *rule = &issuer->workloads[form->n_workloads];
+        struct workload_form *workload = &form->workloads[form->n_workloads];
+        *workload =
+            (struct workload_form){rule->name, rule->identity,           rule->responsible,
+                                   rule->keep, .new_key = rule->new_key, .outlives_token = rule->outlives_token};
+        fits = tests_in_file(rule->when, rule->n_when, &workload->when, &arena);
+    }
+    lapse_result result = fits ? yaml_put(issuer_keys, form, 0, out) : lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
+    arena_free(&arena);
+    return result;
 }

@@ -25,4 +25,7 @@ struct issuer_file {
 lapse_result issuer_yaml_read(const char *path, struct issuer_file *file, struct lapse_error *error) LAPSE_MUST_USE;
 void issuer_file_free(struct issuer_file *file); /* accepts a zeroed one */
 
+/* Appends the issuer as a file. RESOURCE_EXHAUSTED: at the buffer's bound, or it has more rules than a file may. */
+lapse_result issuer_yaml_put(const struct issuer *issuer, struct buf *out) LAPSE_MUST_USE;
+
 #endif

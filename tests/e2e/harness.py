@@ -533,7 +533,7 @@ def generated():
 
 
 _files = {"Grants": "grants", "Cluster": "cluster", "Enforcement": "enforcement", "Policies": "governance", "Locks": "governance",
-          "Eligibilities": "governance", "Reviews": "governance", "Standing": "governance", "RoleTerms": "governance", "Audit": "audit"}
+          "Eligibilities": "governance", "Reviews": "governance", "Standing": "governance", "RoleTerms": "governance", "Changes": "governance", "Audit": "audit"}
 
 
 def messages(file):

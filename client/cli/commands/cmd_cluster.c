@@ -346,46 +346,6 @@ static bool names_enforcer(const struct cli *cli)
     return false;
 }
 
-/* Roles are for callers, and these are people or have a SPIFFE ID: nobody ever calls as "workload:NAME". */
-static int check_kind(struct cli *cli, const char *member)
-{
-    static const char *const kinds[] = {"user:", "group:", "spiffe:", "lapse:"};
-    const char *colon = strchr(member, ':');
-    struct lapse_cluster_status status;
-    struct lapse_error error;
-    for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-        if (colon == NULL || strncasecmp(member, kinds[i], strlen(kinds[i])) == 0)
-            return CLI_OK;
-    if (!lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error)))
-        return cli_fail(&error);
-    const char *domains = status.domains[0] != '\0' ? status.domains : "DOMAIN";
-    fprintf(stderr,
-            "lapse: no certificate is called %s, so nobody would get these roles: a workload goes by its SPIFFE ID.\n"
-            "Did you mean spiffe://%.*s/%.*s/%s?\nNothing was changed. If the name is right, repeat the command with "
-            "--yes.\n",
-            member, (int)strcspn(domains, " "), domains, (int)(colon - member), member, colon + 1);
-    lapse_cluster_status_free(&status);
-    return CLI_NOBODY;
-}
-
-/* A principal may get roles before the first login, so an unknown name is only reported. A prefix must match somebody,
- * unless --yes is given. An unknown group is always reported: a typing error would go unnoticed. */
-static int check_member(struct cli *cli)
-{
-    const char *member = cli->operands[0];
-    char one_form[CLI_TARGET_SIZE];
-    if (cli_given(cli, "remove"))
-        return CLI_OK;
-    int code = cli_given(cli, "yes") ? CLI_OK : check_kind(cli, member);
-    if (code != CLI_OK)
-        return code;
-    if (strchr(member, '*') != NULL)
-        return nobody_check(cli, LAPSE_LOCK_SUBJECT, member, one_form);
-    if (!cli_given(cli, "yes") || principal_is_group(slice_str(member)))
-        nobody_tell(cli, LAPSE_LOCK_SUBJECT, member);
-    return CLI_OK;
-}
-
 static int cmd_roles_set(struct cli *cli)
 {
     struct lapse_set_roles_args args = {
@@ -403,7 +363,7 @@ static int cmd_roles_set(struct cli *cli)
         return cli_usage_error(cli, "--remove ends the roles now: leave out --owner, --until, --for and --reason");
     if (cli_given(cli, "scope") && !names_enforcer(cli))
         return cli_usage_error(cli, "--scope is for an enforcer: what it may guard");
-    int code = check_member(cli);
+    int code = cli_given(cli, "remove") ? CLI_OK : nobody_check_member(cli, cli->operands[0]);
     if (code != CLI_OK)
         return code;
     args.binding.n_scope = cli_list(cli, "scope", &scope);

@@ -7,15 +7,13 @@
 
 #include "base/check.h"
 #include "client/cli/command.h"
+#include "client/cli/issuers.h"
 #include "client/cli/lists.h"
 #include "client/include/lapse_login.h"
 #include "client/lib/schema.h"
 #include "client/policy/issuer_yaml.h"
 #include "client/text/value.h"
 #include "proto/api/claims.h"
-
-/* Longer than a node waits for a provider by default. */
-#define TRY_MS 12000
 
 /* ---- apply */
 
@@ -31,46 +29,6 @@ static lapse_result to_message(const struct issuer *issuer, struct lapse_issuer 
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the issuer is longer than %u bytes", LIMIT_OBJECT_BYTES);
     buf_free(&bytes);
     return result;
-}
-
-/* Returns false when nobody could log in by this issuer at that node. An unreachable node is reported and doesn't
- * count. */
-static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try_issuer_args *args)
-{
-    const struct lapse_client_options options = {.endpoints = endpoint,
-                                                 .certificate = cli_text(cli, "cert"),
-                                                 .key = cli_text(cli, "key"),
-                                                 .authorities = cli_text(cli, "ca")};
-    struct lapse_client *client = NULL;
-    struct lapse_issuer_trial trial = {.fault = ""};
-    struct lapse_error error;
-    lapse_result result = lapse_client_new(&options, &client, &error);
-    if (lapse_is_ok(result))
-        result = lapse_try_issuer(client, args, TRY_MS, &trial, &error);
-    bool good = !lapse_is_ok(result) || trial.fault[0] == '\0';
-    if (result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_DEADLINE_EXCEEDED)
-        fprintf(stderr, "lapse: not tested from %s, which doesn't answer\n", endpoint);
-    else if (!good)
-        fprintf(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.fault);
-    if (lapse_is_ok(result))
-        lapse_issuer_trial_free(&trial);
-    lapse_client_free(client);
-    return good;
-}
-
-/* Each node contacts the provider itself: one may not reach it, or may have another secret. */
-static lapse_result try_everywhere(struct cli *cli, const struct lapse_issuer *issuer, struct lapse_error *error)
-{
-    const struct lapse_try_issuer_args args = {.issuer = *issuer};
-    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
-    bool good = true;
-    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
-        good = try_at(cli, one, &args) && good;
-    free(endpoints);
-    return good ? lapse_ok()
-                : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                             "not applied, because nobody could log in through it there: fix that (is there a proxy in "
-                             "between? lapsed(8), HTTPS_PROXY), or apply it anyway with --yes");
 }
 
 static lapse_result read_file(const struct cli *cli, struct issuer_file *file, struct lapse_error *error)
@@ -98,7 +56,7 @@ static int cmd_issuer_apply(struct cli *cli)
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     if (!cli_given(cli, "yes"))
-        result = try_everywhere(cli, &args.issuer, &error);
+        result = issuer_try_everywhere(cli, &args.issuer, &error);
     if (lapse_is_ok(result))
         result = lapse_put_issuer(cli->client, &args, cli->timeout_ms, &done, &error);
     codec_release(&schema_issuer, &args.issuer);

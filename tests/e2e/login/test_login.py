@@ -439,6 +439,7 @@ rules:
             self.assertIn("--yes", said)
             self.assertNotIn("wrong", self.cluster.said("operator", "issuer", "list"))
         refuses("http://127.0.0.1:1", "can't be asked from here")
+        self.assertIn("nobody could log in", self.cluster.said("operator", "apply", file, "--reason", "as a folder", code=5))
         refuses(f"{issuer.url}/", "calls itself")
         issuer.refuses = "invalid_client"
         refuses(issuer.url, "refuses this cluster")

@@ -195,7 +195,9 @@ Test(store_change_sets, each_policy_that_ends_grants_names_its_barrier)
     fixture_must(store, ending_policy("q", "k8s/*"), T0);
     fixture_must(store, company_request(1, 0, "db/orders"), T0);
     fixture_must(store, company_request(2, 1, "k8s/prod"), T0);
-    fixture_must(store, fixture_register("edge", 1, "*"), T0);
+    struct command point = fixture_register("edge", 1, "*");
+    point.count = LEVEL_CHANGE_SETS;
+    fixture_must(store, point, T0);
     (void)apply_told(store, CHANGES(store, ending_policy("p", "db/test"), ending_policy("q", "k8s/test")), &told);
     expect(fixture_state(store, 1) == GRANT_REVOKED && fixture_state(store, 2) == GRANT_REVOKED);
     expect_eq(told.types[told.n - 1], STORE_EVENT_CHANGES_APPLIED);

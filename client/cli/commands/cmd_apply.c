@@ -1,0 +1,512 @@
+/* lapse export, diff and apply: roles, eligibility, policies, issuers and domains as files (docs/as-files.md).
+ *
+ * diff and apply go the same way, so that a diff tells what would happen; at its end diff sends a dry run. */
+#include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/cli/changes.h"
+#include "client/cli/command.h"
+#include "client/cli/issuers.h"
+#include "client/cli/nobody.h"
+#include "client/cli/output.h"
+#include "client/cli/policies.h"
+#include "client/lib/schema.h"
+#include "client/policy/policy_diff.h"
+#include "client/records/record_source.h"
+#include "proto/policy/power.h"
+
+/* A list is written to several files of so many entries and bytes, so that each can be read again. */
+#define EXPORT_ENTRIES 500u
+#define EXPORT_BYTES (LIMIT_YAML_FILE / 2)
+#define GRANTS_SHOWN 20u
+#define LOOK_MS 50
+
+static const char *const kinds[] = {[ITEM_DOMAIN] = "domain",
+                                    [ITEM_ISSUER] = "issuer",
+                                    [ITEM_POLICY] = "policy",
+                                    [ITEM_ELIGIBILITY] = "eligibility",
+                                    [ITEM_ROLES] = "roles"};
+
+static const char *name_of(struct slice name, char text[LIMIT_PRINCIPAL + 1])
+{
+    CHECK(slice_to_cstr(name, text, LIMIT_PRINCIPAL + 1));
+    return text;
+}
+
+/* ---- export */
+
+static lapse_result write_file(const char *dir, const char *below, const char *name, struct buf *text,
+                               struct lapse_error *error)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s%s", dir, below);
+    (void)mkdir(path, 0777);
+    /* A name may begin with a dot, and hidden files are not read. */
+    (void)snprintf(path, sizeof path, "%s%s/%s%s.yaml", dir, below, name[0] == '.' ? "+" : "", name);
+    FILE *file = fopen(path, "wxe");
+    bool good = file != NULL && fwrite(text->data, 1, text->len, file) == text->len;
+    good = file != NULL && fclose(file) == 0 && good;
+    buf_clear(text);
+    return good ? lapse_ok() : lapse_fail(error, LAPSE_INTERNAL, "%.200s: can't write it: %s", path, strerror(errno));
+}
+
+/* Writes the entries of one kind, which begin at `*at`. */
+static lapse_result write_kind(const char *dir, const struct folder *cluster, enum item_kind kind, uint32_t *at,
+                               struct buf *text, struct lapse_error *error)
+{
+    const char *key = kind == ITEM_DOMAIN ? "domains" : kinds[kind];
+    const bool is_list = kind != ITEM_POLICY && kind != ITEM_ISSUER;
+    char name[LIMIT_PRINCIPAL + 1];
+    uint32_t end = *at;
+    while (end < cluster->n && cluster->entries[end].item.kind == kind)
+        end++;
+    lapse_result result = lapse_ok();
+    for (uint32_t part = 1; (*at < end || (is_list && part == 1)) && lapse_is_ok(result); part++) {
+        if (is_list) {
+            (void)snprintf(name, sizeof name, part == 1 ? "%s" : "%s-%u", key, part);
+            result = buf_printf(text, *at < end ? "%s:\n" : "%s: []\n", key);
+        } else {
+            name_of(cluster->entries[*at].item.name, name);
+        }
+        for (uint32_t n = is_list ? EXPORT_ENTRIES : 1;
+             n > 0 && *at < end && text->len < EXPORT_BYTES && lapse_is_ok(result); n--)
+            result = folder_entry_put(&cluster->entries[(*at)++], text);
+        if (!lapse_is_ok(result))
+            return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%s %.64s is too long for a file", kinds[kind], name);
+        result = write_file(dir, is_list ? "" : kind == ITEM_POLICY ? "/policies" : "/issuers", name, text, error);
+    }
+    return result;
+}
+
+static int is_shown(const struct dirent *entry)
+{
+    return entry->d_name[0] != '.';
+}
+
+static int cmd_export(struct cli *cli)
+{
+    const char *dir = cli->operands[0];
+    struct changes changes = {0};
+    struct lapse_error error;
+    struct dirent **names = NULL;
+    struct buf text;
+    const int n = scandir(dir, &names, is_shown, NULL);
+    for (int i = 0; i < n; i++)
+        free(names[i]);
+    free(names);
+    lapse_result result = n <= 0 ? changes_read_cluster(cli, &changes, &error)
+                                 : lapse_fail(&error, LAPSE_ALREADY_EXISTS,
+                                              "%.200s has files already; name a new directory, or compare with "
+                                              "`lapse diff DIR`",
+                                              dir);
+    buf_init(&text, LIMIT_YAML_FILE);
+    uint32_t at = 0;
+    for (enum item_kind kind = ITEM_DOMAIN; kind <= ITEM_ROLES && lapse_is_ok(result); kind++)
+        result = write_kind(dir, &changes.cluster, kind, &at, &text, &error);
+    if (lapse_is_ok(result) && cli_output(cli) == CLI_JSON)
+        output_json_line(cli->out, json_pack("{s:i}", "entries", (int)at));
+    else if (lapse_is_ok(result))
+        fprintf(cli->out, "%" PRIu32 " entries are written to %s.\n", at, dir);
+    buf_free(&text);
+    changes_free(&changes);
+    return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+}
+
+/* ---- Showing a change */
+
+static struct slice next_line(struct slice *text)
+{
+    const uint8_t *end = memchr(text->data, '\n', text->len);
+    const struct slice line = slice_of(text->data, end == NULL ? text->len : (size_t)(end - text->data) + 1);
+    *text = slice_of(text->data + line.len, text->len - line.len);
+    return line;
+}
+
+/* Leaves out the lines that both begin and end with. */
+static void put_line_diff(struct slice before, struct slice after, struct buf *out)
+{
+    size_t begin = 0, end = 0;
+    for (size_t i = 0; i < before.len && i < after.len && before.data[i] == after.data[i]; i++)
+        begin = before.data[i] == '\n' ? i + 1 : begin;
+    for (size_t i = 1;
+         i <= before.len - begin && i <= after.len - begin && before.data[before.len - i] == after.data[after.len - i];
+         i++) {
+        const size_t a = before.len - i, b = after.len - i;
+        end = (a == 0 || before.data[a - 1] == '\n') && (b == 0 || after.data[b - 1] == '\n') ? i : end;
+    }
+    const struct slice sides[] = {before, after};
+    for (size_t i = 0; i < ARRAY_LEN(sides); i++) {
+        if (sides[i].len == 0)
+            continue;
+        for (struct slice rest = slice_of(sides[i].data + begin, sides[i].len - begin - end); rest.len > 0;) {
+            const struct slice line = next_line(&rest);
+            CHECK(lapse_is_ok(buf_printf(out, "%c %.*s", "-+"[i], (int)line.len, line.data)));
+        }
+    }
+}
+
+struct affected {
+    const struct policy *after;
+    struct buf *out;
+    uint32_t n;
+};
+
+static void note_grant(void *arg, const struct lapse_grant *grant)
+{
+    struct affected *affected = arg;
+    const enum policy_fate fate = policy_fate_of(affected->after, grant);
+    if (fate != POLICY_STAYS && affected->n++ < GRANTS_SHOWN)
+        CHECK(lapse_is_ok(buf_printf(affected->out, "! %s of %s on %s: %s\n", grant->id, grant->subject,
+                                     grant->resource, policy_fate_words(fate, grant))));
+}
+
+/* Rule by rule, and the live grants that it would not allow. */
+static lapse_result put_policy_diff(struct cli *cli, const struct change *change, struct buf *out,
+                                    struct lapse_error *error)
+{
+    static const enum lapse_grant_state live[] = {LAPSE_STATE_PENDING, LAPSE_STATE_APPROVED, LAPSE_STATE_ACTIVE};
+    char name[LIMIT_PRINCIPAL + 1];
+    const struct lapse_filter filter = {
+        .policy = name_of(change->item.name, name), .states = live, .n_states = ARRAY_LEN(live)};
+    struct policy *before, *after;
+    CHECK(lapse_is_ok(policy_decode(change->was->item.policy, &before, NULL)) &&
+          lapse_is_ok(policy_decode(change->item.policy, &after, NULL)));
+    struct affected affected = {after, out, 0};
+    lapse_result result = policy_diff_put(before, after, out);
+    if (lapse_is_ok(result))
+        result = record_source_grants(cli->client, cli->timeout_ms, &filter, note_grant, &affected, NULL, error);
+    else
+        result = lapse_fail(error, LAPSE_INTERNAL, "the differences of policy %s are too long", name);
+    if (lapse_is_ok(result) && affected.n > GRANTS_SHOWN)
+        result = buf_printf(out, "! and %" PRIu32 " more grants\n", affected.n - GRANTS_SHOWN);
+    policy_free(before);
+    policy_free(after);
+    return result;
+}
+
+static lapse_result put_diff(struct cli *cli, const struct change *change, struct buf *out, struct lapse_error *error)
+{
+    struct buf before, after;
+    if (change->item.kind == ITEM_DOMAIN || change->left_out != NULL)
+        return lapse_ok();
+    if (change->item.policy.len > 0 && change->was != NULL)
+        return put_policy_diff(cli, change, out, error);
+    buf_init(&before, LIMIT_YAML_FILE);
+    buf_init(&after, LIMIT_YAML_FILE);
+    lapse_result result = change->was == NULL ? lapse_ok() : folder_entry_put(change->was, &before);
+    if (lapse_is_ok(result) && change->wanted != NULL) {
+        /* An owner or an end that the file doesn't name stays. */
+        struct folder_entry wanted = *change->wanted;
+        const bool keeps = (member_roles_bits(&wanted.item.roles) & POWER_ROLES) != 0;
+        if (keeps && wanted.until_ms == 0)
+            wanted.until_ms = change->item.had.ends_ms;
+        if (keeps && wanted.item.roles.owner.len == 0)
+            wanted.item.roles.owner = change->item.had.owner;
+        result = folder_entry_put(&wanted, &after);
+    }
+    put_line_diff(buf_slice(&before), buf_slice(&after), out);
+    buf_free(&before);
+    buf_free(&after);
+    return lapse_is_ok(result) ? result : lapse_fail(error, LAPSE_INTERNAL, "an issuer is too long for a file");
+}
+
+/* Prints the change, or adds it to `list`, which may be NULL. */
+static lapse_result show(struct cli *cli, const struct change *change, json_t *list, struct lapse_error *error)
+{
+    const char *what = change->was == NULL ? "new" : change->wanted == NULL ? "removed" : "changed";
+    char name[LIMIT_PRINCIPAL + 1];
+    struct buf lines;
+    buf_init(&lines, LIMIT_MESSAGE_OUT);
+    name_of(change->item.name, name);
+    lapse_result result = put_diff(cli, change, &lines, error);
+    if (list != NULL) {
+        json_array_append_new(list, json_pack("{s:s, s:s, s:s, s:s%, s:s*}", "kind", kinds[change->item.kind], "name",
+                                              name, "change", what, "diff", lines.len > 0 ? (char *)lines.data : "",
+                                              lines.len, "left_out", change->left_out));
+    } else {
+        fprintf(cli->out, "%s ", item_kind_words(change->item.kind));
+        output_text(cli->out, name);
+        fprintf(cli->out, ": %s%s\n", change->left_out != NULL ? "left out: " : what,
+                change->left_out != NULL ? change->left_out : "");
+        for (struct slice rest = buf_slice(&lines); rest.len > 0;) {
+            const struct slice line = next_line(&rest);
+            lines.data[rest.data - lines.data - 1] = '\0';
+            output_text(cli->out, (const char *)line.data);
+            fputc('\n', cli->out);
+        }
+    }
+    buf_free(&lines);
+    return result;
+}
+
+/* ---- What the single commands look at before they send */
+
+/* Whether the files give a role to somebody whom the member of `asked` stands for. */
+static bool has_role_in(const struct folder *folder, const struct folder_entry *asked)
+{
+    for (const struct folder_entry *entry = folder->entries; entry < folder->entries + folder->n; entry++)
+        if (entry != asked && entry->item.kind == ITEM_ROLES && principal_matches(asked->member, entry->member))
+            return true;
+    return false;
+}
+
+/* Returns an exit code, and has printed what is wrong. */
+static int check_change(struct cli *cli, const struct changes *changes, const struct change *change)
+{
+    const struct folder_entry *entry = change->wanted;
+    char name[LIMIT_PRINCIPAL + 1], one_form[CLI_TARGET_SIZE];
+    struct lapse_issuer issuer;
+    struct lapse_error error;
+    if (entry == NULL || cli_given(cli, "yes"))
+        return CLI_OK;
+    if (entry->item.kind == ITEM_ISSUER) {
+        if (!lapse_is_ok(codec_decode(&schema_issuer, entry->item.issuer, &issuer, &error)))
+            return cli_fail(&error);
+        const lapse_result result = issuer_try_everywhere(cli, &issuer, &error);
+        codec_release(&schema_issuer, &issuer);
+        return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+    }
+    if (entry->member.len == 0 || (change->was != NULL && slice_equal(change->was->member, entry->member)))
+        return CLI_OK;
+    name_of(entry->member, name);
+    if (has_role_in(&changes->folder, entry) && entry->item.kind != ITEM_ROLES)
+        return CLI_OK;
+    if (entry->item.kind != ITEM_ROLES)
+        return nobody_check(cli, LAPSE_LOCK_SUBJECT, name, one_form);
+    return strchr(name, '*') != NULL && has_role_in(&changes->folder, entry) ? CLI_OK : nobody_check_member(cli, name);
+}
+
+/* Names in policies are compared with the cluster's roles: that says something only when those are as in the files. */
+static lapse_result tell_unmatched(struct cli *cli, const struct changes *changes, bool applied,
+                                   struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < changes->n_sent && !applied; i++)
+        if (changes->all[i].item.kind == ITEM_ROLES)
+            return result;
+    for (uint32_t i = 0; i < changes->n_sent && lapse_is_ok(result); i++) {
+        struct policy *policy;
+        if (changes->all[i].item.policy.len == 0)
+            continue;
+        CHECK(lapse_is_ok(policy_decode(changes->all[i].item.policy, &policy, NULL)));
+        result = policy_tell_unmatched(cli, policy, error);
+        policy_free(policy);
+    }
+    return result;
+}
+
+/* ---- diff */
+
+/* Auditors may compare, but only operators may try. */
+static int try_changes(struct cli *cli, const struct changes *changes)
+{
+    const struct lapse_apply_changes_args args = {.changes = {.reason = "a dry run"}, .dry_run = true};
+    struct lapse_error error;
+    struct lapse_found me;
+    uint64_t revision;
+    bool is_operator = false;
+    if (!lapse_is_ok(lapse_find(cli->client, NULL, cli->timeout_ms, &me, &error)))
+        return cli_fail(&error);
+    for (size_t i = 0; i < me.n_roles; i++)
+        is_operator = is_operator || strcmp(me.roles[i], "operator") == 0;
+    lapse_found_free(&me);
+    lapse_result result = tell_unmatched(cli, changes, false, &error);
+    if (!is_operator)
+        fputs("Note: only an operator's diff tells whether the cluster would refuse this.\n", stderr);
+    else if (lapse_is_ok(result))
+        result = changes_send(cli, changes->all, changes_fit(changes, 0), args, &revision, &error);
+    return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+}
+
+/* ---- apply */
+
+struct barriers {
+    uint64_t ids[LIMIT_CHANGE_ITEMS];
+    uint32_t n;
+};
+
+static void take_barriers(void *arg, const struct lapse_audit_record *record)
+{
+    struct barriers *barriers = arg;
+    struct lapse_event event;
+    struct lapse_error error;
+    if (!lapse_is_ok(codec_decode(&schema_event, slice_of(record->event.data, record->event.len), &event, &error)))
+        return;
+    for (size_t i = 0; i < event.changes.n_items && barriers->n < ARRAY_LEN(barriers->ids); i++)
+        if (event.changes.items[i].barrier != 0)
+            barriers->ids[barriers->n++] = event.changes.items[i].barrier;
+    codec_release(&schema_event, &event);
+}
+
+/* Waits until the points have confirmed the end of the grants that the set at `revision` has revoked. False: they
+ * haven't, or it isn't known; that has been printed. */
+static bool await_barriers(struct cli *cli, uint64_t revision)
+{
+    static const struct lapse_audit_callbacks callbacks = {take_barriers, NULL};
+    const struct lapse_audit_tail_args args = {.from_revision = revision, .to_revision = revision};
+    const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
+    struct barriers barriers = {.n = 0};
+    struct lapse_error error;
+    bool all = true;
+    lapse_result result = lapse_audit_tail(cli->client, &args, cli->timeout_ms, &callbacks, &barriers, &error);
+    for (uint32_t i = 0; i < barriers.n && lapse_is_ok(result);) {
+        struct lapse_barrier_view view;
+        const struct lapse_get_barrier_args asked = {.barrier = barriers.ids[i]};
+        if (!lapse_is_ok(result = lapse_get_barrier(cli->client, &asked, cli->timeout_ms, &view, &error)))
+            break;
+        const struct lapse_barrier *barrier = &view.barrier;
+        const bool ended = barrier->done && !barrier->untracked && barrier->failed + barrier->not_ended == 0;
+        if (barrier->done || clock_boot_ms() >= until_ms) {
+            if (barrier->grants > 0 && cli_output(cli) == CLI_TABLE)
+                output_barrier(cli->out, barrier);
+            if (!ended)
+                fprintf(stderr, "lapse: applied, but what was open may go on: see `lapse barrier %" PRIu64 "`\n",
+                        asked.barrier);
+            all = all && ended;
+            i++;
+        } else {
+            (void)usleep(LOOK_MS * 1000);
+        }
+        lapse_barrier_view_free(&view);
+    }
+    if (!lapse_is_ok(result))
+        fprintf(stderr, "lapse: applied, but it is not known whether access has ended: %s\n", error.message);
+    return all && lapse_is_ok(result);
+}
+
+static int send_changes(struct cli *cli, const struct changes *changes, uint64_t *revision)
+{
+    const struct lapse_apply_changes_args args = {
+        .changes = {.reason = cli_text(cli, "reason"), .source = cli_text(cli, "source")}};
+    struct lapse_error error;
+    bool ended = true, may_take = false;
+    for (uint32_t from = 0, n; from < changes->n_sent; from += n) {
+        bool has_policy = false;
+        n = changes_fit(changes, from);
+        if (!lapse_is_ok(changes_send(cli, changes->all + from, n, args, revision, &error))) {
+            const int code = cli_fail(&error);
+            fprintf(stderr,
+                    code == CLI_UNAVAILABLE ? "It may have been applied: repeat the command.\n"
+                    : from == 0             ? "Nothing was changed.\n"
+                                            : "The first %" PRIu32 " changes are applied, the others are not.\n",
+                    from);
+            return code;
+        }
+        if (cli_output(cli) == CLI_TABLE)
+            fprintf(cli->out, "%" PRIu32 " %s applied, at revision %" PRIu64 ".\n", n,
+                    n == 1 ? "change is" : "changes are", *revision);
+        for (const struct change *change = changes->all + from; change < changes->all + from + n; change++) {
+            has_policy = has_policy || change->item.policy.len > 0;
+            may_take = may_take || (change->was != NULL && change->item.kind >= ITEM_POLICY);
+        }
+        ended = (!has_policy || await_barriers(cli, *revision)) && ended;
+    }
+    (void)tell_unmatched(cli, changes, true, &error).code; /* only notes */
+    if (may_take && cli_output(cli) == CLI_TABLE)
+        fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
+    return ended ? CLI_OK : CLI_NOT_ENDED;
+}
+
+/* ---- Both */
+
+static int check_and_send(struct cli *cli, const struct changes *changes, uint64_t *revision)
+{
+    struct lapse_error error;
+    const char *expected = cli->command == &command_apply ? cli_text(cli, "expect") : NULL;
+    int code = CLI_OK;
+    if (expected != NULL && strcmp(expected, changes->id) != 0) {
+        (void)lapse_fail(&error, LAPSE_FAILED_PRECONDITION,
+                         "nothing was changed, because these are not the differences that were reviewed: somebody has "
+                         "changed the same, or the files are others; review them again with `lapse diff DIR`");
+        return cli_fail(&error);
+    }
+    if (changes_fit(changes, 0) < changes->n_sent && !cli_given(cli, "split")) {
+        (void)lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED,
+                         "%" PRIu32 " changes are too many for one step, which takes the first %" PRIu32
+                         "; change less at a time, or add --split for several steps",
+                         changes->n_sent, changes_fit(changes, 0));
+        return cli_fail(&error);
+    }
+    for (uint32_t i = 0; i < changes->n_sent && code == CLI_OK; i++)
+        code = check_change(cli, changes, &changes->all[i]);
+    if (code != CLI_OK)
+        return code;
+    return cli->command == &command_apply ? send_changes(cli, changes, revision) : try_changes(cli, changes);
+}
+
+static int cmd_diff_or_apply(struct cli *cli)
+{
+    const bool applies = cli->command == &command_apply;
+    struct changes changes = {0};
+    struct lapse_error error;
+    uint64_t revision = 0;
+    json_t *list = cli_output(cli) == CLI_JSON ? json_array() : NULL;
+    lapse_result result = changes_find(cli, cli_given(cli, "prune"), &changes, &error);
+    for (uint32_t i = 0; i < changes.n && lapse_is_ok(result) && cli_output(cli) != CLI_ID; i++)
+        result = show(cli, &changes.all[i], list, &error);
+    fflush(cli->out);
+    int code = !lapse_is_ok(result)  ? cli_fail(&error)
+               : changes.n_sent == 0 ? CLI_OK
+                                     : check_and_send(cli, &changes, &revision);
+    if (lapse_is_ok(result) && list != NULL)
+        output_json_line(cli->out, json_pack("{s:s, s:O, s:I}", "id", changes.id, "changes", list, "revision",
+                                             (json_int_t)revision));
+    else if (code == CLI_OK && cli_output(cli) == CLI_ID)
+        fprintf(cli->out, "%s\n", changes.id);
+    else if (code == CLI_OK && changes.n_sent == 0)
+        fputs("Nothing to change.\n", cli->out);
+    else if (code == CLI_OK && !applies)
+        fprintf(cli->out, "%" PRIu32 " to change. To apply exactly this, give `lapse apply` the flag --expect %s\n",
+                changes.n_sent, changes.id);
+    if (code == CLI_OK && !applies && changes.n_sent > 0 && cli_given(cli, "exit-code"))
+        code = CLI_DIFFERS;
+    json_decref(list);
+    changes_free(&changes);
+    return code;
+}
+
+/* --- what the commands take, and what help says ------------------------------------------------------------------- */
+
+/* clang-format off */
+EXAMPLES(export_examples) = {
+    {"the cluster as it is, to put into a repository", "lapse export access", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_export = {
+    "export", "DIR", 1, 1, "write roles, eligibility, policies, issuers and domains as files",
+    "DIR must be new, or have only hidden files. `lapse diff` and `lapse apply` read what it writes. Needs the role operator or auditor.",
+    NULL, export_examples, cmd_export, true};
+
+#define FOLDER_FLAGS \
+    {.name = "prune", .kind = CLI_SWITCH, .help = "also remove what is in no file; only of the kinds that the files have"}, \
+    {.name = "split", .kind = CLI_SWITCH, .help = "take several steps if it is too much for one; each step is all or nothing"}, \
+    {.name = "yes", .kind = CLI_SWITCH, .help = "accept names that nobody here has yet, and issuers that a node can't reach"}
+static const struct cli_flag diff_flags[] = {
+    FOLDER_FLAGS,
+    {.name = "exit-code", .kind = CLI_SWITCH, .help = "end with exit code 8 if there is something to change"},
+    END};
+EXAMPLES(diff_examples) = {
+    {"what would change, and whether the cluster would refuse it", "lapse diff access", OPERATOR, NULL, 0},
+    {"each night: has somebody changed something by hand?", "lapse diff access --prune --exit-code", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_diff = {
+    "diff", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "show what `lapse apply` would change",
+    "It changes nothing. For an operator the cluster tries the changes, so the exit code is the one that `lapse apply` would have. The last line has the id of the differences, for --expect; --output id prints only that. Needs the role operator or auditor.",
+    diff_flags, diff_examples, cmd_diff_or_apply, true};
+
+static const struct cli_flag apply_flags[] = {
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why, for the record"},
+    {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "where the files are kept, for the record: a repository and commit"},
+    {.name = "expect", .value = "ID", .kind = CLI_TEXT, .help = "refuse unless the differences are still those for which `lapse diff` printed this id"},
+    FOLDER_FLAGS, END};
+EXAMPLES(apply_examples) = {
+    {"from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_apply = {
+    "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "make roles, eligibility, policies, issuers and domains as files say",
+    "All changes take effect together, or none does; each follows the rules of its own command. It is refused with exit code 5 when somebody has changed the same meanwhile. Repeating it changes nothing. What is in no file stays, unless you add --prune. `lapse export` writes the first files. Needs the role operator, and feature level 4.",
+    apply_flags, apply_examples, cmd_diff_or_apply, true};
+/* clang-format on */

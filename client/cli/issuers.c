@@ -1,0 +1,49 @@
+#include "client/cli/issuers.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "client/include/lapse_login.h"
+
+/* Longer than a node waits for a provider by default. */
+#define TRY_MS 12000
+
+/* Returns false when nobody could log in by this issuer at that node. An unreachable node is reported and doesn't
+ * count. */
+static bool try_at(struct cli *cli, const char *endpoint, const struct lapse_try_issuer_args *args)
+{
+    const struct lapse_client_options options = {.endpoints = endpoint,
+                                                 .certificate = cli_text(cli, "cert"),
+                                                 .key = cli_text(cli, "key"),
+                                                 .authorities = cli_text(cli, "ca")};
+    struct lapse_client *client = NULL;
+    struct lapse_issuer_trial trial = {.fault = ""};
+    struct lapse_error error;
+    lapse_result result = lapse_client_new(&options, &client, &error);
+    if (lapse_is_ok(result))
+        result = lapse_try_issuer(client, args, TRY_MS, &trial, &error);
+    bool good = !lapse_is_ok(result) || trial.fault[0] == '\0';
+    if (result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_DEADLINE_EXCEEDED)
+        fprintf(stderr, "lapse: not tested from %s, which doesn't answer\n", endpoint);
+    else if (!good)
+        fprintf(stderr, "lapse: node %" PRIu64 ": %s\n", trial.node_id, trial.fault);
+    if (lapse_is_ok(result))
+        lapse_issuer_trial_free(&trial);
+    lapse_client_free(client);
+    return good;
+}
+
+lapse_result issuer_try_everywhere(struct cli *cli, const struct lapse_issuer *issuer, struct lapse_error *error)
+{
+    const struct lapse_try_issuer_args args = {.issuer = *issuer};
+    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
+    bool good = true;
+    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL; one = strtok_r(NULL, ", ", &rest))
+        good = try_at(cli, one, &args) && good;
+    free(endpoints);
+    return good ? lapse_ok()
+                : lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                             "not applied, because nobody could log in through it there: fix that (is there a proxy in "
+                             "between? lapsed(8), HTTPS_PROXY), or apply it anyway with --yes");
+}

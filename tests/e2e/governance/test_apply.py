@@ -1,0 +1,201 @@
+#!/usr/bin/python3
+"""lapse export, diff and apply: a folder of files becomes the cluster's roles, eligibility, policies, issuers and domains, all at once or not at all."""
+
+import datetime
+import json
+import os
+import pathlib
+import re
+import shutil
+import sys
+import unittest
+import uuid
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+
+import documents
+from harness import LAPSE, LONG_LEASES, ROOT, Cluster, eventually, grpc, principal, refused, rounds, run
+from point import Point
+
+PAGE = "docs/as-files.md"
+ACTIVE, REVOKED = 3, 5
+POLICY = "policy: %s\non_change: end\nrules:\n  - {name: all, requesters: [user:dev*], resources: [%s], approval: {automatic: true}}\n"
+
+
+def day(away):
+    return (datetime.date.today() + datetime.timedelta(days=away)).isoformat()
+
+
+def eligibility(name, member, until=day(30)):
+    return f"  - {{name: {name}, member: '{member}', resources: [web/*], reason: on call, until: {until}}}\n"
+
+
+class Apply(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(nodes=rounds(1, 3), settings=LONG_LEASES)
+        cls.cluster.__enter__()
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.__exit__(None, None, None)
+
+    def setUp(self):
+        self.dir = self.cluster.dir / self._testMethodName
+        (self.dir / "f").mkdir(parents=True)
+
+    def write(self, **files):
+        for name, text in files.items():
+            (self.dir / "f" / f"{name}.yaml").write_text(text)
+
+    def lapse(self, *args, user="operator", code=0):
+        done = self.cluster.lapse(user, *args, code=code, cwd=self.dir)
+        return done.stdout + done.stderr
+
+    def apply(self, *args, code=0, user="operator"):
+        return self.lapse("apply", "f", "--reason", "reviewed", *args, code=code, user=user)
+
+    def call(self, service, method, **fields):
+        return self.cluster.call("operator", service, method, **fields)
+
+    def set_roles(self, member, *roles):
+        self.call("Cluster", "SetRoles", request_id=str(uuid.uuid4()), binding={"member": member, "roles": roles})
+
+    def roles(self):
+        return {binding.member: list(binding.roles) for binding in self.call("Cluster", "ListRoles").bindings}
+
+    def eligible(self):
+        return {one.name: one for one in self.call("Eligibilities", "List").eligibilities}
+
+    def revision(self):
+        return self.call("Cluster", "ListRoles").revision
+
+    def test_the_page_leads_from_an_export_to_one_change_in_the_audit_log(self):
+        first, second, nightly = documents.blocks(PAGE, "sh")
+        env = {**self.cluster.environment("operator"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
+        shell = lambda text: run("bash", "-ec", text, env=env, cwd=self.dir).stdout
+        shell(first)
+        (self.dir / "access/orders.yaml").write_text(re.sub(r"2027-\d\d-\d\d", day(90), documents.block(PAGE, "orders-dba1")))
+        said = shell(second)
+        self.assertIn("roles of user:dba1: new\n+   - member: user:dba1\n+     roles: [requester, approver]\n", said)
+        self.assertRegex(said, r"CHANGES_APPLIED.*user:operator.*access@1f3c9a2  dba1 joins the team")
+        self.assertEqual(self.roles()["user:dba1"], ["requester", "approver"])
+        self.assertEqual(list(self.eligible()["orders-dba1"].actions), ["read", "write"])
+        revision = self.revision()
+        self.assertIn(f"4 changes are applied, at revision {revision}.", said)
+        self.assertEqual(shell(nightly) + shell("lapse apply access --prune --reason again"), "Nothing to change.\n" * 2)
+        self.assertEqual(self.revision(), revision)
+        self.cluster.assert_one_history()
+
+    def test_existing_files_fit_in_and_an_export_gives_them_back(self):
+        for name in ("policies/production.yaml", "policies/production-tests.yaml", "issuers/corp.yaml", "issuers/ci.yaml", "issuers/claims.json"):
+            shutil.copy(ROOT / "dist" / name, self.dir / "f")
+        self.write(odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba', 'x[0-9]']}\n",
+                   more="domains: [new.example]\nroles:\n  - {member: Dev7@new.example, roles: [requester]}\n  - {member: 'group:Data Admins', roles: [auditor]}\n")
+        self.apply("--yes", "--source", "access@1")
+        self.assertLessEqual({"user:dev7", "group:Data%20Admins"}, set(self.roles()))
+        self.assertEqual([policy.source for policy in self.call("Policies", "List", prefix="production").policies], ["access@1"])
+        self.lapse("export", "out", user="auditor")
+        self.assertIn('"a.b+*"', (self.dir / "out/issuers/odd.yaml").read_text())
+        self.assertEqual(self.lapse("diff", "out", "--prune", "--exit-code", user="auditor"), "Nothing to change.\n")
+        self.lapse("diff", "f", "--exit-code")
+        self.assertIn("has files already", self.lapse("export", "out", code=5))
+        self.lapse("export", "secret", user="dev1", code=2)
+
+    def test_one_refused_change_refuses_all_and_the_diff_says_so_before(self):
+        self.write(a="roles:\n  - {member: user:never, roles: [approver]}\neligibility:\n" + eligibility("a-good", "user:dev1") + eligibility("mine", "user:operator"))
+        revision = self.revision()
+        for said in (self.lapse("diff", "f", code=2), self.apply(code=2)):
+            self.assertIn("eligibility mine: nobody makes themselves eligible", said)
+        self.assertIn("only an operator's diff", self.lapse("diff", "f", "--exit-code", user="auditor", code=8))
+        self.apply(user="auditor", code=2)
+        self.write(a="eligibility:\n" + eligibility("typo", "user:dve1"))
+        self.assertIn("did you mean user:dev1", self.apply(code=6))
+        self.assertEqual(self.revision(), revision)
+
+    def test_it_is_refused_when_somebody_changed_the_same_since_the_review(self):
+        self.set_roles("user:same", "requester")
+        self.write(a="roles:\n  - {member: user:same, roles: [requester, approver]}\n")
+        reviewed = json.loads(self.lapse("diff", "f", "--output", "json"))
+        self.assertEqual(reviewed["changes"][0]["diff"], "-     roles: [requester]\n+     roles: [requester, approver]\n")
+        self.set_roles("user:same")
+        self.assertIn("not the differences that were reviewed", self.apply("--expect", reviewed["id"], code=5))
+        # Between reading and writing.
+        item = {"kind": "ITEM_ROLES", "name": "Same@example.org", "roles": {"roles": ["approver"]}, "had": {"roles": ["requester"]}}
+        with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "roles of user:same: changed since it was read"):
+            self.call("Changes", "Apply", request_id="late", changes={"reason": "late", "items": [item]})
+        self.set_roles("user:same", "requester")
+        self.set_roles("user:other", "requester")
+        self.apply("--expect", reviewed["id"])
+        self.assertEqual(self.roles()["user:same"], ["requester", "approver"])
+
+    def test_nothing_is_removed_by_surprise(self):
+        self.assertIn("has no roles", self.apply("--prune", code=3))
+        self.write(a="eligibility:\n" + eligibility("stays", "user:dev1") + eligibility("goes", "user:dev2"))
+        self.apply()
+        roles = self.roles()
+        self.write(a="eligibility:\n" + eligibility("stays", "user:dev1"))
+        self.assertIn("eligibility goes: left out", self.apply())
+        self.assertIn("eligibility goes: removed", self.apply("--prune"))
+        self.assertEqual((list(self.eligible()), self.roles()), (["stays"], roles))
+        self.write(b="roles:\n  - {member: user:heir, roles: [operator]}\n")
+        self.assertIn("you would be an operator no longer", self.apply("--prune", code=5))
+        self.assertEqual(self.roles(), roles)
+
+    def test_files_do_not_bring_back_what_has_lapsed_or_who_has_left(self):
+        files = lambda until: dict(a=f"roles:\n  - {{member: user:gone, roles: [requester]}}\n  - {{member: user:idle, roles: [auditor]}}\neligibility:\n"
+                                   + eligibility("idle", "user:idle", until) + eligibility("past", "user:dev1", day(-2)))
+        self.write(**files(day(30)))
+        self.assertIn("eligibility past: left out: its `until` has passed", self.apply())
+        self.call("Locks", "Offboard", request_id="gone", subject="user:gone", reason="has left")
+        self.call("Eligibilities", "StartCampaign", request_id="q1", campaign={"name": "q1", "members": ["user:idle"], "due_ms": -1})
+        eventually("the campaign has ended both", lambda: "idle" not in self.eligible() and "user:idle" not in self.roles())
+        said = self.apply()
+        for line in ("roles of user:gone: left out: its member was offboarded", "roles of user:idle: left out: it has ended", "eligibility idle: left out: it has ended", "Nothing to change."):
+            self.assertIn(line, said)
+        self.write(**files(day(60)))
+        self.apply()
+        self.assertIn("idle", self.eligible())
+
+    def test_a_policy_that_ends_grants_waits_for_the_enforcement_points(self):
+        self.write(p=POLICY % ("ends", "k8s/*"))
+        self.apply()
+        ask = lambda name: self.cluster.grants("dev1", "Request", request_id=name, subject=principal("dev1"), resource=f"k8s/{name}/x", actions=["read"],
+                                               duration_ms=600_000, justification="a test").grant
+        first, second = ask("a"), ask("b")
+        with Point(self.cluster, "door", scope=["k8s/*"]) as point:
+            self.write(p=POLICY % ("ends", "k8s/b/*"))
+            said = self.apply("--timeout", "3m")
+            self.assertIn(f"! {first.id} of user:dev1 on k8s/a/x: not allowed any more; is revoked", said)
+            self.assertIn("1: 1 enforced", said)
+            self.assertEqual([self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state for grant in (first, second)], [REVOKED, ACTIVE])
+        with Point(self.cluster, "weak", scope=["k8s/*"], ends="NOTHING"):
+            self.write(p=POLICY % ("ends", "k8s/c/*"))
+            self.assertIn("what was open may go on", self.apply("--timeout", "3m", code=7))
+
+    def test_too_much_for_one_step_takes_split(self):
+        self.write(a="roles:\n" + "".join(f"  - {{member: user:many{n}, roles: [requester]}}\n" for n in range(520)))
+        self.assertIn("520 changes are too many for one step, which takes the first 500", self.apply("--yes", code=1))
+        self.assertNotIn("user:many0", self.roles())
+        self.assertRegex(self.apply("--yes", "--split"), r"500 changes are applied.*\n20 changes are applied")
+        self.lapse("export", "out")
+        self.lapse("diff", "out", "--prune", "--exit-code")
+
+    def test_a_wrong_file_is_named_with_its_line(self):
+        for text, words in {
+            "role: []": 'f/a.yaml:1:1: unknown key "role"; did you mean "roles"?',
+            "roles:\n  - {member: x, roles: [admin]}": 'f/a.yaml:2:25: "admin" is not one of',
+            "roles:\n  - {member: x, roles: [auditor], until: 30d}": "f/a.yaml:2:42: until is a day like",
+            "roles:\n  - {member: x, roles: [requester], until: 2030-01-01}": "only approver, operator and auditor have",
+            "roles:\n  - {member: x, roles: [auditor]}\n  - {member: X@example.org, roles: [approver]}": "roles of user:x: also at f/a.yaml:",
+            "roles:\n  - {member: 'user:a*b', roles: [auditor]}": "f/a.yaml:2: member",
+            "domains: [Not a domain]": "f/a.yaml:1:11: ",
+        }.items():
+            self.write(a=text)
+            self.assertIn(words, self.apply(code=1))
+        self.lapse("apply", "f", code=64)
+        self.lapse("diff", "missing", code=3)
+
+
+if __name__ == "__main__":
+    unittest.main()
