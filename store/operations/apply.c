@@ -401,7 +401,8 @@ static lapse_result apply_once(struct apply *apply, struct command_paths *paths)
         return repeat(apply, entry, content);
     lapse_result result = dispatch(apply);
     /* Without an event there is no revision to remember it by, and doing it again changes nothing again. */
-    bool is_silent = apply->command->type == COMMAND_RECORD_USE && apply->outcome->n_events == 0;
+    const enum command_type type = apply->command->type;
+    bool is_silent = (type == COMMAND_RECORD_USE || type == COMMAND_SET_CATALOG) && apply->outcome->n_events == 0;
     if (apply_acts(apply, result) && !apply->outcome->repeated && !is_silent)
         remember(apply, content);
     return result;

@@ -170,7 +170,9 @@ static void on_written(struct replica_write *write, const struct store_outcome *
             sim_fail(sim, "G1", "node %" PRIu64 " acknowledges revision %" PRIu64 " before it has applied it",
                      client->node->id, outcome->revision);
         }
-        oracle_acknowledged(sim->oracle, client->op.command.key, outcome);
+        if (client->op.command.type != COMMAND_SET_CATALOG) {
+            oracle_acknowledged(sim->oracle, client->op.command.key, outcome);
+        }
         workload_succeeded(client->clients->workload, &client->op);
     }
     if (outcome->error.code == LAPSE_UNAVAILABLE && strcmp(outcome->error.message, OWN_DOMAINS_CHANGED) == 0) {

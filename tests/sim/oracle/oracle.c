@@ -342,7 +342,9 @@ static void note_key(struct oracle *oracle, const struct command *command, const
 {
     static const struct request_key none;
     struct request_key key = command->key;
-    if (memcmp(&key, &none, sizeof(key)) == 0 || outcome->error.code != LAPSE_OK) {
+    /* A catalog has no revision, so the store doesn't remember its key. */
+    if (memcmp(&key, &none, sizeof(key)) == 0 || outcome->error.code != LAPSE_OK ||
+        command->type == COMMAND_SET_CATALOG) {
         return;
     }
     struct history_key *known = find_key(oracle, key);
