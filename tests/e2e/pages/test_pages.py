@@ -321,7 +321,7 @@ class Access(Pages):
         eventually("nobody is left who waits for them", lambda: cluster.status(cluster.nodes[0]).watchers == 1)
 
     def test_all_is_well_when_every_node_has_said_so(self):
-        cluster = self.cluster_of(3)
+        cluster = self.cluster_of(3, starter=True)
         operator = self.visitor(cluster, "operator")
         operator.go("cluster")
         eventually("all have told", lambda: operator.text().count("B free") == 3)
