@@ -134,9 +134,12 @@ class TutorialTest(unittest.TestCase):
         eventually("psql works", lambda: "orders_read" in said())
         reader.does("openssl", "dev1")
         self.assertTrue((reader.work / "dev1.pk8").exists())
+        bound = reader.values["GRANT"] = reader.grant("dev1", "db/prod/orders", "--bind-network 127.0.0.1/32 --bind-network ::1/128", action="read")
         by_token, type_token = self.typing("PGPASSWORD=", "dev1")
         type_token("SELECT current_user;")
         eventually("psql works by a token", lambda: "orders_read" in by_token())
+        reader.shell("oncall", f"lapse revoke {bound} --reason 'the token is not needed any more'")
+        reader.values["GRANT"] = grant
 
         listens = reader.begins("lapse connect", "dev1")
         password = eventually("it prints a password", lambda: re.search(r"password +(\w+)", listens()))[1]
