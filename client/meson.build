@@ -131,7 +131,7 @@ pam_sources = files('pam/arguments.c', 'pam/ask.c', 'pam/orphans.c')
 pam_deps = [cc.find_library('pam'), jansson_dep]
 pam_lapse = shared_module('pam_lapse', pam_sources, 'pam/pam_lapse.c',
   files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
-    '../proto/grant/network.c'),
+    '../proto/grant/network.c', '../proto/grant/reasons.c'),
   name_prefix: '', link_args: '-Wl,-z,defs', # what is missing would only be noticed by whoever can't log in
   gnu_symbol_visibility: 'hidden', implicit_include_directories: false, override_options: 'b_sanitize=none',
   dependencies: pam_deps, install: true, install_dir: get_option('libdir') / 'security')

@@ -56,7 +56,7 @@ model_codecs = custom_target('model codecs',
 model_lib = static_library('lapse-model', model_codecs,
   files(
   'grant/catalog.c', 'grant/chain.c', 'grant/door_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
-  files('grant/use.c', 'grant/use_ledger.c'),
+  files('grant/reasons.c', 'grant/use.c', 'grant/use_ledger.c'),
   files(
   'command/command.c', 'command/event.c', 'command/filter.c', 'command/levels.c', 'command/levels_table.c', 'command/receipts.c'),
   files(

@@ -12,6 +12,7 @@
 #include "client/cli/output.h"
 #include "client/program/keeper.h"
 #include "net/tls/tls.h"
+#include "proto/grant/reasons.h"
 
 /* The watch reports events. Ask in between, since some changes (locks) cause no event here. */
 #define ASK_MS 2000
@@ -127,12 +128,14 @@ static void say_end(const struct access *access, const char *verdict, const stru
     access_interrupt();
     fputs("lapse: access to ", stderr);
     output_text(stderr, access->resource);
-    fprintf(stderr, " has ended: %s", ended ? lapse_grant_state_name(grant->state) : verdict);
+    fprintf(stderr, " has ended: %s", ended ? lapse_grant_state_name(grant->state) : reason_text(verdict));
     if (ended) {
         say_quoted(" by ", grant->ended_by);
         say_quoted(": ", grant->reason);
     }
     fputc('\n', stderr);
+    if (!ended)
+        output_advice(stderr, verdict, &(struct reason_case){access->resource, access->actions[0], grant->id});
 }
 
 bool access_holds(struct access *access)
@@ -215,7 +218,8 @@ static int take_news(struct access *access, const struct lapse_grant *grant, str
     if (lapse_grant_state_is_ended(grant->state)) {
         fprintf(stderr, "lapse: %s is %s", grant->id, lapse_grant_state_name(grant->state));
         say_quoted(", by ", grant->ended_by);
-        say_quoted(": ", grant->reason);
+        const bool by_itself = *grant->ended_by == '\0' && *grant->reason == '\0';
+        say_quoted(": ", by_itself ? reason_text(lapse_grant_state_name(grant->state)) : grant->reason);
         fputc('\n', stderr);
         return grant->state == LAPSE_STATE_DENIED ? CLI_DENIED : CLI_CONFLICT;
     }

@@ -46,7 +46,7 @@ int cli_connect(struct cli *cli)
         return cli_fail(&error);
     if (!lapse_is_ok(lapse_client_new(&options, &cli->client, &error)))
         return cli_fail(&error);
-    lapse_client_on_call_end(cli->client, cli_note_call, NULL);
+    lapse_client_on_call_end(cli->client, cli_note_call, cli);
     return options.stale ? begin_stale(cli) : CLI_OK;
 }
 

@@ -10,15 +10,17 @@
 #include "base/log.h"
 #include "client/text/output_table.h"
 #include "proto/api/json.h"
+#include "proto/grant/reasons.h"
 
 static struct {
     char request_id[LIMIT_REQUEST_ID + 1];
     enum lapse_code code;
+    const struct cli *cli;
 } last_call;
 
 void cli_note_call(void *arg, const struct lapse_call_end *end)
 {
-    (void)arg;
+    last_call.cli = arg;
     (void)snprintf(last_call.request_id, sizeof last_call.request_id, "%s", end->request_id);
     last_call.code = end->code;
 }
@@ -51,12 +53,17 @@ int cli_exit_code(enum lapse_code code)
     }
 }
 
+static bool is_for_console(void)
+{
+    const char *form = getenv("LAPSE_ERRORS");
+    return form != NULL && strcmp(form, "json") == 0;
+}
+
 /* Prints JSON for the console, which runs commands: client/console/documents.c. The message may cite input that is not
  * UTF-8. */
 static void say(enum lapse_code code, const char *message, const char *ending)
 {
-    const char *form = getenv("LAPSE_ERRORS");
-    if (form != NULL && strcmp(form, "json") == 0) {
+    if (is_for_console()) {
         struct buf text;
         buf_init(&text, LIMIT_HTTP_BODY);
         CHECK(lapse_is_ok(json_of_text(slice_str(message), &text)));
@@ -70,6 +77,36 @@ static void say(enum lapse_code code, const char *message, const char *ending)
     fputc('\n', stderr);
 }
 
+/* Prints the next step after a call that failed, where it is known in full. */
+static void advise(const struct cli *cli, const struct lapse_error *error, bool is_not_ended)
+{
+    const struct cli_command *command = cli->command;
+    const bool names_grant =
+        cli->n_operands > 0 && strstr(command->operands, "GRANT-ID") != NULL && strchr(command->operands, '|') == NULL;
+    struct reason_case about = {.grant = names_grant ? cli->operands[0] : NULL};
+    char advice[REASON_MESSAGE_SIZE];
+    for (const struct cli_flag *flag = command->flags; flag != NULL && flag->name != NULL; flag++)
+        if (strcmp(flag->name, "request-id") == 0)
+            about.request_id = last_call.request_id;
+    const bool is_open = cli_exit_code(error->code) == CLI_UNAVAILABLE; /* it may have been done */
+    if (is_open && reason_advice("UNKNOWN", &about, advice))
+        fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
+    /* With the prefix PENDING the cluster has answered: it waits for enforcement points. */
+    if (is_open && (cli_given(cli, "stale") || strstr(error->message, "PENDING: ") != NULL))
+        return;
+    if (!reason_advice(is_not_ended ? "NOT_ENDED"
+                       : is_open    ? "UNAVAILABLE"
+                                    : lapse_code_name(error->code),
+                       &about, advice))
+        return;
+    const char *suggested = strstr(advice, "lapse ");
+    const bool is_the_same =
+        !is_open && suggested != NULL && strncmp(suggested + 6, command->name, strlen(command->name)) == 0;
+    /* The cluster's own message knows better, if it names a command. */
+    if (!is_the_same && strstr(error->message, "lapse ") == NULL)
+        fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
+}
+
 int cli_fail(const struct lapse_error *error)
 {
     const bool is_of_call = last_call.code == error->code && last_call.request_id[0] != '\0';
@@ -79,6 +116,8 @@ int cli_fail(const struct lapse_error *error)
     say(error->code, error->message, ending);
     /* the nodes' prefix for: all points deny, but open sessions may go on */
     bool is_not_ended = error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0;
+    if (is_of_call && !is_for_console() && cli_output(last_call.cli) != CLI_JSON)
+        advise(last_call.cli, error, is_not_ended);
     return is_not_ended ? CLI_NOT_ENDED : cli_exit_code(error->code);
 }
 

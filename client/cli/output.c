@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/text.h"
 #include "client/text/value.h"
+#include "proto/grant/reasons.h"
 #include "proto/grant/terms.h"
 
 /* ---- JSON */
@@ -328,6 +329,20 @@ static const char *standing(const struct lapse_barrier *barrier)
     if (barrier->failed > 0)
         return "FAILED";
     return barrier->not_ended > 0 ? "NOT ENDED: what was open before may go on" : "ENFORCED";
+}
+
+const char *output_reason(const char *verdict, const struct lapse_grant *nearest)
+{
+    const bool is_there = *nearest->id != '\0' && !lapse_grant_state_is_ended(nearest->state);
+    return is_there || strcmp(verdict, "LOCKED") == 0 ? verdict : "NO_GRANT";
+}
+
+void output_advice(FILE *out, const char *code, const struct reason_case *about)
+{
+    char advice[REASON_MESSAGE_SIZE];
+    (void)reason_advice(code, about, advice);
+    if (*advice != '\0')
+        fprintf(out, "%s\n", advice);
 }
 
 void output_barrier(FILE *out, const struct lapse_barrier *barrier)

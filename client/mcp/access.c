@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "client/lib/client.h"
 #include "client/mcp/access_internal.h"
+#include "proto/grant/reasons.h"
 
 /* How often a call that waits for an approver asks the cluster. Guards hear nothing of requests. */
 #define LOOK_AGAIN_MS 500
@@ -78,12 +79,13 @@ lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *ag
     }
     if (is_undecided(decision.verdict))
         return lapse_fail(error, LAPSE_UNAVAILABLE,
-                          "the gateway can't check access now (%s): try again in a few seconds", decision.verdict);
+                          "the gateway can't check access now: %s (%s). Try again in a few seconds",
+                          reason_text(decision.verdict), decision.verdict);
     if (strcmp(decision.verdict, "LOCKED") == 0)
         return lapse_fail(error, LAPSE_PERMISSION_DENIED, "you, your login or this server is locked: ask an operator");
     return lapse_fail(error, LAPSE_UNAUTHENTICATED,
-                      "show a certificate, or the token of an active grant on %s in the way it is bound (%s)",
-                      access->server, decision.verdict);
+                      "show a certificate, or the token of an active grant on %s in the way it is bound: %s (%s)",
+                      access->server, reason_text(decision.verdict), decision.verdict);
 }
 
 /* ---- Uses */

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/mcp/access_internal.h"
+#include "proto/grant/reasons.h"
 
 #define NO_DETOUR "Do not try to reach the same end in another way; tell your user."
 #define NO_REASON_GIVEN "(the agent gave no reason)"
@@ -42,10 +43,11 @@ void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict)
         mcp_ask_refuse(ask, verdict, "Your token has ended. Stop working, and tell your user.");
     else if (strcmp(verdict, "STALE") == 0 || strcmp(verdict, "STARTING") == 0 || strcmp(verdict, "FAILED") == 0 ||
              strcmp(verdict, "FENCED") == 0)
-        mcp_ask_refuse(ask, verdict, "The gateway can't check access now (%s). Call again in a few seconds.", verdict);
+        mcp_ask_refuse(ask, verdict, "The gateway can't check access now: %s (%s). Call again in a few seconds.",
+                       reason_text(verdict), verdict);
     else
-        mcp_ask_refuse(ask, verdict, "You have no access to %.256s (%s). Tell your user.", ask->target.resource,
-                       verdict);
+        mcp_ask_refuse(ask, verdict, "You have no access to %.256s: %s (%s). Tell your user.", ask->target.resource,
+                       reason_text(verdict), verdict);
 }
 
 /* The cluster has refused, or has not answered. */

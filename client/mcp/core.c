@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/mcp/core_internal.h"
+#include "proto/grant/reasons.h"
 
 struct ending {
     STAILQ_ENTRY(ending) entry;
@@ -117,9 +118,10 @@ void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *
     else
         (void)snprintf(
             news->text, sizeof news->text,
-            "Lapse has stopped this call, because access has ended (%s%s%.500s; grant %s). The call may have "
+            "Lapse has stopped this call, because access has ended: %s (%s%s%.500s; grant %s). The call may have "
             "had an effect. Do not repeat it or look for another way. Tell the person you work for.",
-            ending->reason, *ending->detail == '\0' ? "" : ": ", ending->detail, ending->grant);
+            reason_text(ending->reason), ending->reason, *ending->detail == '\0' ? "" : ": ", ending->detail,
+            ending->grant);
     CHECK(pthread_mutex_lock(&core->lock) == 0);
     STAILQ_INSERT_TAIL(&core->endings, news, entry);
     if (!core->deaf)

@@ -21,6 +21,7 @@
 
 #include "client/pam/ask.h"
 #include "client/pam/orphans.h"
+#include "proto/grant/reasons.h"
 #include "proto/grant/token.h"
 
 #define DATA_NAME "lapse_session"
@@ -145,38 +146,26 @@ static bool remember(pam_handle_t *pamh, const json_t *answer)
 
 /* ---- Asking */
 
-/* As a shell takes it: names have apostrophes. */
-static const char *quote(const char *text, char *out, size_t size)
-{
-    size_t len = 0;
-    if (strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:+@/%") == strlen(text))
-        return text;
-    out[len++] = '\'';
-    for (; *text != '\0' && len + 6 < size; text++)
-        len += (size_t)snprintf(out + len, size - len, *text == '\'' ? "'\\''" : "%c", *text);
-    (void)snprintf(out + len, size - len, "'");
-    return out;
-}
-
 /* Also when the program wants silence (sudo always does here): who is refused should learn what to do. */
 static void tell(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
-                 const char *reason, const char *detail)
+                 const char *reason, const char *detail, const char *grant)
 {
-    char subject[4 * LIMIT_SUBJECT + 8];
+    const struct reason_case about = {question->resource, question->action, grant, question->subject};
+    char text[REASON_MESSAGE_SIZE];
     if (arguments->silent)
         return;
-    if (reason == NULL)
+    if (reason == NULL) {
         (void)pam_info(pamh, "lapse: %s on %s is refused: it can't be found out whether there is a grant",
                        question->action, question->resource);
-    else if (strcmp(reason, "NO_GRANT") == 0)
-        (void)pam_info(pamh,
-                       "lapse: no active grant for %s on %s. Ask for one: lapse request --subject %s --resource %s "
-                       "--action %s --duration 1h --justification WHY",
-                       question->action, question->resource, quote(question->subject, subject, sizeof subject),
-                       question->resource, question->action);
-    else
-        (void)pam_info(pamh, "lapse: %s on %s is refused: %s%s%s", question->action, question->resource, reason,
-                       detail == NULL || *detail == '\0' ? "" : ": ", detail == NULL ? "" : detail);
+    } else if (strcmp(reason, "NO_GRANT") == 0) {
+        (void)reason_advice(reason, &about, text);
+        (void)pam_info(pamh, "lapse: no active grant for %s on %s. %s", question->action, question->resource, text);
+    } else {
+        (void)pam_info(pamh, "lapse: %s on %s is refused: %s", question->action, question->resource,
+                       reason_explain(reason, &about, text));
+        if (detail != NULL && *detail != '\0')
+            (void)pam_info(pamh, "lapse: %s", detail);
+    }
 }
 
 static json_t *pack(const struct question *question, const char *op)
@@ -202,7 +191,8 @@ static bool ask(pam_handle_t *pamh, const struct pam_arguments *arguments, const
         pam_syslog(pamh, asked ? LOG_NOTICE : LOG_ERR, "denied: subject %s, resource %s, action %s: %s %s",
                    question->subject, question->resource, question->action, asked && reason ? reason : "",
                    asked ? (detail ? detail : "") : error.message);
-        tell(pamh, arguments, question, asked ? reason : NULL, detail);
+        tell(pamh, arguments, question, asked ? reason : NULL, detail,
+             json_string_value(json_object_get(answer, "grant")));
     } else if (arguments->debug) {
         pam_syslog(pamh, LOG_DEBUG, "permitted: subject %s, resource %s, action %s, grant %s", question->subject,
                    question->resource, question->action, json_string_value(json_object_get(answer, "grant")) ?: "none");

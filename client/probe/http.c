@@ -4,6 +4,7 @@
 
 #include "client/probe/door.h"
 #include "net/http_client.h"
+#include "proto/grant/reasons.h"
 
 #define ANSWER_MAX (1024u * 1024)
 
@@ -55,7 +56,9 @@ static void ask(struct visit *visit, struct door_answer *answer)
         door_answer(answer, DOOR_UNKNOWN, "%s", http_client_fault(&visit->client, code));
     } else {
         enum door_word word = judge(visit, status, &page, &reason);
-        door_answer(answer, word, "HTTP %ld%s%s", status, *reason == '\0' ? "" : ", ", reason);
+        const char *text = reason_text(reason);
+        door_answer(answer, word, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
+                    text == reason ? "" : ": ", text == reason ? "" : text);
     }
     buf_free(&page);
 }

@@ -562,7 +562,7 @@ static lapse_result find_left_behind(struct server *server, server_fault_cb each
         "%s",
         roles, MISSING_PRIVILEGE("SHOW VIEW", "does not see which views have a role''s rights"));
     if (result.code == LAPSE_FAILED_PRECONDITION) {
-        each(arg, "it can't be seen what works on with the roles' rights: lapse provisioner --check says why");
+        each(arg, "it can't be seen what works on with the roles' rights: `lapse provisioner --check` says why");
         return lapse_ok();
     }
     return report(rows, result, each, arg);

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "proto/grant/grant.h"
+#include "proto/grant/reasons.h"
 
 struct open_role {
     TAILQ_ENTRY(open_role) entry;
@@ -70,7 +71,8 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
             .query = *query, .grant = role->grant, .description = role->why, .unrecorded = true};
         result = lapse_guard_session_begin(guard, &options, &decision, &role->session, error);
         if (lapse_is_ok(result) && role->session == NULL)
-            result = lapse_fail(error, LAPSE_PERMISSION_DENIED, "your access has ended (%s)", decision.verdict);
+            result =
+                lapse_fail(error, LAPSE_PERMISSION_DENIED, "your access has ended: %s", reason_text(decision.verdict));
         if (!lapse_is_ok(result))
             drop(roles, role);
     }

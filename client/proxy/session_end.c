@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/proxy/session_internal.h"
+#include "proto/grant/reasons.h"
 
 /* So long the watchdog may try to end what is lost, before a revocation is told that it failed: it may wait for another
  * session that ends with the same revocation. */
@@ -84,15 +85,17 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *w
         CHECK(pthread_mutex_unlock(&session->host->lock) == 0);
     }
     session_finish(session);
-    char message[300], hint[LIMIT_RESOURCE + 200];
+    char message[300], code[32], hint[REASON_MESSAGE_SIZE];
     if (session->client != NULL) {
         if (session->why[0] != '\0' && !session->halfway && stream_pending(session->client) < LIMIT_STREAM_LOW_WATER) {
             (void)snprintf(message, sizeof message, "your access has ended: %s (grant %s)", session->why,
                            session->grant);
-            (void)snprintf(hint, sizeof hint,
-                           "Ask again: lapse request --resource %s --action %s --duration 15m --justification \"...\"",
-                           session->database->resource, session->role->action);
-            session_say(session, &(struct pg_complaint){"FATAL", "57P01", message, hint});
+            /* `why` is the guard's code, maybe with a colon and a person's reason; or the proxy's own sentence. */
+            (void)snprintf(code, sizeof code, "%.*s", (int)strcspn(session->why, ":"), session->why);
+            const bool is_code = reason_text(code) != code;
+            (void)reason_explain(
+                code, &(struct reason_case){session->database->resource, session->role->action, session->grant}, hint);
+            session_say(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
         }
         stream_close(session->client, NULL);
     }

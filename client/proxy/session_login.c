@@ -8,6 +8,7 @@
 #include "base/random.h"
 #include "client/proxy/session_internal.h"
 #include "client/proxy/shared_role.h"
+#include "proto/grant/reasons.h"
 
 #define USE_TIMEOUT_MS 5000u
 
@@ -100,12 +101,13 @@ static void run_login(struct agent_job *job)
 
 static void deny(struct session *session)
 {
-    char message[LIMIT_RESOURCE + 100], hint[LIMIT_RESOURCE + 200];
+    char message[LIMIT_RESOURCE + 200], hint[REASON_MESSAGE_SIZE];
     const char *verdict = session->decision.verdict;
-    (void)snprintf(message, sizeof message, "no access to %s (%s)", session->database->resource, verdict);
-    (void)snprintf(hint, sizeof hint,
-                   "Ask for it: lapse request --resource %s --action %s --duration 15m --justification \"...\"",
-                   session->database->resource, session->role->action);
+    (void)snprintf(message, sizeof message, "no access to %s: %s (%s)", session->database->resource,
+                   reason_text(verdict), verdict);
+    (void)reason_advice(
+        verdict, &(struct reason_case){session->database->resource, session->role->action, session->decision.grant},
+        hint);
     if (counters_count(&session->host->point->counters, verdict, session->deciding_us, clock_boot_us()))
         log_info("denied", LOG_STR("subject", session->peer.principal),
                  LOG_STR("resource", session->database->resource), LOG_STR("action", session->role->action),

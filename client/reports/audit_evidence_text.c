@@ -8,6 +8,7 @@
 #include "client/reports/task_story.h"
 #include "client/reports/use_sum.h"
 #include "client/text/output_table.h"
+#include "proto/grant/reasons.h"
 
 static void line(FILE *out, const char *name, const char *text)
 {
@@ -77,13 +78,20 @@ static void print_checks(FILE *out, const json_t *document)
     json_t *check;
     json_array_foreach(audit_member(document, "checks"), i, check)
     {
-        output_table_texts(table, audit_text(check, "what"), audit_text(check, "standing"), audit_text(check, "detail"),
-                           NULL);
+        const char *standing = audit_text(check, "standing");
+        standing = strcmp(standing, "NOT_ENDED") == 0    ? "NOT ENDED"
+                   : strcmp(standing, "NOT_NEEDED") == 0 ? "NOT NEEDED"
+                                                         : standing;
+        output_table_texts(table, audit_text(check, "what"), standing, audit_text(check, "detail"), NULL);
     }
     fprintf(out, "\nThe evidence is %s.\n",
             json_is_true(audit_member(document, "complete")) ? "complete" : "not complete");
     output_table_print(table, out, "");
     output_table_free(table);
+    char advice[REASON_MESSAGE_SIZE];
+    if (json_is_true(audit_member(document, "not_ended")) &&
+        reason_advice("NOT_ENDED", &(struct reason_case){0}, advice))
+        fprintf(out, "\n%s\n", advice);
 }
 
 void evidence_print_text(FILE *out, const json_t *document)

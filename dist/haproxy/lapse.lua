@@ -79,6 +79,7 @@ end
 local function check(txn, url)
   txn:set_var("txn.lapse", "deny")
   txn:set_var("txn.lapse_reason", "AGENT_UNREACHABLE")
+  txn:set_var("txn.lapse_message", "the request could not be checked. Try again, or tell an operator.")
   local sent = txn.http:req_get_headers()
   local host = only(sent, "host")
   local headers = {}
@@ -98,6 +99,7 @@ local function check(txn, url)
     return
   end
   txn:set_var("txn.lapse_reason", first(answer.headers, "x-lapse-reason"))
+  txn:set_var("txn.lapse_message", first(answer.headers, "x-lapse-message"))
   txn:set_var("txn.lapse_grant", first(answer.headers, "x-lapse-grant"))
   if answer.status == 200 and first(answer.headers, "x-lapse-decision") == "permit" then
     clean(txn, sent)

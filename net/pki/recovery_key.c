@@ -74,10 +74,11 @@ static lapse_result read_key(const char *path, pem_reader read, const char *half
     ERR_clear_error();
     if (key == NULL || EVP_PKEY_get_id(key) != EVP_PKEY_ED25519) {
         EVP_PKEY_free(key);
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s is not the %s half of a recovery key, or its passphrase is wrong: lapse pki recovery-key "
-                          "made both",
-                          path, half);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s is not the %s half of a recovery key, or its passphrase is wrong: `lapse pki recovery-key` "
+            "made both",
+            path, half);
     }
     *out = key;
     return lapse_ok();

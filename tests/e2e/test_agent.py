@@ -188,8 +188,10 @@ action.* = write
         return fetch(port, path, {**user(name), **headers})
 
     def pass_and_revoke(self, port, resource):
-        status, _, _ = self.through(port, f"/{resource}")
+        status, _, body = self.through(port, f"/{resource}")
         self.assertEqual(status, 403, "there is no grant yet")
+        self.assertEqual(body, f"there is no active grant for it (NO_GRANT). Ask for one: lapse request --resource web/{resource} --action read "
+                               "--duration 15m --justification WHY\n")
         grant = self.grant(f"web/{resource}")
         status, _, body = self.through(port, f"/{resource}?page=2")
         self.assertEqual(status, 200, body)
@@ -273,6 +275,12 @@ action.* = write
         self.assertEqual(self.through(port, "/reports/q3", name="dev2")[0], 403)
         self.cluster.said("oncall", "revoke", grant, "--until", "received")
         self.assertEqual(self.through(port, "/reports/q3")[0], 403)
+
+    def test_a_link_can_put_neither_a_page_nor_a_command_into_a_refusal(self):
+        for port in (self.nginx_port, self.haproxy_port):
+            status, headers, body = self.through(port, "/reports/%3Cb%3E$(id)'.html")
+            self.assertEqual((status, headers.get("Content-Type"), headers.get("X-Content-Type-Options")), (403, "text/plain; charset=utf-8", "nosniff"))
+            self.assertIn("--resource web/reports/%3Cb%3E%24%28id%29%27.html --action", body)
 
     def test_headers_of_the_clients_own_change_nothing(self):
         self.grant("web/mine")

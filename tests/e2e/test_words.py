@@ -13,9 +13,16 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 
-from harness import LAPSE, Cluster, eventually, principal
+from harness import LAPSE, LAPSED, ROOT, Cluster, eventually, principal, run
 
 ME = principal("dev1")
+
+
+def follow(cluster, said, user="dev1"):
+    """Pastes the command that ends a message into a shell. Only WHY is the reader's to write."""
+    command = re.search(r": lapse ([^\n]*)\n$", said)
+    assert command, said
+    return run("bash", "-c", f"{LAPSE} " + command[1].replace("WHY", "'a slow query'"), env=cluster.environment(user)).stdout
 
 
 class Words(unittest.TestCase):
@@ -49,6 +56,42 @@ class Words(unittest.TestCase):
         self.active("db/prod/customers")
         said = self.lapse("dev1", "check", ME, "db/prod/custmers", "read", code=2)
         self.assertIn("no grant for this resource; did you mean db/prod/customers?", said)
+
+    def test_the_command_that_a_refusal_suggests_leads_to_access(self):
+        self.active("help/action", action="write")
+        self.lapse("dev1", "drop", self.active("help/ended"))
+        for resource, command, words in (("help/new", ["check", ME], "no grant for this resource"), ("help/action", ["check", ME], "for other actions"),
+                                         ("help/ended", ["why"], "no active grant")):
+            said = self.cluster.lapse("dev1", *command, resource, "read", code=None).stdout
+            self.assertIn(words, said)
+            self.assertNotRegex(said, "[A-Z]_[A-Z]")
+            self.lapse("oncall", "approve", re.search(r"\b[0-9A-Z]{26}\b", follow(self.cluster, said))[0])
+            self.lapse("dev1", "check", ME, resource, "read")
+
+    def test_where_no_request_helps_the_suggested_command_shows_what_is_in_the_way(self):
+        waiting = self.ask("help/waits")
+        self.assertIn("waits for", follow(self.cluster, self.lapse("dev1", "check", ME, "help/waits", "read", code=2)))
+        self.assertIn("PENDING", follow(self.cluster, self.lapse("dev1", "complete", waiting, code=5)))
+        self.assertRegex(follow(self.cluster, self.lapse("dev1", "approve", waiting, code=2)), "roles +requester")
+        self.lapse("oncall", "approve", self.ask("help/bound", "--duration", "10m", "--bind-network", "10.1.0.0/16"))
+        self.assertIn("10.1.0.0/16", follow(self.cluster, self.lapse("dev1", "check", ME, "help/bound", "read", code=2)))
+        self.lapse("operator", "lock", "resource", "help/bound", "--reason", "being moved")
+        self.assertIn("being moved", follow(self.cluster, self.lapse("dev1", "check", ME, "help/bound", "read", code=2), "operator"))
+        self.lapse("operator", "unlock", "resource:help/bound")
+        self.assertEqual(self.cluster.lapse("dev1", "approve", waiting, "--output", "json", code=2).stderr.count("\n"), 1, "programs get no advice")
+
+    def test_lapsed_has_the_commands_and_flags_that_messages_suggest(self):
+        helps = {}
+        lines = run(ROOT / "tests/house/suggested_commands.py", "lapsed").stdout.splitlines()
+        self.assertGreater(len(lines), 20)
+        for line in lines:
+            _, kind, *words = line.split("\t")
+            command = words[:1] if re.match("[a-z]", words[0]) else []
+            if kind != "prose" and words != ["ends"]:  # a line of its log
+                if str(command) not in helps:
+                    helps[str(command)] = run(LAPSED, *command, "--help").stdout
+                for flag in (word for word in words if word.startswith("--") and word != "--help"):
+                    self.assertRegex(helps[str(command)], re.escape(flag) + r"(?![a-z-])", line)
 
     def test_what_is_too_long_is_named(self):
         self.assertIn("justification has 1025 bytes; shorten it to at most 1024", self.ask("db/x", why="x" * 1025, code=1))
@@ -107,6 +150,20 @@ class Words(unittest.TestCase):
         self.assertNotRegex(said, "[\u200b\u202c\u202e]")
         self.assertIn("\u202eredro", json.loads(said)["grant"]["justification"], "the same text for programs")
 
+    def test_a_change_without_an_answer_is_repeated_as_the_message_says_and_made_once(self):
+        request = ["request", "--resource", "help/twice", "--action", "read", "--duration", "10m", "--justification", "a slow query"]
+        self.cluster.nodes[0].pause()
+        try:
+            said = self.lapse("dev1", *request, "--timeout", "200ms", code=4)
+        finally:
+            self.cluster.nodes[0].resume()
+        again = re.search(r"Repeat the command with (--request-id) (\S+):", said)
+        self.assertTrue(again, said)
+        self.assertIn(f"request id {again[2]})", said)
+        for _ in range(2):
+            self.lapse("dev1", *request, *again.groups())
+        self.assertEqual(len(self.lapse("dev1", "list", "--resource", "help/twice", "--output", "id").split()), 1)
+
     def test_a_pipe_that_closes_is_no_error(self):
         reads, writes = os.pipe()
         os.close(reads)
@@ -118,8 +175,12 @@ class Words(unittest.TestCase):
 class Leaderless(unittest.TestCase):
     def test_a_node_without_a_leader_says_so_and_not_that_there_is_no_role(self):
         with Cluster() as cluster:
-            for node in cluster.nodes:
+            eventually("the first node has the roles", lambda: cluster.lapse("operator", "cluster", "roles", "list", "--stale", "--endpoints", cluster.nodes[0].endpoint, code=None).stdout)
+            for node in cluster.nodes[1:]:
                 node.kill()
+            said = eventually("it has noticed", lambda: cluster.lapse("operator", "list", "--timeout", "500ms", code=None).stderr)
+            eventually("the suggested command names who is missing", lambda: follow(cluster, said, "operator").count("unreachable") >= 2)
+            cluster.nodes[0].kill()
             cluster.nodes[0].start()
             said = eventually("it answers", lambda: self.status(cluster))
             self.assertIn("no leader yet", said)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""docs/errors.md has each code, exit code and reason, and each message that is logged as a warning or an error. And none that isn't there any more."""
+"""docs/errors.md has each code, exit code and reason, and each message that is logged as a warning or an error. And none that isn't there any more.
+Each reason has its words for people, too."""
 
 import pathlib
 import re
@@ -45,5 +46,10 @@ there = {*named(), *(f"| `{message}` |" for message in logged())}
 rows = re.findall(r"^\| `.*?` \|", page[page.index("## Log messages"):], re.M)
 wrong = [f"{PAGE} lacks {entry}: say what it means, and what to do" for entry in sorted(there) if entry not in page]
 wrong += [f"{PAGE} has {row}, which is in no source any more" for row in rows if row not in there]
+table = read("proto/grant/reasons.c")
+said = {*re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/point/counters.c"), re.S)[1]),
+        *(code for path in ROOT.glob("client/**/*.c")
+          for code in re.findall(r'(?:verdict = |reason = |refuse\(\w+, )"([A-Z_]+)"', path.read_text(encoding="utf-8")))}
+wrong += [f"proto/grant/reasons.c lacks {code}: people need a sentence, and what to do" for code in sorted(said - {"ALLOWS", "PUBLIC"}) if f'{{"{code}",' not in table]
 print("\n".join(wrong) or "each error has its entry")
 sys.exit(1 if wrong else 0)

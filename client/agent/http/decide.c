@@ -94,8 +94,12 @@ static void settle(struct agent_decider *decider, const struct agent_question *q
     answer->status = permit ? 200 : answer->challenge != NULL ? 401 : 403;
     if (!question->has_token)
         memcpy(answer->decision.subject, question->subject, sizeof answer->decision.subject);
-    if (!permit)
+    if (!permit) {
         answer->decision.valid_for_ms = 0;
+        (void)reason_explain(reason,
+                             &(struct reason_case){question->resource, question->action, answer->decision.grant},
+                             answer->message);
+    }
     bool logged = counters_count(decider->counters, reason, now_us - answer->began_us, now_us);
     if (permit)
         log_debug("permitted", LOG_STR("subject", answer->decision.subject), LOG_STR("resource", question->resource),

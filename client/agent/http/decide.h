@@ -11,6 +11,7 @@
 #include "client/agent/connections/connections.h"
 #include "client/agent/programs/programs.h"
 #include "client/point/counters.h"
+#include "proto/grant/reasons.h"
 
 struct agent_answer {
     bool permit;
@@ -18,7 +19,8 @@ struct agent_answer {
     unsigned status;       /* HTTP: 200, 401, 403 */
     const char *challenge; /* 401: for WWW-Authenticate; static */
     const char *reason;    /* the guard's verdict, or the agent's own: "NO_MAP", "NO_SUBJECT", "BUSY", ...; static */
-    char detail[AGENT_DETAIL_SIZE];       /* "", or a line for people */
+    char detail[AGENT_DETAIL_SIZE];    /* "", or a line for people */
+    char message[REASON_MESSAGE_SIZE]; /* for who was refused: why, and what to do. Without `detail`; "" for a permit */
     struct lapse_guard_decision decision; /* `subject` filled, whoever named it */
     int64_t began_us;
 };

@@ -211,7 +211,9 @@ lapse_result ext_authz_encode(const struct agent_answer *answer, struct buf *out
         put_decision(&writer, 2, answer);
         if (answer->challenge != NULL)
             put_header(&writer, 2, "www-authenticate", answer->challenge);
-        wire_put_bytes(&writer, 3, slice_str(answer->reason));
+        put_header(&writer, 2, "content-type", "text/plain; charset=utf-8");
+        put_header(&writer, 2, "x-content-type-options", "nosniff");
+        wire_put_bytes(&writer, 3, slice_str(answer->message));
         wire_end(&writer, denied);
     }
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();

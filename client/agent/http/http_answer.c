@@ -47,14 +47,15 @@ enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct
 {
     const struct lapse_guard_decision *decision = &answer->decision;
     const bool who = answer->permit && decision->subject[0] != '\0';
-    char line[AGENT_DETAIL_SIZE + 64], valid_for_ms[24], revision[24];
-    int len =
-        snprintf(line, sizeof line, "%s%s%s\n", answer->reason, answer->detail[0] == '\0' ? "" : ": ", answer->detail);
+    char line[REASON_MESSAGE_SIZE + AGENT_DETAIL_SIZE + 2], valid_for_ms[24], revision[24];
+    int len = snprintf(line, sizeof line, "%s%s%s\n", answer->permit ? answer->reason : answer->message,
+                       answer->detail[0] == '\0' ? "" : "\n", answer->detail);
     (void)snprintf(valid_for_ms, sizeof valid_for_ms, "%lld", (long long)decision->valid_for_ms);
     (void)snprintf(revision, sizeof revision, "%lld", (long long)decision->revision);
     const char *const headers[][2] = {
         {"X-Lapse-Decision", answer->permit ? "permit" : "deny"},
         {"X-Lapse-Reason", answer->reason},
+        {answer->message[0] != '\0' ? "X-Lapse-Message" : NULL, answer->message},
         {decision->grant[0] != '\0' ? "X-Lapse-Grant" : NULL, decision->grant},
         {who ? "X-Lapse-Subject" : NULL, decision->subject},
         {who ? "X-Lapse-Valid-For-Ms" : NULL, valid_for_ms},

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "client/agent/sessions/local.h"
 #include "client/agent/sessions/session_terminal.h"
+#include "proto/grant/reasons.h"
 
 /* Processes may end by themselves for so long; then they are killed; then the failure is named: before the guard gives
  * up by itself (session_end_ms), and before the cluster does (a lease after it knows that we have received). */
@@ -168,7 +169,8 @@ static lapse_result start(struct local_session *session, struct lapse_error *err
     if (lapse_is_ok(result))
         result = enter(session, &decision, error);
     if (lapse_is_ok(result) && session->guarded == NULL)
-        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant has ended meanwhile: %s", decision.verdict);
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant has ended meanwhile: %s",
+                            reason_text(decision.verdict));
     if (lapse_is_ok(result))
         return result;
     session_cgroup_leave(&record->cgroup, record->client.pid);

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/text.h"
+#include "proto/grant/reasons.h"
 
 #define STREAMS 3 /* standard input, output and error: one of them is the terminal where somebody reads */
 #define PTS_MAJOR 136u
@@ -16,21 +17,6 @@
 #define TERMINALS_MAX 32u /* of one session that are told */
 
 /* ---- The line */
-
-static const char *words_of(const char *reason)
-{
-    static const char *const words[][2] = {{"REVOKED", "it was revoked"},
-                                           {"EXPIRED", "its time is over"},
-                                           {"COMPLETED", "it was given back"},
-                                           {"EXHAUSTED", "its uses are spent"},
-                                           {"LOCKED", "it is locked"},
-                                           {"ENDED", "this session was ended, or its grant"},
-                                           {"STALE", "the cluster can't be reached, so nobody knows whether it holds"}};
-    for (size_t i = 0; i < ARRAY_LEN(words); i++)
-        if (strcmp(reason, words[i][0]) == 0)
-            return words[i][1];
-    return "its grant has ended";
-}
 
 static lapse_result add_shown(struct buf *out, const char *text)
 {
@@ -55,7 +41,7 @@ static lapse_result add_left(struct buf *out, int64_t left_ms)
 
 static lapse_result add_end(struct buf *out, const struct lapse_guard_ending *ending)
 {
-    lapse_result result = buf_printf(out, " has ended: %s", words_of(ending->reason));
+    lapse_result result = buf_printf(out, " has ended: %s", reason_text(ending->reason));
     if (lapse_is_ok(result) && *ending->detail != '\0')
         result = buf_append(out, ": ", 2);
     if (lapse_is_ok(result))
@@ -63,18 +49,16 @@ static lapse_result add_end(struct buf *out, const struct lapse_guard_ending *en
     return lapse_is_ok(result) ? buf_printf(out, ". What runs here is ended now.") : result;
 }
 
-/* No request helps against a lock, or a cluster that is away; and who has lost one session may have the grant still. */
 static lapse_result add_advice(struct buf *out, const struct agent_question *question,
                                const struct lapse_guard_ending *ending)
 {
     if (ending->left_ms > 0)
         return buf_printf(out, " To stay, ask for more time: lapse extend %s --duration 1h --justification WHY",
                           ending->grant);
-    if (strcmp(ending->reason, "LOCKED") == 0 || strcmp(ending->reason, "STALE") == 0 ||
-        strcmp(ending->reason, "ENDED") == 0)
-        return lapse_ok();
-    return buf_printf(out, " Ask again: lapse request --resource %s --action %s --duration 1h --justification WHY",
-                      question->resource, question->action);
+    char advice[REASON_MESSAGE_SIZE];
+    (void)reason_advice(ending->reason, &(struct reason_case){question->resource, question->action, ending->grant},
+                        advice);
+    return buf_printf(out, " %s", advice);
 }
 
 char *session_notice(const struct agent_question *question, const struct lapse_guard_ending *ending)

@@ -517,7 +517,7 @@ const struct cli_command command_audit_query = {
 EXAMPLES(audit_head_examples) = {
     {"keep proof that no record was lost", "lapse audit head >head.json", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_head = {
-    "audit head", "", 0, 0, "print the newest signed head, to keep elsewhere", "A node signs the head for this call. With it you can prove later whether records were lost or changed: lapse audit verify --head.", NULL, audit_head_examples, cmd_audit_head, true, .reads = true};
+    "audit head", "", 0, 0, "print the newest signed head, to keep elsewhere", "A node signs the head for this call. With it you can prove later whether records were lost or changed: `lapse audit verify --head`.", NULL, audit_head_examples, cmd_audit_head, true, .reads = true};
 
 EXAMPLES(audit_keys_examples) = {
     {"once, when the cluster is set up", "lapse audit keys >keys.json", OPERATOR, NULL, 0}, NO_EXAMPLES};

@@ -478,9 +478,9 @@ static void warn_unless_it_answers(struct cli *cli, uint64_t id, const char *add
     fprintf(stderr,
             "lapse: node %" PRIu64
             " doesn't answer at %s yet: is it started, with this cluster's id, and a certificate for its"
-            " number? A wrong address: lapse cluster set-address; to take it out: lapse cluster remove-node %" PRIu64
-            "\n",
-            id, address, id);
+            " number? A wrong address: lapse cluster set-address %" PRIu64
+            " HOST:PORT; to take it out: lapse cluster remove-node %" PRIu64 "\n",
+            id, address, id, id);
 }
 
 /* Runs `lapse cluster add-node` and `set-address`. */

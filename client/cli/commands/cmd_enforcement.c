@@ -28,6 +28,8 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
         snprintf(note, sizeof note, "%s", receipts[i].reason);
         if (receipts[i].not_ended && *note == '\0')
             snprintf(note, sizeof note, "what it had let in may go on");
+        if (receipts[i].level == LAPSE_RECEIPT_LAPSED && *note == '\0')
+            snprintf(note, sizeof note, "it did not answer, and was waited out");
         if (receipts[i].level == LAPSE_RECEIPT_WAITING && receipts[i].left_ms > 0)
             snprintf(note, sizeof note, "waited out in %" PRIu32 " ms at the latest", receipts[i].left_ms);
         output_table_texts(table, receipts[i].point, lapse_receipt_level_name(receipts[i].level), when, note, NULL);

@@ -12,6 +12,7 @@
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
 #include "client/text/value.h"
+#include "proto/grant/reasons.h"
 
 static int cmd_get(struct cli *cli)
 {
@@ -94,30 +95,21 @@ static void print_ended(FILE *out, const struct lapse_decision *decision)
 
 static void print_refusal(struct cli *cli, const struct lapse_check_args *asked, const struct lapse_decision *decision)
 {
-    static const struct {
-        const char *verdict, *words;
-    } reasons[] = {{"OTHER_ACTION", "is for this resource, but not for this action"},
-                   {"BINDING_MISSING", "is bound to another identity, certificate or network than was shown"},
-                   {"NOT_YET", "allows it, but has not begun"},
-                   {"USED_UP", "allowed it, and has no uses left"},
-                   {"OTHER_SUBJECT", "is somebody else's"},
-                   {"NOT_ACTIVE", "would allow it, but is not active yet"}};
     const struct lapse_grant *grant = &decision->grant;
-    size_t i = 0;
     if (strcmp(decision->verdict, "LOCKED") == 0) {
-        fputs("no: the subject, the resource, or who asked for the token's grant is locked; `lapse locks` says why",
-              cli->out);
+        fprintf(cli->out, "no: %s", reason_text(decision->verdict));
     } else if (*grant->id == '\0' || strcmp(decision->verdict, "OTHER_RESOURCE") == 0) {
         fputs("no: no grant for this resource", cli->out);
         print_near(cli, asked);
     } else if (strcmp(decision->verdict, "PAST_DEADLINE") == 0 || lapse_grant_state_is_ended(grant->state)) {
         print_ended(cli->out, decision);
     } else {
-        while (i + 1 < sizeof reasons / sizeof reasons[0] && strcmp(reasons[i].verdict, decision->verdict) != 0)
-            i++;
-        fprintf(cli->out, "no: grant %s %s (%s)", grant->id, reasons[i].words, lapse_grant_state_name(grant->state));
+        fprintf(cli->out, "no: %s (grant %s, %s)", reason_text(decision->verdict), grant->id,
+                lapse_grant_state_name(grant->state));
     }
     fputc('\n', cli->out);
+    output_advice(cli->out, output_reason(decision->verdict, grant),
+                  &(struct reason_case){asked->resource, asked->action, grant->id, asked->subject});
 }
 
 static void print_decision(struct cli *cli, const struct lapse_check_args *asked, const struct lapse_decision *decision)

@@ -27,7 +27,7 @@ static void keeper_was_killed(void *arg)
 static int cmd_run(struct cli *cli)
 {
     if (cli->program == NULL || cli->program[0] == NULL)
-        return cli_usage_error(cli, "lapse run needs a program: lapse run ... -- PROGRAM [ARGUMENT...]");
+        return cli_usage_error(cli, "lapse run needs a program behind its flags: -- PROGRAM [ARGUMENT...]");
     /* Don't request access for a program that can't start. */
     if (!program_exists(cli->program[0])) {
         fputs("lapse: there is no program ", stderr);

@@ -17,6 +17,7 @@
 #include "client/cli/output.h"
 #include "client/text/value.h"
 #include "proto/grant/grant.h"
+#include "proto/grant/reasons.h"
 
 #define ENDPOINTS_MAX 16
 #define ENDED_MAX 200 /* how many ended grants of the subject are searched, the newest first */
@@ -151,32 +152,6 @@ static struct told *collect(const struct inquiry *inquiry, int64_t at_ms, size_t
 
 /* ---- In words */
 
-static const char *words_of(const char *reason)
-{
-    static const struct {
-        const char *reason, *words;
-    } reasons[] = {{"NO_GRANT", "there was no active grant for it"},
-                   {"OTHER_RESOURCE", "there was no grant for this resource"},
-                   {"OTHER_SUBJECT", "there was no grant for this subject"},
-                   {"OTHER_ACTION", "the grant was for other actions"},
-                   {"OUT_OF_SCOPE", "that enforcement point doesn't guard this resource"},
-                   {"PAST_DEADLINE", "the grant was past its deadline"},
-                   {"NOT_ACTIVE", "the grant was not active"},
-                   {"NOT_YET", "the grant had not begun"},
-                   {"USED_UP", "the grant had no uses left"},
-                   {"BINDING_MISSING", "the grant is bound to another identity, certificate or network than was shown"},
-                   {"LOCKED", "the subject or the resource was locked"},
-                   {"BAD_VALUE", "nobody can have such a name"},
-                   {"STARTING", "the enforcement point had just started, and didn't know the grants yet"},
-                   {"STALE", "the enforcement point had lost the cluster, and let nobody in"},
-                   {"FENCED", "another process had taken that enforcement point's place"},
-                   {"FAILED", "the enforcement point could not work, and let nobody in: its log says why"}};
-    for (size_t i = 0; i < ARRAY_LEN(reasons); i++)
-        if (strcmp(reasons[i].reason, reason) == 0)
-            return reasons[i].words;
-    return reason;
-}
-
 static void print_when(FILE *out, const struct lapse_refusal *refusal, int64_t now_ms)
 {
     char first[96], last[96];
@@ -209,7 +184,7 @@ static void print_refusal(FILE *out, const struct told *told, int64_t now_ms)
         output_text(out, refusal->subject);
     }
     fputs("\n  why:  ", out);
-    output_text(out, *refusal->message != '\0' ? refusal->message : words_of(refusal->reason));
+    output_text(out, *refusal->message != '\0' ? refusal->message : reason_text(refusal->reason));
     if (*refusal->grant_id != '\0') {
         fputs("; grant ", out);
         output_text(out, refusal->grant_id);
@@ -271,19 +246,15 @@ static void print_now(struct cli *cli, const struct lapse_explanation *answer)
     if (strcmp(answer->verdict, "ALLOWS") == 0) {
         duration_format(answer->valid_for_ms, duration, sizeof duration);
         fprintf(cli->out, "Now: allowed by grant %s, for %s more.\n", answer->grant.id, duration);
-    } else if (strcmp(answer->verdict, "LOCKED") == 0) {
-        fputs("Now: no, the subject or the resource is locked. `lapse locks` says why; an operator can lift that.\n",
-              cli->out);
-    } else if (output_awaits_login(&answer->grant)) {
+    } else if (output_awaits_login(&answer->grant) && strcmp(answer->verdict, "LOCKED") != 0) {
         fprintf(cli->out, "Now: no. Grant %s is approved, and begins when ", answer->grant.id);
         output_text(cli->out, answer->subject);
         fputs(" logs in for the first time (lapse login).\n", cli->out);
     } else {
-        fputs("Now: no. To ask for it: lapse request --resource ", cli->out);
-        output_text(cli->out, cli->operands[cli->n_operands - 2]);
-        fputs(" --action ", cli->out);
-        output_text(cli->out, cli->operands[cli->n_operands - 1]);
-        fputs(" --duration 1h --justification 'WHY'\n", cli->out);
+        fprintf(cli->out, "Now: no, %s.\n", reason_text(output_reason(answer->verdict, &answer->grant)));
+        output_advice(cli->out, output_reason(answer->verdict, &answer->grant),
+                      &(struct reason_case){cli->operands[cli->n_operands - 2], cli->operands[cli->n_operands - 1],
+                                            answer->grant.id, cli->n_operands == 3 ? answer->subject : NULL});
     }
 }
 

@@ -492,8 +492,7 @@ Test(cli, bash_completes_commands_flags_and_values)
                  {"lapse sessions end S --rea", "--reason\n"},
                  {"lapse revoke-matching --tick", "--ticket\n"},
                  {"lapse audit tail --fol", "--follow\n"},
-                 {"lapse cluster ''", "roles domains status register-certificate set-time transfer add-node "
-                                      "set-address remove-node open backup upgrade\n"},
+                 {"lapse cluster r", "roles register-certificate remove-node\n"},
                  {"lapse cluster roles s", "set\n"},
                  {"lapse --output json clu", "cluster\n"},
                  {"lapse --stale clu", "cluster\n"},

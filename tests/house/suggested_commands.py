@@ -1,0 +1,51 @@
+#!/usr/bin/python3
+"""Prints the `lapse` commands that messages, help texts, the console, alerts and the documents' sentences suggest, for a test that
+gives each to the parser (tests/unit/client/test_cli_words.c). With the argument "lapsed": those of that program.
+
+A line has, separated by tabs: the file, a kind, and the command's words. "?" is a value that the program or the reader fills in.
+The kinds:
+  whole   behind a colon: it is there to be pasted, so nothing may be missing
+  part    in backticks, quotes or parentheses: what it has must be right
+  prose   elsewhere: the sentence may go on behind it, and "lapse" may be a verb"""
+
+import pathlib
+import re
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAM = sys.argv[1] if len(sys.argv) > 1 else "lapse"
+STRING = r'"(?:[^"\\\n]|\\.)*"'
+# Comments and characters are matched to be skipped. Strings go on over format macros, and over others as a value.
+C_PARTS = re.compile(rf"/\*.*?\*/|'(?:[^'\\]|\\.)'|({STRING}(?:[\s\\]*(?:[A-Z][A-Za-z0-9_]*[\s\\]*)?{STRING})*)", re.S)
+# It ends with the text, the line, the quotation, or the clause.
+COMMAND = re.compile(rf"""(: +|[`("]|^ *|\$ |(?<= )){PROGRAM} ((?=[a-z]|--)(?:'[^'\n]*'|(?<=\s)"[^"\n]*"|(?![.,:?](?:\s|$))[^`()";\n|<>&#\\])*)""", re.M)
+MACRO = re.compile(rf"^#define (\w+) ({STRING})$", re.M)
+
+
+def texts():
+    for room in "base", "net", "proto", "store", "raft", "node", "client":
+        for path in sorted((ROOT / room).rglob("*.[ch]")):
+            code = path.read_text(encoding="utf-8")
+            if f"{PROGRAM} " not in code:
+                continue
+            code = re.sub(r"EXAMPLES\(\w+\) =.*?NO_EXAMPLES", "", code, flags=re.S)  # test_lapse_cli.sh runs them
+            macros = dict(MACRO.findall(code))
+            code = re.sub(r'(?<=" )[A-Z_]+', lambda name: macros.get(name[0], name[0]), code)
+            for strings in filter(None, C_PARTS.findall(code)):
+                parts = re.findall(rf"{STRING}|\w+", strings)
+                text = "".join(part[1:-1] if part[0] == '"' else "u" if part.startswith("PRI") else "%s" for part in parts)
+                yield path, text.replace('\\"', '"').replace("\\n", "\n").replace("\\r", "\n")
+    for path in sorted((ROOT / "client/console/pages").glob("*.js")):
+        code = re.sub(r"^\s*(//|/?\*).*", "", path.read_text(encoding="utf-8"), flags=re.M)
+        yield path, re.sub(r"\$\{[^{}]*\}", "%s", code).replace("<code>", "`").replace("'lapse ", "`lapse ").replace("'", "`")
+    yield ROOT / "dist/monitoring/lapse-alerts.yml", (ROOT / "dist/monitoring/lapse-alerts.yml").read_text(encoding="utf-8")
+    for path in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), *sorted(ROOT.glob("docs/operations/*.md"))]:
+        yield path, "\n".join(re.findall(r"`lapsed? [^`\n]*`", path.read_text(encoding="utf-8")))  # other tests run their blocks
+
+
+for source, content in texts():
+    for before, command in COMMAND.findall(content):
+        kind = "whole" if before.startswith(":") else "part" if before in ("`", "(", '"') else "prose"
+        words = [word.strip("'\"") for word in re.findall(r"""'[^']*'|"[^"]*"|\S+""", command.removesuffix("..."))]
+        words = [word.split("%")[0] if re.match(r"--[a-z]", word) else "?" if re.search(r"%|\.\.|[$]|^[A-Z{]", word) else word for word in words]
+        print(source.relative_to(ROOT), kind, *words, sep="\t")
