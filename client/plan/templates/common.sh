@@ -96,8 +96,8 @@ is_ours() {
 
 # install_file FILE TARGET: as with dpkg, what somebody has changed on this machine is never overwritten.
 install_file() {
-  if ! is_new "$1" || cmp -s "$1" "$2"; then return; fi
-  [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
+  is_new "$1" || return 0
+  [ ! -e "$state/$1" ] || [ ! -e "$2" ] || cmp -s "$1" "$2" || cmp -s "$state/$1" "$2" || cmp -s "$state/$1.next" "$2" ||
     die "$2 was changed here, and $part/$1 in the plan; make the two equal, and try again"
   put "$1" "$state/$1.next"
   put "$1" "$2"
