@@ -449,10 +449,13 @@ class BenchTest(unittest.TestCase):
         self.a_node_that_dies_in_the_middle_ends_the_run_with_what_was_measured("single deadlines", 2, "expiry", "--rounds", "1000")
 
     def test_an_interrupted_run_reports_what_it_has(self):
-        process, nodes = self.start("expiry", "--rounds", "1000")
-        time.sleep(2)
+        terminal, stderr = pty.openpty()
+        process, nodes = self.start("expiry", "--rounds", "1000", stderr=stderr)
+        os.close(stderr)
+        self.until_it_measures(terminal, "single deadlines", 2)
         process.send_signal(signal.SIGINT)
         self.end(process, nodes, 1)
+        self.rest_of(terminal)
         report = self.report()
         self.assertIn("interrupted", report["partial"])
         self.assertGreater(report["samples"]["single_lateness"]["n"], 0)

@@ -220,9 +220,15 @@ class ProxyTest(ProxyCase):
     def test_no_server_process_survives_a_storm_of_logins_during_a_revocation(self):
         grant = self.grant()
         self.session()
-        storm = [subprocess.Popen(["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "select pg_sleep(600)"], stdin=subprocess.DEVNULL,
-                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(40)]
-        eventually("some are in", lambda: len(self.backends()) > 5)
+        storm = []
+
+        def some_are_in():
+            # On a busy machine logins take too long, and are given up: others come in their place.
+            storm[:] = [client for client in storm if client.poll() is None]
+            storm.extend(subprocess.Popen(["psql", "-XAtq", self.proxy.conninfo("read"), "-c", "select pg_sleep(600)"], stdin=subprocess.DEVNULL,
+                                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(40 - len(storm)))
+            return len(self.backends()) > 5
+        eventually("some are in", some_are_in)
         self.revoke(grant)
         self.assertEqual(self.backends(), [])
         for client in storm:
