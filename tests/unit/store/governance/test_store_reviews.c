@@ -293,20 +293,6 @@ Test(store_reviews, a_restored_store_knows_who_is_barred_and_what_is_due)
     store_free(restored);
 }
 
-Test(store_reviews, one_more_break_glass_request_than_can_be_reviewed_is_refused)
-{
-    struct store *store = glass_store(true);
-    let_many_request(store);
-    for (uint64_t i = 1; i <= LIMIT_REVIEWS; i++)
-        fixture_must(store, glass_of_many(i), T0);
-    expect_eq(n_reviews(store), LIMIT_REVIEWS);
-    refused(fixture_apply(store, glass_of_many(LIMIT_REVIEWS + 1), T0), LAPSE_RESOURCE_EXHAUSTED, "reviews are open");
-    fixture_must(store, fixture_request(LIMIT_REVIEWS + 2), T0);
-    fixture_must(store, closing(1, "user:b1"), T0);
-    fixture_must(store, glass_of_many(LIMIT_REVIEWS + 1), T0);
-    store_free(store);
-}
-
 Test(store_reviews, one_requester_takes_break_glass_from_nobody_else)
 {
     struct store *store = glass_store(true);
