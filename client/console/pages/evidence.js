@@ -50,7 +50,7 @@ function Search({ query }) {
   };
   return html`
     <form class="card question" onSubmit=${ask} role="search">
-      <${Field} label="Who had access to" required placeholder="db/prod/orders" hint="Or to anything below it: db/prod/*" spellcheck="false"
+      <${Field} label="Resource" required placeholder="db/prod/orders" hint="Or all below one: db/prod/*" spellcheck="false"
         value=${resource} onValue=${setResource} />
       <${Choice} label="When" options=${PERIODS} isChosen=${value => value === period} onValue=${setFrom} />
       ${!period && html`

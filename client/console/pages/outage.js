@@ -73,7 +73,7 @@ const areAway = away => `${nodesOf(away)} ${away.length === 1 ? 'is' : 'are'} aw
 
 const STOPPED = 'Nothing can be requested, approved or revoked.';
 const FAILS_CLOSED = 'Grants still end on time, and enforcement points deny everybody within seconds.';
-const READS = 'You can still read what one node knows.', OLD = 'This page shows what it knew then.';
+const READS = 'You can still read what one node knows.', OLD = 'This page shows the last that it heard.';
 
 /** [headline, what it means]. From here nobody can tell a dead node from a cut cable, so only "quorum" speaks of enforcement points. */
 const WORDS = {

@@ -128,6 +128,8 @@ class Queue(Pages):
 
         oncall.look(NARROW, dark=False)
         oncall.press("dev1", beside="db/prod/g")
+        self.nothing_serious(oncall, "chosen")
+        oncall.look(NARROW, dark=False)
         oncall.press("Approve")
         oncall.sees("1 decision to make")
         self.assertEqual(self.states(cluster, grants)["g"], "ACTIVE")
