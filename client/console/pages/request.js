@@ -32,11 +32,11 @@ const begin = query => findDraft() ?? ({
 
 const isComplete = request => request.resource && request.actions.length > 0 && request.durationMs > 0 && request.justification.trim();
 
-/** Why a grant would open nothing, if the doors say so; otherwise null. Nobody is kept from asking because this can't be found out. */
+/** Why a grant would open nothing, or what was probably meant; otherwise nothing. Nobody is kept from asking because this can't be found out. */
 async function findMissing({ resource, actions, emergency }) {
   if (emergency || outage.get()) return null;
   const asked = call('Grants/FindOffer', { resource: resource.trim(), actions }, { signal: AbortSignal.timeout(FIND_MS) });
-  return asked.then(found => (found.missing ? found.message : null), () => null);
+  return asked.then(found => found.message, () => null);
 }
 
 async function submit(request) {
@@ -89,7 +89,7 @@ function Form({ rules, query }) {
 
 function What({ rules, request, set }) {
   const allowing = rules.filter(rule => !rule.deny && Boolean(rule.break_glass) === request.emergency);
-  const offers = useAnswer('Grants/ListOffers', {}, { list: 'offers' }).answer?.offers ?? []; // what doors serve
+  const offers = useAnswer('Grants/ListOffers', { page_size: undefined }, { list: 'offers' }).answer?.offers ?? []; // what doors serve; pages have one size
   const places = [...new Set([...offers.map(offer => offer.resource), ...allowing.flatMap(rule => rule.resources ?? [])])].filter(place => place !== '*').sort();
   const served = offers.filter(offer => offer.resource === request.resource.trim()).map(offer => offer.action);
   const about = foresee(rules, { ...request, actions: [] }).rule;
