@@ -59,7 +59,8 @@ export async function begin() {
     if (document.hidden || state.get() !== IN || !info.get() || isRefused) continue;
     const began = performance.now();
     if (!await pulse(usualMs)) continue;
-    usualMs = Math.min(Math.max(performance.now() - began, usualMs * 0.7), USUAL_MS_MAX);
+    const tookMs = performance.now() - began; // what ends an outage says little about the usual
+    usualMs = Math.min(Math.max(outage.get() ? Math.min(tookMs, LATE_MS) : tookMs, usualMs * 0.7), USUAL_MS_MAX);
     if (!outage.get()) continue;
     outage.set(null);
     askAnew(); // what was read meanwhile was one node's word
