@@ -554,8 +554,9 @@ class AtACompany(Accessible):
 
     def changes(self):
         """How many there were, but for logins and the renewals of their certificates."""
-        types = set(messages("grant").EventType.values()) - {0, messages("grant").EVENT_LOGGED_IN, messages("grant").EVENT_LOGIN_RENEWED}
-        return len(self.cluster.call("operator", "Audit", "Query", filter={"types": types}, page_size=1000).records)
+        logins = messages("grant").EVENT_LOGGED_IN, messages("grant").EVENT_LOGIN_RENEWED
+        types = sorted(set(messages("grant").EventType.values()) - {0, *logins})  # more than one filter takes
+        return sum(len(self.cluster.call("operator", "Audit", "Query", filter={"types": half}, page_size=1000).records) for half in (types[::2], types[1::2]))
 
     def test_what_one_has_typed_nobody_else_sees_who_logs_in_in_the_same_tab(self):
         with Visitor("dev3") as dev:
