@@ -314,12 +314,13 @@ Test(store_reviews, one_requester_takes_break_glass_from_nobody_else)
     store_free(store);
 }
 
-Test(store_reviews, an_approval_without_room_for_the_review_is_refused)
+Test(store_reviews, without_room_for_the_review_a_request_and_an_approval_are_refused)
 {
-    struct policy_rule rules[] = {governed_rule("asked", "db/prod/*"), governed_rule("glass", "db/*")};
+    struct policy_rule rules[] = {governed_rule("asked", "db/prod/*"), governed_rule("glass", "db/*"),
+                                  governed_rule("ordinary", "db/*")};
     rules[0].break_glass = rules[1].break_glass = true;
     rules[1].automatic = true;
-    struct store *store = governed_store(rules, 2);
+    struct store *store = governed_store(rules, 3);
     let_many_request(store);
     fixture_must(store, glass(1), T0);
     for (uint64_t i = 2; i <= LIMIT_REVIEWS + 1; i++) {
@@ -327,8 +328,15 @@ Test(store_reviews, an_approval_without_room_for_the_review_is_refused)
         command.terms.resource = slice_str("db/test/orders");
         fixture_must(store, command, T0);
     }
+    expect_eq(n_reviews(store), LIMIT_REVIEWS);
+    struct command one_more = glass_of_many(LIMIT_REVIEWS + 2);
+    one_more.terms.resource = slice_str("db/test/orders");
+    refused(fixture_apply(store, one_more, T0), LAPSE_RESOURCE_EXHAUSTED, "reviews are open");
     refused(fixture_apply(store, fixture_about(COMMAND_APPROVE, 1, "user:a1"), T0), LAPSE_RESOURCE_EXHAUSTED,
             "reviews are open");
+    fixture_must(store, fixture_request(LIMIT_REVIEWS + 3), T0);
+    fixture_must(store, closing(3, "user:b1"), T0);
+    fixture_must(store, one_more, T0);
     fixture_must(store, closing(2, "user:b1"), T0);
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:a1"), T0);
     expect_eq(review_of(store, 1).due_ms, T0 + LIMIT_REVIEW_MS_DEFAULT);
