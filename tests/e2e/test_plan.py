@@ -3,12 +3,17 @@
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import unittest
 
 from harness import LAPSE, LAPSED, run
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parent / "servers"))
+import postgres  # noqa: E402
 
 HOSTS = ["lapse1.example.org", "lapse2.example.org", "lapse3.example.org"]
 MORE = ["--database", "db1.example.org/orders", "--backup", "backup.example.org"]
@@ -107,6 +112,100 @@ class Plan(unittest.TestCase):
         self.assertFalse((pki / "node1.key").exists())
         refused = run(LAPSE, "pki", "issue", "user/dev1", "--dir", pki, "--request", pki / "ca.pem", env=env, check=False)
         self.assertIn("not a PKCS #10 certificate request", refused.stderr)
+
+
+class Machine(unittest.TestCase):
+    """run.sh with one node, whose machine is a directory. Its packages are there, and nothing is started."""
+
+    def setUp(self):
+        self.work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.dir, self.etc = self.work / "prod", self.work / "etc/lapse"
+        run(LAPSE, "cluster", "plan", "--out", self.dir, HOSTS[0], *MORE[:2])
+        for name in "run.sh", "node1/install.sh", "node1/common.sh":
+            script = self.dir / name
+            script.write_text(re.sub(r"/(etc|var/lib|run)/lapse", rf"{self.work}\g<0>", script.read_text()))
+        conf = self.dir / "plan.conf"
+        conf.write_text(re.sub(r"(?m)^databases=.*", "databases=", conf.read_text()))
+        for name in "bin", "run", "etc/lapse", "prod/pki":
+            (self.work / name).mkdir(parents=True)
+        self.stub("id", "echo 0")
+        self.stub("dpkg-query", "printf 'ii ii ii ii '")
+        self.stub("ssh", 'while [ "$1" != lapse1.example.org ]; do shift; done; shift; exec bash -c "$*"')
+        self.env = os.environ | {"PATH": f"{self.work}/bin:{pathlib.Path(LAPSE).parent}:{os.environ['PATH']}"}
+
+    def stub(self, name, text):
+        (self.work / "bin" / name).write_text(f"#!/bin/sh\n{text}\n")
+        (self.work / "bin" / name).chmod(0o755)
+
+    def steps(self, names):
+        return subprocess.run(["bash", "-c", f"LAPSE_PASSPHRASE_FILE=<(echo a long passphrase) {self.dir}/run.sh {names}"],
+                              env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True)
+
+    def test_a_key_that_is_away_is_not_made_anew(self):
+        (self.dir / "pki/operator.pem").write_text("a certificate")
+        self.assertIn("pki/operator.key is missing", self.steps("keys").stderr)
+        shutil.rmtree(self.dir / "pki")
+        (self.dir / "node1/ca.pem").write_text("what the machines trust")
+        self.assertIn("pki/ is missing", self.steps("keys").stderr)
+        self.assertFalse((self.dir / "pki").exists())
+
+    def test_the_passphrase_may_come_from_a_pipe(self):
+        (self.dir / "pki/ca.pem").touch()
+        (self.dir / "node1/initialised").touch()
+        self.assertEqual(self.steps("adopt").stderr, "")
+        self.assertIn("ENCRYPTED", (self.dir / "pki/login-ca.key").read_text())
+
+    def test_the_next_key_is_made_when_it_is_needed_and_not_before(self):
+        for name in "pki/node1.pem", "pki/login-signer-1.pem", "node1/node.pem", "node1/login-signer.pem":
+            (self.dir / name).write_text("a certificate")
+        self.assertEqual(self.steps("prepare").returncode, 0)
+        self.assertEqual(list(self.etc.rglob("*.key")), [])  # who copies the disk today would have the key of the next renewal
+        (self.dir / "pki/node1.pem").unlink()
+        self.assertEqual(self.steps("prepare").returncode, 0)
+        self.assertEqual([key.name for key in self.etc.rglob("*.key")], ["node.key"])
+        self.assertIn("CERTIFICATE REQUEST", (self.dir / "pki/node1.csr").read_text())
+
+    def test_a_node_with_its_data_elsewhere_is_left_alone(self):
+        (self.work / "srv").mkdir()
+        (self.work / "srv/format").touch()
+        (self.etc / "lapsed.conf").write_text(f"[node]\ndata-dir = {self.work}/srv\n")
+        self.assertIn("srv has data of another node", self.steps("prepare").stderr)
+
+    def test_a_hostile_machine_neither_steers_the_terminal_nor_fills_the_disk(self):
+        self.stub("ssh", r"cat >/dev/null; printf '\033]52;c;aWQ=\a\r' | tee /dev/stderr; case $* in *.csr) yes | head -c 3000000; esac")
+        done = self.steps("prepare")
+        self.assertNotRegex(done.stdout + done.stderr, "[\033\a]")
+        self.assertLess(sum(file.stat().st_size for file in (self.dir / "pki").iterdir()), 200_000)
+
+    @unittest.skipUnless(os.getuid() == 0, "needs root")
+    def test_the_account_of_postgresql_cannot_lead_root_to_another_file(self):
+        prepend = re.search(r"(?ms)^prepend\(\).*?^}", (self.dir / "orders-db/install.sh").read_text())[0]
+        hba, roots = self.work / "main/pg_hba.conf", self.work / "shadow"
+        self.work.chmod(0o755)
+        hba.parent.mkdir()
+        hba.write_text("theirs\n")
+        roots.write_text("root's\n")
+        for path in hba.parent, hba:
+            shutil.chown(path, "nobody")
+        script = f"set -euo pipefail; sql() {{ echo {hba}; }}; {prepend}; prepend hba_file ours"
+        run("bash", "-c", script)
+        self.assertEqual((hba.read_text(), hba.owner()), ("ours\ntheirs\n", "nobody"))
+        hba.with_suffix(".conf.new").symlink_to(roots)
+        run("bash", "-c", script, check=False)
+        self.assertEqual((roots.read_text(), roots.owner()), ("root's\n", "root"))
+
+    @unittest.skipUnless(postgres.programs(), "there is no PostgreSQL server")
+    def test_the_owner_of_a_database_gets_nothing_run_by_the_superuser(self):
+        calls = re.findall(r"""sql -c (["'])(SELECT .*?)\1""", (self.dir / "orders-db/install.sh").read_text())
+        self.assertEqual(len(calls), 2)
+        with postgres.Postgres() as server:
+            def sql(text):
+                return run(server.programs / "psql", "-Xh", server.dir, "-p", server.port, "-U", postgres.SUPERUSER, "postgres", "-c", text).stdout
+            sql("ALTER DATABASE postgres SET search_path = public, pg_catalog")
+            for function in "pg_sleep(numeric)", "pg_reload_conf()", "to_regrole(text)":
+                sql(f"CREATE FUNCTION public.{function} RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END'")
+            for _, text in calls:
+                sql(text)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 /* lapse cluster check: see client/cli/checkup.h. */
-#include <glob.h>
+#include <dirent.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +9,7 @@
 #include "base/ini.h"
 #include "client/cli/checkup.h"
 #include "client/cli/command.h"
+#include "client/plan/plan.h"
 
 struct login_setting {
     char port[16]; /* with its colon; "": the node has no login port */
@@ -29,25 +31,63 @@ static lapse_result take_setting(void *arg, const char *section, const char *key
 /* A node listens on all of its addresses, so the host is that of the endpoint at which it has answered. */
 static void check_planned_logins(struct checkup *checkup, const char *directory)
 {
-    char pattern[PATH_MAX], address[sizeof checkup->target];
-    glob_t files = {0};
-    (void)snprintf(pattern, sizeof pattern, "%s/*/lapsed.conf", directory);
-    (void)glob(pattern, 0, NULL, &files);
-    for (size_t i = 0; i < files.gl_pathc; i++) {
+    char path[PATH_MAX], address[sizeof checkup->target];
+    struct dirent **parts = NULL;
+    int n_parts = scandir(directory, &parts, NULL, alphasort);
+    for (int i = 0; i < n_parts; i++) {
         struct login_setting login = {0};
         struct lapse_error error;
+        bool is_part = parts[i]->d_name[0] != '.', was_tried = false;
+        (void)snprintf(path, sizeof path, "%s/%s/lapsed.conf", directory, parts[i]->d_name);
+        free(parts[i]);
+        if (!is_part || access(path, F_OK) != 0)
+            continue;
         checkup_about(checkup, "login", "%s", "");
-        if (!lapse_is_ok(ini_read(files.gl_pathv[i], take_setting, &login, &error)))
+        if (!lapse_is_ok(ini_read(path, take_setting, &login, &error)))
             checkup_say(checkup, CHECKUP_FAILED, "Correct that file: lapsed.conf(5)", "%s", error.message);
-        for (size_t j = 0; j < checkup->n_nodes && login.port[0] != '\0'; j++) {
+        if (login.port[0] == '\0')
+            continue;
+        for (size_t j = 0; j < checkup->n_nodes; j++) {
             const char *endpoint = checkup->nodes[j].endpoint, *port = strrchr(endpoint, ':');
             if (checkup->nodes[j].status.node_id != login.node_id || port == NULL)
                 continue;
             (void)snprintf(address, sizeof address, "%.*s%s", (int)(port - endpoint), endpoint, login.port);
             checkup_login_port(checkup, address);
+            was_tried = true;
         }
+        checkup_about(checkup, "login", "node %" PRIu64, login.node_id);
+        if (!was_tried)
+            checkup_say(checkup, CHECKUP_FAILED,
+                        "Install or start it by the plan's run.sh, and add it to your endpoints.",
+                        "not tried: the plan has this node, but it answers at none of your endpoints");
     }
-    globfree(&files);
+    free(parts);
+}
+
+static bool is_on(const char *address, const char *host)
+{
+    return strncmp(address, host, strlen(host)) == 0 && address[strlen(host)] == ':';
+}
+
+/* The endpoints come from the profile, which may be that of another cluster, even of the same name. */
+static void check_planned_hosts(struct checkup *checkup, const char *directory)
+{
+    struct lapse_error error;
+    struct plan *plan = mem_calloc(1, sizeof *plan);
+    const struct lapse_cluster_status *status = &checkup->best->status;
+    bool is_read = lapse_is_ok(plan_read(directory, plan, &error)), found = false;
+    for (const struct plan_machine *node = plan->nodes.at; node < plan->nodes.at + plan->nodes.n; node++) {
+        found |= is_on(checkup->best->endpoint, node->host);
+        for (size_t i = 0; i < status->n_nodes; i++)
+            found |= is_on(status->nodes[i].address, node->host);
+    }
+    checkup_about(checkup, "plan", "%s", directory);
+    if (!is_read && error.code != LAPSE_NOT_FOUND)
+        checkup_say(checkup, CHECKUP_FAILED, "Correct that file.", "%s", error.message);
+    else if (is_read && !found)
+        checkup_say(checkup, CHECKUP_FAILED, "Choose the plan's cluster with --profile, or use its run.sh check.",
+                    "your endpoints are of the cluster %s, which has no node on a host of this plan", status->cluster);
+    free(plan);
 }
 
 static int cmd_cluster_check(struct cli *cli)
@@ -63,6 +103,8 @@ static int cmd_cluster_check(struct cli *cli)
     }
     size_t n_logins = cli_list(cli, "login", &logins);
     checkup_nodes(&checkup);
+    if (checkup.best != NULL && directory != NULL)
+        check_planned_hosts(&checkup, directory);
     if (checkup.best != NULL && checkup.best->serves) {
         for (size_t i = 0; i < n_logins; i++)
             checkup_login_port(&checkup, logins[i]);

@@ -38,9 +38,11 @@ install_package() {
   } >"$state/apt.log" 2>&1 </dev/null || die "$1 could not be installed:"$'\n'"$(tail -n 15 "$state/apt.log")"
 }
 
-# request NAME [SPIFFE-ID]: the next key, which never leaves this machine, and a signing request for it.
+# request NAME [SPIFFE-ID]: the next key, which never leaves this machine, and a signing request for it. Not while the plan has
+# NAME.pem: a key that waits here for a year is in each copy of the disk.
 request() {
   local host names=${2:+URI:$2}
+  [ ! -e "$1.pem" ] || return 0
   if [ ! -e "$state/$1.key" ]; then
     (umask 077 && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$state/new.key")
     sync "$state/new.key"

@@ -11,21 +11,27 @@
 # `lapse cluster plan` writes this file anew. Your own settings belong in lapsed.conf.
 set -euo pipefail
 cd "$(dirname "$0")"
-part=node@ID@ id=@ID@ token=@TOKEN@ data=/var/lib/lapse
+part=node@ID@ id=@ID@ token=@TOKEN@
 identity=spiffe://@DOMAIN@/lapse/node/@ID@
 members=@MEMBERS@
 . ./common.sh
 
-has_data() { [ -d $data ] && [ -n "$(find $data -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found)" ]; }
+data_dir_in() { grep -soP '^\s*data-dir\s*=\s*\K/.*\S' "$1" || echo /var/lib/lapse; }
+data=$(data_dir_in lapsed.conf) data_now=$(data_dir_in /etc/lapse/lapsed.conf)
+
+has_data() { [ -d "$1" ] && [ -n "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name '.*' ! -name lost+found)" ]; }
 
 refuse_foreign_data() {
-  ! has_data || [ -e "$state/begun" ] || die "$data has data of another node or cluster, so nothing was changed; move it away first"
+  local dir
+  for dir in "$data" "$data_now"; do
+    ! has_data "$dir" || [ -e "$state/begun" ] || die "$dir has data of another node or cluster, so nothing was changed; move it away first"
+  done
 }
 
 was_initialised() { [ -e initialised ] || [ -e "$state/started" ]; }
 
 refuse_lost_data() {
-  has_data || ! was_initialised ||
+  has_data "$data" || has_data "$data_now" || ! was_initialised ||
     die "$data is empty, but this node had data: it has forgotten its votes, and must not come back under its number." \
       "Mount its disk, or let a new node take its place: lapse cluster plan --out DIR --replace @HOST@ @HOST@"
 }
@@ -61,15 +67,15 @@ step_init() {
   systemctl stop lapsed # an earlier node of this machine
   step_files
   [ "${how[0]}" = join ] || put recovery.pub /etc/lapse/recovery.pub
-  install -d -m 700 -o lapse -g lapse $data
-  said=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir $data 2>&1) || status=$?
+  install -d -m 700 -o lapse -g lapse "$data"
+  said=$(runuser -u lapse -- lapsed "${how[@]}" --node-id "$id" --data-dir "$data" 2>&1) || status=$?
   [ $status = 0 ] || [ $status = 73 ] || die "$said" # 73: an earlier attempt had finished
 }
 
 step_start() {
   refuse_foreign_data
   refuse_lost_data
-  has_data || die "there is no data directory yet; run: install.sh init"
+  has_data "$data" || has_data "$data_now" || die "there is no data directory yet; run: install.sh init"
   step_files
   put /dev/null "$state/started"
   systemctl is-active --quiet lapsed || remember lapsed.conf
@@ -85,7 +91,7 @@ step_restart() {
 }
 
 step_adopt() {
-  has_data || die "$data is empty; if this node is lost, replace it: lapse cluster plan --out DIR --replace @HOST@ NEW-HOST"
+  has_data "$data_now" || die "$data_now is empty; if this node is lost, replace it: lapse cluster plan --out DIR --replace @HOST@ NEW-HOST"
   install_package lapse-server
   if ! has_name /etc/lapse/node.pem $identity; then
     die "this machine isn't $identity; correct the lines first and nodes in plan.conf, and run: lapse cluster plan --out DIR"

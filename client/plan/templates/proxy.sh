@@ -19,18 +19,20 @@ hba='local  "@DATABASE@"  lapse_proxy,@DATABASE@_read,@DATABASE@_write  peer map
 local  all  lapse_proxy,@DATABASE@_read,@DATABASE@_write  reject
 host   all  lapse_proxy,@DATABASE@_read,@DATABASE@_write  all  reject'
 
+# As the superuser. So functions are named with their schema: the owner of the database can make others of the same name.
 sql() { (cd / && runuser -u postgres -- psql -XqAt -v ON_ERROR_STOP=1 -d @DATABASE@ "$@"); }
 
 # prepend SETTING LINES: to the file that this setting of PostgreSQL names, unless it has lines for the proxy.
+# It writes as the owner of the directory, who could lead root to any other file by a link.
 prepend() {
-  local file
+  local file owner
   file=$(sql -c "SHOW $1")
+  owner=(runuser -u "$(stat -Lc %U "${file%/*}")" --)
   if grep -q '^[^#]*lapse_proxy' "$file"; then return; fi
-  cp -p "$file" "$file.before-lapse"
-  cp -p "$file" "$file.new"
-  cat <(echo "$2") "$file" >"$file.new"
-  sync "$file.new"
-  mv "$file.new" "$file"
+  "${owner[@]}" cp -p "$file" "$file.before-lapse"
+  "${owner[@]}" cp -p "$file" "$file.new"
+  "${owner[@]}" cat - "$file" <<<"$2" | "${owner[@]}" dd of="$file.new" conv=fsync status=none
+  "${owner[@]}" mv "$file.new" "$file"
 }
 
 step_prepare() {
@@ -48,10 +50,10 @@ step_start() {
   if systemctl is-active --quiet lapse-proxy; then
     ! is_new proxy.conf || echo "$part has a new proxy.conf. A restart ends its sessions, so choose the hour: systemctl restart lapse-proxy"
   else
-    [ "$(sql -c "SELECT to_regrole('lapse_proxy') IS NULL")" = f ] || sql --single-transaction -f - <roles.sql
+    [ "$(sql -c "SELECT pg_catalog.to_regrole('lapse_proxy') IS NULL")" = f ] || sql --single-transaction -f - <roles.sql
     prepend ident_file "$ident"
     prepend hba_file "$hba"
-    sql -c 'SELECT pg_reload_conf(), pg_sleep(0.2)' >/dev/null
+    sql -c 'SELECT pg_catalog.pg_reload_conf(), pg_catalog.pg_sleep(0.2)' >/dev/null
     install -d -m 750 -o lapse-proxy /var/log/lapse
     (cd / && runuser -u lapse-proxy -- lapse proxy --check /etc/lapse/proxy.conf)
     systemctl enable --quiet --now lapse-proxy

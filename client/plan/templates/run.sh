@@ -12,11 +12,11 @@
 #   check     lapse cluster check
 #   adopt     only when you name it: takes over nodes that were installed by hand, with their lapsed.conf
 #
-# It reaches the machines by your ssh, as root or with sudo. SSH="ssh -l admin" gives it options. The passphrase is asked once,
+# It reaches the machines by your ssh, as root or with sudo. SSH="ssh -a -l admin" gives it options. The passphrase is asked once,
 # or read from the file $LAPSE_PASSPHRASE_FILE. Exit codes: 0 done, 3 it waits for certificates, others: failed.
 # `lapse cluster plan` writes this file anew.
 set -euo pipefail
-passphrase_file=${LAPSE_PASSPHRASE_FILE:+$(realpath "$LAPSE_PASSPHRASE_FILE")}
+passphrase_file=${LAPSE_PASSPHRASE_FILE:+$(realpath -s "$LAPSE_PASSPHRASE_FILE")}
 unset passphrase LAPSE_PASSPHRASE_FILE LAPSE_PROFILE LAPSE_OUTPUT
 cd "$(dirname "$0")"
 declare name domain token authority packages first nodes removed databases backup
@@ -60,19 +60,24 @@ with_passphrase() {
   "$@" --passphrase-file <(printf '%s\n' "$passphrase")
 }
 
+# at PART COMMAND...: a machine may have been taken over. It gets no agent of ssh, and what it says is short, plain text.
+plain() { stdbuf -o0 head -c 65536 | LC_ALL=C stdbuf -o0 tr -d '\000-\010\013-\037\177'; }
+at() { { ${SSH:-ssh -a} "${host[$1]}" "${@:2}" 2>&1 >&3 3>&- | plain >&2; } 3>&1 | plain; }
+
 # on PART STEP [PACKAGE-FILE...]: sends the part's directory to its machine, and runs this step of install.sh there.
 on() {
   local file sent=(-C "$1" .)
   for file in "${@:3}"; do sent+=(-C "$(dirname "$file")" "$(basename "$file")"); done
   # shellcheck disable=SC2016 # for the other machine's shell
-  tar -ch --transform 's,^[^/]*\.deb$,packages/&,' "${sent[@]}" | ${SSH:-ssh} "${host[$1]}" 'dir=$(mktemp -d) && trap "rm -rf $dir" EXIT &&
-    tar -xm --no-same-owner -C "$dir" && $([ "$(id -u)" = 0 ] || echo sudo -n) bash "$dir/install.sh"' "$2" ||
+  tar -ch --transform 's,^[^/]*\.deb$,packages/&,' "${sent[@]}" | at "$1" 'dir=$(mktemp -d) && trap "rm -rf $dir" EXIT &&
+    tar -xm --no-same-owner --no-same-permissions -C "$dir" && $([ "$(id -u)" = 0 ] || echo sudo -n) bash "$dir/install.sh"' "$2" ||
     die "$2 has failed on ${host[$1]}. Mend the reason above, and run this again"
 }
 
 step_keys() {
   command -v openssl >/dev/null || die "openssl is missing; install it: apt-get install openssl"
   if [ ! -d pki ]; then
+    ! compgen -G 'node*/ca.pem' >/dev/null || die "pki/ is missing, but the machines trust its authority. Bring it back: only the files *.key may stay offline"
     say "the authorities and the recovery key"
     rm -rf pki.new # all of it, or nothing
     with_passphrase lapse pki login-authority --domain "$domain" --dir pki.new >/dev/null
@@ -88,6 +93,7 @@ step_keys() {
   fi
   [ ! -d pki/recovery ] || mv pki/recovery recovery
   if [ ! -e pki/operator.key ]; then
+    [ ! -e pki/operator.pem ] || die "pki/operator.key is missing. Bring it back, or remove pki/operator.pem to get a new pair"
     (umask 077 && openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out pki/new.key)
     mv pki/new.key pki/operator.key
   fi
@@ -100,6 +106,9 @@ newest() { find "$packages/" -name "$1" | awk -F/ '{ print $NF "\t" $0 }' | sort
 
 step_prepare() {
   local part certificate files
+  for certificate in "${certificates[@]}"; do # a machine makes a key for each certificate that it isn't sent
+    [ -s "pki/$certificate.pem" ] || rm -f "${part_of[$certificate]}/${file_of[$certificate]}.pem"
+  done
   for part in "${parts[@]}"; do
     say "$part: preparing ${host[$part]}"
     files=()
@@ -112,7 +121,8 @@ step_prepare() {
   for certificate in "${certificates[@]}"; do
     [ ! -s "pki/$certificate.pem" ] || continue
     part=${part_of[$certificate]}
-    ${SSH:-ssh} "${host[$part]}" head -c 16384 "/etc/lapse/plan/$token/$part/${file_of[$certificate]}.csr" </dev/null >pki/new.csr
+    at "$part" cat "/etc/lapse/plan/$token/$part/${file_of[$certificate]}.csr" </dev/null >pki/new.csr ||
+      die "${host[$part]} gives no signing request for $certificate. Mend the reason above, and run this again"
     mv pki/new.csr "pki/$certificate.csr"
   done
 }

@@ -90,6 +90,14 @@ class Check(unittest.TestCase):
         self.finds(self.check("--endpoints", ",".join(node.endpoint for node in self.cluster.nodes[:2]), lapsed=fake.parent), 1,
                    "failed backup .*can't be read back", "failed voters node 3: .*none of your endpoints", "warning voters : 2 of 3")
 
+    def test_the_plan_of_another_cluster(self):
+        other = self.cluster.dir / "other[1]"
+        run(LAPSE, "cluster", "plan", "--out", other, "--name", "test", "--domain", "example.org", *(f"127.0.0.{n}" for n in range(2, 6)))
+        self.finds(self.check(other, "--scrape", self.plan / "prometheus.yml"), 1, "failed plan .*has no node on a host of this plan",
+                   "failed login node 4: not tried")
+        run(LAPSE, "cluster", "plan", "--out", other, "--add", "127.0.0.1")
+        self.assertNotIn("failed plan", self.check(other, "--scrape", self.plan / "prometheus.yml")[1])
+
     def test_wrong_uses(self):
         self.finds(self.check("--scrape", self.plan / "none.yml", user="dev1"), 1, "failed backup .* -- Run this as an operator", "failed metrics .*none.yml")
         self.assertIn("has no prometheus.yml", self.cluster.said("operator", "cluster", "check", self.cluster.dir, code=64))
