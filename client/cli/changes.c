@@ -159,6 +159,11 @@ static void compare(struct changes *changes, const struct folder_entry *was, con
 
 /* ---- What a folder must not bring back */
 
+static bool is_over(const struct changes *changes, const struct folder_entry *entry)
+{
+    return entry->until_ms != 0 && entry->until_ms <= changes->now_ms;
+}
+
 /* Whether it gives somebody an eligibility or one of these roles that they don't have. */
 static bool gives(const struct change *change, uint32_t roles)
 {
@@ -239,6 +244,25 @@ static lapse_result leave_out_lapsed(struct cli *cli, struct changes *changes, s
     return result;
 }
 
+/* Only what an entry gives is left out. What it takes away is taken: by an `until` that has passed, all that has an
+ * end. Its line in the diff stays, to say why. */
+static void take_all_the_same(struct changes *changes, const struct folder_entry *was,
+                              const struct folder_entry *wanted)
+{
+    const bool ends = is_over(changes, wanted) && !is_over(changes, was);
+    const uint32_t stay = roles_of(was) & roles_of(wanted) & ~(ends ? POWER_ROLES : 0u);
+    if (was->item.kind == ITEM_ELIGIBILITY ? ends : stay == 0) {
+        compare(changes, was, NULL, NULL);
+    } else if (was->item.kind == ITEM_ROLES) {
+        struct folder_entry *rest = arena_alloc(&changes->folder.arena, sizeof *rest);
+        *rest = (struct folder_entry){
+            {ITEM_ROLES, was->item.name, .roles = folder_roles(&changes->folder, stay, NULL, 0)}, was->member};
+        if ((stay & ROLE_ENFORCER) != 0)
+            rest->item.roles.scope = wanted->item.roles.scope;
+        compare(changes, was, rest, NULL);
+    }
+}
+
 /* ---- The order */
 
 /* What is new comes before what it replaces: another operator before the last one goes. Names depend on domains. */
@@ -282,7 +306,7 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
     lapse_result result = lapse_ok();
     for (int i = 0; i < cli->n_operands && lapse_is_ok(result); i++)
         result = folder_read(folder, cli->operands[i], error);
-    if (lapse_is_ok(result) && folder->n == 0)
+    if (lapse_is_ok(result) && folder->kinds == 0)
         result = lapse_fail(error, LAPSE_NOT_FOUND,
                             "%.150s has no roles, eligibility, policies, issuers or domains in files *.yaml; check the "
                             "path, or begin with `lapse export DIR`",
@@ -293,11 +317,10 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
         result = folder_name(folder, changes->domains, error);
     if (!lapse_is_ok(result))
         return result;
-    for (const struct folder_entry *entry = folder->entries; entry < folder->entries + folder->n; entry++) {
-        const bool is_over = entry->until_ms != 0 && entry->until_ms <= changes->now_ms;
+    for (const struct folder_entry *entry = folder->entries; entry < folder->entries + folder->n; entry++)
         compare(changes, folder_find(cluster, entry->item.kind, entry->item.name), entry,
-                is_over ? "its `until` has passed; give it a later one, or take it out of the file" : NULL);
-    }
+                is_over(changes, entry) ? "its `until` has passed; give it a later one, or take it out of the file"
+                                        : NULL);
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct change_item *item = &cluster->entries[i].item;
         if ((folder->kinds & 1u << item->kind) != 0 && folder_find(folder, item->kind, item->name) == NULL)
@@ -306,6 +329,9 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
     result = leave_out_leavers(cli, changes, error);
     if (lapse_is_ok(result))
         result = leave_out_lapsed(cli, changes, error);
+    for (uint32_t i = 0, n = changes->n; i < n; i++)
+        if (changes->all[i].left_out != NULL && changes->all[i].was != NULL && changes->all[i].wanted != NULL)
+            take_all_the_same(changes, changes->all[i].was, changes->all[i].wanted);
     put_in_order(changes);
     return result;
 }

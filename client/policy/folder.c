@@ -322,7 +322,9 @@ static lapse_result read_file(struct folder *folder, const char *path, struct la
         result = take_document(folder, tree, ITEM_POLICY, error);
     else if (is_map && yaml_member(root, "issuer") != NULL)
         result = take_document(folder, tree, ITEM_ISSUER, error);
-    else if (!is_map || yaml_member(root, "tests") == NULL)
+    /* A policy's tests are skipped. They may have `domains`, but no other list. */
+    else if (!is_map || yaml_member(root, "tests") == NULL || yaml_member(root, "roles") != NULL ||
+             yaml_member(root, "eligibility") != NULL)
         result = take_lists(folder, tree, error);
     yaml_tree_free(tree);
     return result;

@@ -86,6 +86,8 @@ static const char *check_item(const struct change_item *item)
         return "the roles are requester, approver, operator, auditor, enforcer and prober";
     if ((!is_roles && has_roles(&item->had)) || (item->version != 0 && (is_roles || item->kind == ITEM_DOMAIN)))
         return "`had` is for roles, and `version` for issuers, policies and eligibility";
+    if (item->had.owner.len > 0 && item->had.ends_ms == 0) /* nothing would be compared with it, yet the event has it */
+        return "`had` has an owner only with the `ends_ms` of its term";
     return item->barrier != 0 ? "barrier is the cluster's; leave it out" : NULL;
 }
 

@@ -12,6 +12,7 @@
 #include "proto/model.h"
 #include "store/governance/eligibility_index.h"
 #include "store/governance/governance.h"
+#include "store/governance/power.h"
 
 typedef lapse_result (*dispatch_fn)(struct apply *apply);
 
@@ -81,8 +82,14 @@ static lapse_result check_items(struct apply *apply, struct slice items)
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "%s %.*s: changed since it was read; look at the differences again (lapse diff)",
                               item_kind_words(item.kind), SHOWN(item.name));
+        /* Nothing here tells whose certificates are of this domain: it may be those of all operators. */
+        if (item.kind == ITEM_DOMAIN && item.remove)
+            return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                              "domain %.*s: its people would lose their roles, perhaps you too; keep it, or remove it "
+                              "by name (lapse cluster domains remove)",
+                              SHOWN(item.name));
         /* Under their old name they could do for themselves what nobody may. */
-        if (item.kind == ITEM_DOMAIN && !item.remove && principal_is_under(apply->command->principal, item.name))
+        if (item.kind == ITEM_DOMAIN && principal_is_under(apply->command->principal, item.name))
             return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                               "domain %.*s: it would change your own name; add it first (lapse cluster domains add)",
                               SHOWN(item.name));
@@ -92,14 +99,19 @@ static lapse_result check_items(struct apply *apply, struct slice items)
 
 /* --- the rehearsal ------------------------------------------------------------------------------------------------ */
 
-/* One item's command, on the way that all commands go. */
+/* One item's command, on the way that all commands go. Missing terms begin with the first item of roles: looking for
+ * them at each would keep a node busy for seconds. */
 static lapse_result run(struct apply *whole, const struct change_set *set, const struct change_item *item,
-                        bool rehearses, dispatch_fn dispatch)
+                        bool rehearses, bool *terms_begun, dispatch_fn dispatch)
 {
     struct command command = change_item_command(whole->command, set, item);
     struct apply apply = {whole->store, &command,       whole->now_ms,   whole->on_event,
                           whole->arg,   whole->outcome, .is_item = true, .rehearses = rehearses};
     command.names = whole->store->own_domains.revision;
+    if (item->kind == ITEM_ROLES && !*terms_begun) {
+        role_terms_begin(&apply, item->name);
+        *terms_begun = true;
+    }
     lapse_result result = dispatch(&apply);
     whole->outcome->repeated = false;
     whole->outcome->time_ms = whole->now_ms;
@@ -156,11 +168,12 @@ static lapse_result rehearse(struct apply *apply, const struct change_set *set, 
     struct slice items = set->items;
     struct change_item item;
     lapse_result result = lapse_ok();
+    bool terms_begun = false;
     store->objects.journal = &journal;
     while (lapse_is_ok(result) && change_item_next(&items, &item)) {
         if (item.kind == ITEM_ROLES)
             keep_binding(&before, &store->roles, item.name);
-        result = run(apply, set, &item, true, dispatch);
+        result = run(apply, set, &item, true, &terms_begun, dispatch);
         if (lapse_is_ok(result) && !lapse_is_ok(apply_permit(apply)))
             result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                                 "you would be an operator no longer; keep that role, or ask another operator");
@@ -223,8 +236,9 @@ lapse_result change_sets_apply(struct apply *apply, dispatch_fn dispatch)
     if (!apply_acts(apply, result))
         return result;
     set.first_revision = apply->store->revision + 1;
+    bool terms_begun = false;
     for (struct slice items = set.items; change_item_next(&items, &item);)
-        CHECK(lapse_is_ok(run(apply, &set, &item, false, dispatch)));
+        CHECK(lapse_is_ok(run(apply, &set, &item, false, &terms_begun, dispatch)));
     finish(apply, set);
     return result;
 }

@@ -278,7 +278,8 @@ static lapse_result apply_set_roles(struct apply *apply)
         result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "terms take feature level %u", LEVEL_POWER);
     if (!apply_acts(apply, result))
         return result;
-    role_terms_begin(apply, command->member);
+    if (!apply->is_item) /* a change set does it once */
+        role_terms_begin(apply, command->member);
     role_terms_bind(apply, STORE_EVENT_ROLES_CHANGED, command->member, roles,
                     keeps ? roles_scope(&store->roles, command->member) : command->scope);
     return lapse_ok();

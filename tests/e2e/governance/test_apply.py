@@ -92,6 +92,7 @@ class Apply(unittest.TestCase):
             shutil.copy(ROOT / "dist" / name, self.dir / "f")
         self.write(odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba', 'x[0-9]']}\n",
                    more="domains: [new.example]\nroles:\n  - {member: Dev7@new.example, roles: [requester]}\n  - {member: 'group:Data Admins', roles: [auditor]}\n")
+        self.write(tests="domains: [tested.example]\ntests: []\n")
         self.apply("--yes", "--source", "access@1")
         self.assertLessEqual({"user:dev7", "group:Data%20Admins"}, set(self.roles()))
         self.assertEqual([policy.source for policy in self.call("Policies", "List", prefix="production").policies], ["access@1"])
@@ -125,6 +126,9 @@ class Apply(unittest.TestCase):
         with refused(self, grpc.StatusCode.FAILED_PRECONDITION, "roles of user:same: changed since it was read"):
             self.call("Changes", "Apply", request_id="late", changes={"reason": "late", "items": [item]})
         self.set_roles("user:same", "requester")
+        item["had"]["owner"] = "user:invented"  # Nothing is compared with it, and the audit log would have it.
+        with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "an owner only with"):
+            self.call("Changes", "Apply", request_id="invented", changes={"reason": "late", "items": [item]})
         self.set_roles("user:other", "requester")
         self.apply("--expect", reviewed["id"])
         self.assertEqual(self.roles()["user:same"], ["requester", "approver"])
@@ -138,9 +142,30 @@ class Apply(unittest.TestCase):
         self.assertIn("eligibility goes: left out", self.apply())
         self.assertIn("eligibility goes: removed", self.apply("--prune"))
         self.assertEqual((list(self.eligible()), self.roles()), (["stays"], roles))
+        self.write(a="eligibility: []\n")
+        self.assertIn("eligibility stays: removed", self.apply("--prune"))
         self.write(b="roles:\n  - {member: user:heir, roles: [operator]}\n")
         self.assertIn("you would be an operator no longer", self.apply("--prune", code=5))
         self.assertEqual(self.roles(), roles)
+        self.write(b="domains: []\n")  # The operators' certificates are of one.
+        self.assertIn("lapse cluster domains remove", self.apply("--prune", "--yes", code=5))
+        self.assertEqual(self.roles(), roles)
+
+    def test_an_until_that_has_passed_ends_what_the_cluster_still_has(self):
+        files = lambda until: dict(a=f"roles:\n  - {{member: user:soon, roles: [requester, approver], until: {until}}}\n"
+                                   f"  - {{member: user:sooner, roles: [auditor], until: {until}}}\neligibility:\n" + eligibility("soon", "user:soon", until))
+        self.write(**files(day(30)))
+        self.apply("--yes")
+        self.write(**files(day(-2)))
+        self.lapse("diff", "f", "--exit-code", code=8)
+        self.apply()
+        roles = self.roles()
+        self.assertEqual((roles["user:soon"], "user:sooner" in roles, "soon" in self.eligible()), (["requester"], False, False))
+        self.assertIn("Nothing to change.", self.apply())
+        # What the entry takes away counts, although what it gives is left out.
+        self.write(a=f"roles:\n  - {{member: user:soon, roles: [approver], until: {day(-2)}}}\n")
+        self.apply()
+        self.assertNotIn("user:soon", self.roles())
 
     def test_files_do_not_bring_back_what_has_lapsed_or_who_has_left(self):
         files = lambda until: dict(a=f"roles:\n  - {{member: user:gone, roles: [requester]}}\n  - {{member: user:idle, roles: [auditor]}}\neligibility:\n"
@@ -189,6 +214,7 @@ class Apply(unittest.TestCase):
             "roles:\n  - {member: x, roles: [requester], until: 2030-01-01}": "only approver, operator and auditor have",
             "roles:\n  - {member: x, roles: [auditor]}\n  - {member: X@example.org, roles: [approver]}": "roles of user:x: also at f/a.yaml:",
             "roles:\n  - {member: 'user:a*b', roles: [auditor]}": "f/a.yaml:2: member",
+            "tests: []\nroles: []": 'f/a.yaml:1:1: unknown key "tests"',
             "domains: [Not a domain]": "f/a.yaml:1:11: ",
         }.items():
             self.write(a=text)

@@ -113,6 +113,19 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
     store_free(store);
 }
 
+Test(store_change_sets, the_first_operators_term_begins_as_with_a_single_command)
+{
+    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new"), .count = LEVEL_CHANGE_SETS};
+    struct store *store = store_new(NULL);
+    init.member = slice_str("user:ops");
+    fixture_must(store, init, T0);
+    expect_nothing(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), eligible("mine", "user:ops")),
+                   LAPSE_PERMISSION_DENIED, "nobody makes themselves eligible");
+    fixture_must(store, CHANGES(store, give_roles("user:a", ROLE_AUDITOR), give_roles("user:b", ROLE_AUDITOR)), T0);
+    expect_eq(term_for(store, "user:ops").ends_ms, T0 + LIMIT_ROLE_TERM_MS_DEFAULT);
+    store_free(store);
+}
+
 Test(store_change_sets, a_dry_run_tells_the_refusal_and_changes_nothing)
 {
     struct store *store = power_store();
