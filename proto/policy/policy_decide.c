@@ -573,20 +573,21 @@ bool policy_allows_part(const struct policy *const *policies, uint32_t n, const 
 {
     struct question question = question_of(policies, n, request);
     const struct grant *terms = request->terms;
-    bool allowed = false;
+    bool by_ordinary = false, by_fallback = false, is_all_named = false;
     for (uint32_t p = 0; p < n; p++)
         for (uint32_t r = 0; r < policies[p]->n_rules; r++) {
             const struct policy_rule *rule = &policies[p]->rules[r];
-            if (rule->deny && denies(rule, &question, true) &&
-                resource_in(&rule->resources, terms->resource, resource_covers))
+            const bool covers = resource_in(&rule->resources, terms->resource, resource_covers);
+            if (rule->deny && covers && denies(rule, &question, true))
                 return false;
-            allowed = allowed ||
-                      (!rule->deny && !rule->break_glass &&
-                       resource_in(&rule->resources, terms->resource, resource_overlaps) &&
-                       (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
-                       policy_principal_in(&rule->requesters, &question.requester, false) && is_for(rule, &question));
+            is_all_named = is_all_named || (covers && !rule->deny && !rule->fallback);
+            if (!rule->deny && !rule->break_glass &&
+                resource_in(&rule->resources, terms->resource, resource_overlaps) &&
+                (rule->actions.n == 0 || actions_in(&rule->actions, terms) == terms->n_actions) &&
+                policy_principal_in(&rule->requesters, &question.requester, false) && is_for(rule, &question))
+                *(rule->fallback ? &by_fallback : &by_ordinary) = true;
         }
-    return allowed;
+    return by_ordinary || (by_fallback && !is_all_named);
 }
 
 static struct search search_all(const struct policy *const *policies, uint32_t n, const struct policy_request *request)

@@ -83,23 +83,35 @@ static uint32_t end_of_resource(const struct survey *survey, uint32_t first)
     return end;
 }
 
-/* Moves `offer` to the next action that any of the entries `first` to `end` has; before the first it has none. Returns
- * false past the last. */
-static bool next_action(const struct survey *survey, uint32_t first, uint32_t end, struct offer *offer)
+/* An action of one resource, and what the points that serve it have said together. */
+struct served_action {
+    struct slice name;
+    bool connects, away;
+};
+
+static int compare_actions(const void *a, const void *b)
 {
-    struct offer next = {.resource = survey->served[first].entry.resource};
+    return slice_compare(((const struct served_action *)a)->name, ((const struct served_action *)b)->name);
+}
+
+/* The `*n` actions of the entries `first` to `end`, by name and each once. Points can make them thousands. Free them. */
+static struct served_action *merge_actions(const struct survey *survey, uint32_t first, uint32_t end, uint32_t *n)
+{
+    struct served_action *actions = mem_calloc((end - first) * LIMIT_CATALOG_ACTIONS, sizeof *actions);
+    uint32_t n_all = 0;
     for (const struct served *served = &survey->served[first]; served < &survey->served[end]; served++)
-        for (uint32_t a = 0; a < served->entry.n_actions; a++) {
-            const struct slice action = served->entry.actions[a];
-            const int order = next.action.len == 0 ? -1 : slice_compare(action, next.action);
-            if (order > 0 || (offer->action.len > 0 && slice_compare(action, offer->action) <= 0))
-                continue;
-            next.action = action;
-            next.connects = served->connects || (order == 0 && next.connects);
-            next.away = served->away && (order < 0 || next.away);
+        for (uint32_t a = 0; a < served->entry.n_actions; a++)
+            actions[n_all++] = (struct served_action){served->entry.actions[a], served->connects, served->away};
+    qsort(actions, n_all, sizeof *actions, compare_actions);
+    *n = 0;
+    for (uint32_t i = 0; i < n_all; i++)
+        if (*n > 0 && slice_equal(actions[*n - 1].name, actions[i].name)) {
+            actions[*n - 1].connects |= actions[i].connects;
+            actions[*n - 1].away &= actions[i].away;
+        } else {
+            actions[(*n)++] = actions[i];
         }
-    *offer = next;
-    return next.action.len > 0;
+    return actions;
 }
 
 /* --- the list ----------------------------------------------------------------------------------------------------- */
@@ -113,19 +125,22 @@ bool store_list_offers(const struct store *store, const struct store_previewer *
     uint32_t first = (uint32_t)(*cursor >> 32), done = (uint32_t)*cursor;
     while (first < survey.n_served && has_time(&survey)) {
         const uint32_t end = end_of_resource(&survey, first);
-        struct offer offer = {0};
-        struct grant grant;
-        for (uint32_t i = 0; has_time(&survey) && next_action(&survey, first, end, &offer); i++) {
-            if (i < done)
-                continue;
-            done++;
+        uint32_t n;
+        struct served_action *actions = merge_actions(&survey, first, end, &n);
+        for (; done < n && has_time(&survey); done++) {
+            struct offer offer = {.resource = survey.served[first].entry.resource,
+                                  .action = actions[done].name,
+                                  .connects = actions[done].connects,
+                                  .away = actions[done].away};
+            struct grant grant;
             if (!may_ask(&survey, offer.resource, offer.action, &offer.prospect))
                 continue;
             if (offer.prospect.outlook == OUTLOOK_HAS && store_get(store, offer.prospect.grant_id, &grant))
                 offer.deadline_ms = grant.deadline_ms;
             visit(arg, &offer);
         }
-        if (offer.action.len == 0) {
+        free(actions);
+        if (done >= n) {
             first = end;
             done = 0;
         }
@@ -169,8 +184,9 @@ static bool has_told_all(const struct store *store, struct slice member)
 }
 
 /* Whether all who may guard the resource have said what they serve. That they don't serve it at all (`is_served` false)
- * counts only inside a scope that an operator has named: "everything" is no such scope. */
-static bool is_complete(const struct store *store, struct slice resource, bool is_served)
+ * counts only inside a scope that an operator has named ("everything" is no such scope), or where nobody may guard it
+ * and it `has_near` name: `lapse run` needs no point, so a name that is like no other may well be meant. */
+static bool is_complete(const struct store *store, struct slice resource, bool is_served, bool has_near)
 {
     struct role_binding binding;
     uint32_t n = 0;
@@ -184,7 +200,7 @@ static bool is_complete(const struct store *store, struct slice resource, bool i
         for (struct slice pattern; scope_next(&binding.scope, &pattern);)
             is_inside = is_inside || resource_covers(pattern, resource);
     }
-    return is_inside;
+    return is_inside || (n == 0 && has_near);
 }
 
 /* --- one question ------------------------------------------------------------------------------------------------- */
@@ -204,19 +220,20 @@ static bool serves(const struct survey *survey, struct slice resource, struct sl
 /* The caller's offers on the resource of entry `first`; at most `most`. */
 static uint32_t find_actions(struct survey *survey, uint32_t first, bool connects, struct slice *actions, uint32_t most)
 {
-    const uint32_t end = end_of_resource(survey, first);
-    struct offer offer = {0};
-    uint32_t n = 0;
-    for (uint32_t i = 0;
-         i < LIMIT_OFFERS_JUDGED && n < most && has_time(survey) && next_action(survey, first, end, &offer); i++)
-        if ((offer.connects || !connects) && may_ask(survey, offer.resource, offer.action, &offer.prospect))
-            actions[n++] = offer.action;
+    struct prospect prospect;
+    uint32_t n = 0, n_served;
+    struct served_action *served = merge_actions(survey, first, end_of_resource(survey, first), &n_served);
+    for (uint32_t i = 0; i < n_served && n < most && has_time(survey); i++)
+        if ((served[i].connects || !connects) &&
+            may_ask(survey, survey->served[first].entry.resource, served[i].name, &prospect))
+            actions[n++] = served[i].name;
+    free(served);
     return n;
 }
 
 /* "orders" is near "db/prod/orders", too. Among several that are equally near the first is taken. */
-static const char *suggest_resource(struct survey *survey, const struct offer_question *question,
-                                    char text[LIMIT_RESOURCE + 32])
+static void suggest_resource(struct survey *survey, const struct offer_question *question,
+                             char text[LIMIT_RESOURCE + 32])
 {
     char typed[LIMIT_RESOURCE + 1], name[LIMIT_RESOURCE + 1];
     size_t nearest = SIZE_MAX;
@@ -236,7 +253,6 @@ static const char *suggest_resource(struct survey *survey, const struct offer_qu
         nearest = suggestion.distance;
         (void)snprintf(text, LIMIT_RESOURCE + 32, "; did you mean %s?", name);
     }
-    return text;
 }
 
 #define SAY(answer, ...) (void)snprintf((answer)->message, sizeof(answer)->message, __VA_ARGS__)
@@ -268,8 +284,9 @@ static void explain(struct survey *survey, const struct offer_question *question
     const bool may_know = action.len > 0 && may_ask(survey, resource, action, &prospect);
     if (may_know && serves(survey, resource, action, question->connects))
         return;
+    suggest_resource(survey, question, near);
     if (may_know && !is_silent)
-        answer->missing = question->connects || is_complete(store, resource, is_served);
+        answer->missing = question->connects || is_complete(store, resource, is_served, near[0] != '\0');
     if (answer->missing && is_served)
         say_actions(question, action, true, answer);
     else if (answer->missing && question->connects && serves(survey, resource, any, false))
@@ -278,10 +295,10 @@ static void explain(struct survey *survey, const struct offer_question *question
             SHOWN(resource));
     else if (answer->missing)
         SAY(answer, "%s serves %.*s%s", question->connects ? "no `lapse proxy`" : "no enforcement point",
-            SHOWN(resource), suggest_resource(survey, question, near));
+            SHOWN(resource), near);
     else if (answer->n_actions > 0 && !may_know && question->connects)
         say_actions(question, action, false, answer);
-    else if (answer->n_actions == 0 && !(may_know && is_silent) && *suggest_resource(survey, question, near) != '\0')
+    else if (answer->n_actions == 0 && !(may_know && is_silent) && near[0] != '\0')
         SAY(answer, "%.*s is not in the list of what you may open%s", SHOWN(resource), near);
 }
 

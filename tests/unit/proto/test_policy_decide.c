@@ -575,6 +575,10 @@ Test(policy_decide, a_fallback_rule_never_gives_what_another_rule_names)
         const struct policy_request held = {
             .requester = grant.subject, .terms = &grant, .now_ms = NOW, .granted = true};
         expect_not(policy_keeps(orders[i], 2, &held, NULL, true), "nor does it keep a grant that has lost its rule");
+        grant.resource = S("db/prod/*");
+        expect_not(policy_allows_part(orders[i], 2, &held), "nor does a preview promise a part");
+        grant.resource = S("db/*");
+        expect(policy_allows_part(orders[i], 2, &held));
         grant.resource = S("db/test/orders"); /* which only the deny rule names */
         expect_rule(decide_among(orders[i], 2, "user:dev2", &grant, NULL), "one-resource-for-an-hour");
         expect(policy_keeps(orders[i], 2, &held, NULL, true));

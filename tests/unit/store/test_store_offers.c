@@ -1,5 +1,6 @@
 /* Catalogs and offers: who may say what is served, who is shown what, and when something is known not to exist. */
 #include <stdio.h>
+#include <time.h>
 
 #include "base/check.h"
 #include "store/governance/governance.h"
@@ -101,6 +102,9 @@ Test(store_offers, a_point_speaks_for_its_own_id_and_scope_only)
                   LAPSE_PERMISSION_DENIED, "case %zu", i);
     expect_eq(fixture_apply(store, catalog(OTHER, "web", "web/*", "x"), T0).error.code, LAPSE_INVALID_ARGUMENT);
     expect_eq(fixture_apply(store, catalog(OTHER, "web", "web/shop", ""), T0).error.code, LAPSE_INVALID_ARGUMENT);
+    char too_long[LIMIT_RESOURCE + 2];
+    snprintf(too_long, sizeof too_long, "web/%0*d", LIMIT_RESOURCE - 3, 0);
+    expect_eq(fixture_apply(store, catalog(OTHER, "web", too_long, "x"), T0).error.code, LAPSE_INVALID_ARGUMENT);
     expect_str_eq(list(store, "user:req1"), BOTH);
     struct store_outcome outcome;
     const struct command again = catalog(PROXY, "orders", ORDERS, "write read");
@@ -212,11 +216,67 @@ Test(store_offers, a_request_is_missing_only_where_all_who_may_guard_it_have_tol
     expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT, "the agent may be restarting");
     points_finish(store);
 
-    for (const char *const *scope = (const char *const[]){ORDERS, "", "*", NULL}; *scope != NULL; scope++) {
+    for (const char *const *scope = (const char *const[]){"", "*", NULL}; *scope != NULL; scope++) {
         store = store_with_proxy(NULL, 0, *scope);
         expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT, "scope %s", *scope);
         points_finish(store);
     }
+}
+
+/* As `lapse cluster plan` and the tutorial set it up. */
+Test(store_offers, a_mistyped_name_that_nobody_may_guard_is_missing)
+{
+    struct policy_rule starter = policy_starter.rules[0];
+    struct store *store = store_with_proxy(&starter, 1, ORDERS);
+    expect_str_eq(CONNECT("db/prod/order", "read"),
+                  "missing: no `lapse proxy` serves db/prod/order; did you mean " ORDERS "?");
+    expect_str_eq(REQUEST("db/prod/order", "read"),
+                  "missing: no enforcement point serves db/prod/order; did you mean " ORDERS "?");
+    expect_str_eq(REQUEST("host/web1", "sudo"), "", "it is like no other, and `lapse run` needs no point");
+    must(store, points_bind(OTHER, ROLE_ENFORCER, "db/prod/order"));
+    expect_str_eq(REQUEST("db/prod/order", "read"), DOUBT);
+    points_finish(store);
+}
+
+Test(store_offers, catalogs_with_request_keys_leave_a_snapshot_that_can_be_restored)
+{
+    struct store *store = store_with_proxy(NULL, 0, ORDERS);
+    for (uint8_t i = 1; i <= 2; i++) {
+        struct command command = catalog(PROXY, "orders", ORDERS, i == 1 ? "read" : "write");
+        memset(&command.key, i, sizeof command.key);
+        must(store, command);
+    }
+    struct store *restored = restored_from(store);
+    expect_str_eq(list(restored, "user:req1"), ORDERS " write approval\n");
+    points_finish(restored);
+    points_finish(store);
+}
+
+/* A stolen proxy gives one resource as many actions as it can, and anybody may choose a page token. */
+Test(store_offers, a_resource_with_thousands_of_actions_does_not_hold_up_the_node)
+{
+    struct store *store = store_with_proxy(NULL, 0, ORDERS);
+    static char names[LIMIT_CATALOG_ENTRIES][LIMIT_CATALOG_ACTIONS][16];
+    char id[16];
+    for (uint32_t i = 1; i < LIMIT_CATALOGS_PER_PRINCIPAL; i++) {
+        snprintf(id, sizeof id, "p%u", i);
+        start(store, PROXY, id, 1 + i, ORDERS);
+        struct catalog all = {slice_str(id), .n_entries = LIMIT_CATALOG_ENTRIES};
+        for (uint32_t e = 0; e < LIMIT_CATALOG_ENTRIES; e++) {
+            all.entries[e] = (struct catalog_entry){slice_str(ORDERS), .n_actions = LIMIT_CATALOG_ACTIONS};
+            for (uint32_t a = 0; a < LIMIT_CATALOG_ACTIONS; a++) {
+                snprintf(names[e][a], sizeof names[e][a], "a%u-%u-%u", i, e, a);
+                all.entries[e].actions[a] = slice_str(names[e][a]);
+            }
+        }
+        must(store, fixture_set_catalog(PROXY, &all));
+    }
+    uint64_t cursor = UINT32_MAX;
+    const clock_t began = clock();
+    expect(!store_list_offers(store, &(struct store_previewer){slice_str("user:req1")}, T0, &cursor, add_line, NULL));
+    expect_str_eq(CONNECT(ORDERS, "write"), "");
+    expect(clock() - began < CLOCKS_PER_SEC, "it took %ld us of processor time", (long)(clock() - began));
+    points_finish(store);
 }
 
 Test(store_offers, a_point_takes_nothing_away_that_another_serves)
