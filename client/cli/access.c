@@ -322,6 +322,10 @@ static lapse_result use(struct access *access, struct lapse_error *error)
     access->active = decision.allowed && shared_grant_join(decision.grant.id, false, &access->lock);
     if (access->active)
         (void)snprintf(access->grant_id, sizeof access->grant_id, "%s", decision.grant.id);
+    /* Only the proxy knows which address it will see. */
+    if (strcmp(decision.verdict, "BINDING_MISSING") == 0)
+        fprintf(stderr, "lapse: grant %s is not used: it is bound to a network, a fingerprint or another identity\n",
+                decision.grant.id);
     lapse_decision_free(&decision);
     return result;
 }

@@ -40,6 +40,14 @@ static void describe_approval(const struct lapse_prospect *prospect, char text[C
     }
 }
 
+/* Points choose these names, and they end up in command lines. So only those are put there that mean nothing to a shell
+ * and are no flags. */
+static bool is_plain(const char *name)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=";
+    return name[strspn(name, plain)] == '\0' && name[0] != '-' && name[0] != '=';
+}
+
 struct listing {
     struct output_table *table;
     char command[2 * CELL_SIZE]; /* that opens the first one; "": none */
@@ -76,7 +84,7 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     if (offer->away)
         APPEND(notes, "; its enforcement point is down");
     output_table_texts(listing->table, offer->resource, offer->action, time, approval, *notes ? notes + 2 : "", NULL);
-    if (listing->command[0] != '\0' || !offer->connects || !(has || can_ask))
+    if (listing->command[0] != '\0' || !offer->connects || !(has || can_ask) || !is_plain(offer->resource))
         return lapse_ok();
     const int64_t minutes = longest_ms / 60000;
     APPEND(listing->command, "lapse connect %s --action %s", offer->resource, offer->action);
@@ -97,15 +105,13 @@ struct names {
     char last[LIMIT_RESOURCE + 1];
 };
 
-/* Shells expand what they complete: so only names come through that mean nothing to them, whatever a node sends. */
 static lapse_result print_name(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@%:=";
     struct names *names = arg;
     const struct lapse_offer *offer = item;
     const char *name = names->actions ? offer->action : offer->resource;
     (void)now_ms, (void)error;
-    if (name[strspn(name, plain)] != '\0' || strcmp(name, names->last) == 0 ||
+    if (!is_plain(name) || strcmp(name, names->last) == 0 ||
         (names->resource != NULL && !resource_covers(slice_str(names->resource), slice_str(offer->resource))))
         return lapse_ok();
     fprintf(names->out, "%s\n", name);

@@ -115,6 +115,7 @@ static void on_signal(uv_signal_t *handle, int signal)
         buf_free(&changed);
         buf_free(&held);
         point->catalog.told = false;
+        point->catalog.again_ms = 0;
         (void)read_certificate(point, false);
         return;
     }

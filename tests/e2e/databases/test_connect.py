@@ -298,6 +298,18 @@ class Connect(unittest.TestCase):
             self.assertEqual(process.returncode, 2)
             self.cluster.grants("dev1", "Complete", grant_id=grant)
 
+    def test_who_has_a_grant_for_a_network_hears_why_it_is_not_used(self):
+        grant = self.cluster.request_active(resource="db/prod/bound", actions=["read"], binding={"networks": ["127.0.0.1/32"]}).id
+        self.addCleanup(self.cluster.grants, "dev1", "Complete", grant_id=grant)
+        self.assertIn(f"grant {grant} is not used: it is bound", self.start(asks=False, resource="db/prod/bound").communicate()[1])
+
+    def test_a_point_puts_no_flag_into_a_command_line(self):
+        with Point(self.cluster, "stolen", scope=["web/*"]):
+            entries = [{"resource": name, "actions": ["read"]} for name in ("--endpoints=evil:7400", "=ls", "web/shop", "~root")]
+            self.cluster.call("proxy1", "Enforcement", "SetCatalog", catalog={"point": "stolen", "entries": entries, "connects": True})
+        self.assertEqual(self.cluster.said("dev1", "connect", "--output", "id").split(), ["web/shop"])  # as for completion
+        self.assertIn("To open one: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
+
     def test_who_has_no_access_hears_how_to_ask_and_where_no_proxy_is_that_there_is_none(self):
         self.assertIn("--justification", self.start(asks=False).communicate()[1])
         self.cluster.request_active(resource="host/web1", actions=["read"])
