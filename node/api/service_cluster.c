@@ -11,6 +11,7 @@
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/lock.h"
+#include "proto/grant/principal.h"
 
 static lapse_result prepare_status(const struct unary_request *request, struct core_call *call,
                                    struct lapse_error *error)
@@ -53,6 +54,11 @@ static lapse_result prepare_set_domain(const struct unary_request *request, stru
     lapse_result result = proto_decode(lapse_v1_SetDomainRequest_fields, request->bytes, &message, error);
     if (!lapse_is_ok(result))
         return result;
+    /* The store knows names, not certificates. So whoever removes a domain stays an operator, and can add it again. */
+    if (!message.own && slice_equal(principal_trust_domain(slice_str(request->certified)), slice_str(message.domain)))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "your own certificate is of this domain, so you would lock yourself out; ask an operator "
+                          "whose certificate is of another one");
     struct command command = {
         .type = COMMAND_SET_DOMAIN, .name = slice_str(message.domain), .count = message.own ? 1 : 0};
     return parse_command(call, &command, message.request_id, NULL, error);

@@ -130,7 +130,8 @@ void unary_on_message(struct grpc_call *grpc, struct slice message)
     lapse_result result = admission_begin(call->admission, connection->entry, &error);
     if (lapse_is_ok(result)) {
         call->entry = connection->entry;
-        result = method->prepare(&(struct unary_request){method, edge, message}, core, &error);
+        const char *certified = grpc_connection_peer(connection->grpc)->principal;
+        result = method->prepare(&(struct unary_request){method, edge, message, certified}, core, &error);
         grpc_call_set_id(grpc, core->request_id);
     }
     if (lapse_is_ok(result))

@@ -32,6 +32,7 @@ struct unary_request {
     const struct unary_method *method;
     struct edge *edge;
     struct slice bytes;
+    const char *certified; /* the caller, as their certificate spells it */
 };
 void unary_on_message(struct grpc_call *call, struct slice message);
 void unary_on_close(struct grpc_call *call);

@@ -545,7 +545,7 @@ EXAMPLES(domains_remove_examples) = {
     {"it was mistyped", "lapse cluster domains remove corp.example", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_domains_remove = {
     "cluster domains remove", "DOMAIN", 1, 1, "make a domain foreign again",
-    "From then on its people are different people, without the roles and grants of user:NAME. That includes operators, and you: first give the role operator to a name in another domain. Needs the role operator.", request_id_flags, domains_remove_examples, cmd_set_domain, true};
+    "From then on its people are different people, without the roles and grants of user:NAME. That includes operators. Needs the role operator, and a certificate of another domain.", request_id_flags, domains_remove_examples, cmd_set_domain, true};
 
 static const struct cli_flag roles_list_flags[] = {
     {.name = "terms", .kind = CLI_SWITCH, .help = "only the standing approvers, operators and auditors, with owner and end"}, END};

@@ -14,7 +14,7 @@ import uuid
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import documents
-from harness import LAPSE, LONG_LEASES, ROOT, Cluster, eventually, grpc, principal, refused, rounds, run
+from harness import DOMAIN, LAPSE, LONG_LEASES, ROOT, Cluster, eventually, grpc, principal, refused, rounds, run
 from point import Point
 
 PAGE = "docs/as-files.md"
@@ -149,6 +149,7 @@ class Apply(unittest.TestCase):
         self.assertEqual(self.roles(), roles)
         self.write(b="domains: []\n")  # The operators' certificates are of one.
         self.assertIn("lapse cluster domains remove", self.apply("--prune", "--yes", code=5))
+        self.assertIn("lock yourself out", self.cluster.lapse("operator", "cluster", "domains", "remove", DOMAIN, code=5).stderr)
         self.assertEqual(self.roles(), roles)
 
     def test_an_until_that_has_passed_ends_what_the_cluster_still_has(self):
