@@ -259,7 +259,7 @@ class BenchTest(unittest.TestCase):
 
     def test_what_the_document_says_is_enough_to_measure_a_running_cluster(self):
         make, remove = documents.block("docs/benchmark.md", "pki issue"), documents.block("docs/benchmark.md", "--remove")
-        with Cluster() as cluster:
+        with Cluster(starter=True) as cluster:
             for node in cluster.nodes:
                 make = make.replace(f"lapse{node.id}.example.org:7400", node.endpoint)
             env = {**cluster.environment("operator"), "PATH": f"{BENCH.parent}:{LAPSE.parent}:{os.environ['PATH']}", "TMPDIR": self.dir.name}
