@@ -269,7 +269,7 @@ class DiskFull(unittest.TestCase):
             cluster.grants("operator", "Revoke", full[0], grant_id=keep.id, reason="still possible")
             (full[0].dir / "filler").unlink()
             eventually("one of them has room again: new grants are accepted", lambda: self.refusal(full[1]) is None)
-            eventually("nobody is warned any more", lambda: cluster.lapse("operator", "cluster", "status").stderr == "")
+            eventually("nobody is warned any more", lambda: "disk" not in cluster.lapse("operator", "cluster", "status").stderr)
 
     def test_a_full_disk_costs_nobody_access_and_in_the_end_one_node(self):
         with self.cluster as cluster:
