@@ -10,15 +10,27 @@ import documents
 from harness import DOMAIN, LAPSE, eventually, run
 
 PAGE = "docs/operations/certificates.md"
-# What the page's commands do on other machines, each a directory here. There are no users `lapse` and `lapse-backup`.
+# What the page's commands do on other machines, each a directory here.
 REMOTE = {
     "scp": 'to=${@: -1}; cp "${@:1:$#-1}" "$MACHINES/${to%%:*}${to#*:}"',
-    "ssh": 'command=${2//\\/etc\\/lapse/$MACHINES/$1/etc/lapse}; eval "${command/ -o +([a-z-])/}"',
+    # The files that a plan's run.sh puts on the machines, with new keys for `renew`. scripts/test-runbooks follows the page with the real one.
+    "run.sh": """set -e
+        put() { cp pki/$1 "$MACHINES/$2/etc/lapse/$3"; }
+        for id in 1 2 3; do
+          put ca.pem lapse$id authorities.pem
+          [ "$1" = renew ] || continue
+          mv pki/node$id.* pki/login-signer-$id.* pki/before
+          lapse pki issue lapse/node/$id --name node$id --host 127.0.0.1 --host localhost
+          lapse pki login-signer $id
+          for end in pem key; do put node$id.$end lapse$id node.$end; put login-signer-$id.$end lapse$id login-signer.$end; done
+        done
+        [ "$1" != renew ] || { mv pki/backup.* pki/before; lapse pki issue workload/backup; }
+        for file in ca.pem backup.pem backup.key; do put $file backup $file; done""",
 }
 
 
 class Company(LoginCluster):
-    """Its nodes, and the machines `db1` and `backup`, have their files where the documents put them."""
+    """Its nodes, and the machine `backup`, have their files where the documents put them."""
 
     def __init__(self, **options):
         def of_node(name):
@@ -33,12 +45,10 @@ class Company(LoginCluster):
         super().make()
         (self.dir / "bin").mkdir()
         for name, script in REMOTE.items():
-            (self.dir / "bin" / name).write_text(f"#!/bin/bash\nshopt -s extglob\n{script}\n")
+            (self.dir / "bin" / name).write_text(f"#!/bin/bash\n{script}\n")
             (self.dir / "bin" / name).chmod(0o755)
-        for name in ("orders-db", "backup"):
-            self.pki.issue(name, f"workload/{name}")
-        for name in ("db1", "backup"):
-            self.machine(name).mkdir(parents=True)
+        self.pki.issue("backup", "workload/backup")
+        self.machine("backup").mkdir(parents=True)
         for node in self.nodes:
             self.machine(f"lapse{node.id}").mkdir(parents=True)
             for there, here in (("node.pem", f"node{node.id}.pem"), ("node.key", f"node{node.id}.key"), ("authorities.pem", "ca.pem"),
@@ -51,7 +61,7 @@ class Company(LoginCluster):
         environment |= {"MACHINES": str(self.dir / "machines"), "PATH": f"{self.dir}/bin:{environment['PATH']}"}
         for i, block in enumerate(documents.blocks(page, heading=heading), 1):
             if not steps or i in steps:
-                run("bash", "-euc", block.replace("--host lapse$id.example.org", "--host 127.0.0.1 --host localhost"), cwd=self.dir, env=environment)
+                run("bash", "-euc", block.replace("./run.sh", "run.sh").replace(" --passphrase", ""), cwd=self.dir, env=environment)
 
     def certificates(self, name):
         """As in the file pki/NAME, each without the line breaks."""
@@ -106,7 +116,7 @@ class Renewal(unittest.TestCase):
             fresh = cluster.certificates("login-ca.pem")[0]
             cluster.follow("## Replace the authority", 2)
             self.wait_given(cluster, new, logins, fresh)
-            cluster.follow("## Renew certificates", 4)
+            cluster.follow("## Renew certificates", 1)
             self.wait_given(cluster, new, logins, fresh)
             cluster.follow("## Replace the authority", 3)
             self.wait_given(cluster, new, fresh)

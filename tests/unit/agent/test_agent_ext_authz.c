@@ -287,7 +287,9 @@ Test(ext_authz_call, a_denial_says_403_and_why)
     expect_eq(number, 7);
     (void)FIELD(2, 1, 1);
     expect_eq(number, 403);
-    expect(slice_equal(FIELD(2, 3), slice_str("NO_GRANT")));
+    struct slice body = FIELD(2, 3);
+    static const char why[] = "there is no active grant for it";
+    expect_not_null(memmem(body.data, body.len, why, strlen(why)), "%.*s", (int)body.len, (const char *)body.data);
 }
 
 Test(ext_authz_call, nobody_presented_says_401)

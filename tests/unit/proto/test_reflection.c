@@ -144,6 +144,7 @@ Test(reflection, all_services_are_listed)
                                            "lapse.v1.Lifecycle",
                                            "lapse.v1.Standing",
                                            "lapse.v1.Tasks",
+                                           "lapse.v1.Changes",
                                            "lapse.v1.Logins",
                                            "lapse.v1.Authentication",
                                            "lapse.v1.Scim",
