@@ -1,6 +1,7 @@
 """Waiting for me: the list of an approver. Run by test_pages.py."""
 
 import statistics
+import time
 
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
@@ -28,6 +29,7 @@ addEventListener('keydown', ({ key, timeStamp }) => key === 'Shift' || requestAn
 
 class Queue(Pages):
     def asks(self, cluster, name, who="dev1", **more):
+        time.sleep(0.002)  # the requests of one millisecond have no order
         terms = {"resource": f"db/prod/{name}", "actions": ["read"], "justification": f"a look at {name}, please", "duration_ms": HOUR} | more
         return cluster.grants(who, "Request", subject=f"user:{who}", **terms).grant.id
 

@@ -38,7 +38,7 @@ SCROLL = """let pictures = 0; scrollTo(0, 0);
 const next = () => { scrollBy(0, 333); if (++pictures < 300) requestAnimationFrame(next); else arguments[0](pictures); }; next()"""
 # Words in tables that stand on more than one line.
 CUT_WORDS = r"""return [...document.querySelectorAll('th, td')].map(cell => cell.firstChild).filter(text => text?.data).flatMap(text =>
-  [...text.data.matchAll(/[A-Za-z]{2,20}/g)].filter(word => {
+  [...text.data.matchAll(/\b[A-Za-z]{2,20}\b/g)].filter(word => {
     const range = new Range();
     range.setStart(text, word.index);
     range.setEnd(text, word.index + word[0].length);
