@@ -21,6 +21,8 @@
 #define LEVEL_LEAVERS 4u
 /* Nodes tell each other that their disk is full (raft/replica/replica_space.c). */
 #define LEVEL_DISKS 4u
+/* Nodes take turns with their snapshots (0080). */
+#define LEVEL_SNAPSHOT_TURNS 4u
 /* A responsible person for grants of workloads, and claims that stay with grants (0068). */
 #define LEVEL_RESPONSIBLE 4u
 /* Nodes that are far from each other (0010, P4). */

@@ -15,6 +15,7 @@
  *   AUDIT                                records and heads of the audit  any <-> any (node/audit)
  *   SHORTAGE                             my memory runs short            follower --> leader
  *                                        my disk is full                 any --> any
+ *   SNAPSHOT_TURN                        I wait to write one, or write   any --> any
  *
  * Frames come from authenticated nodes but are untrusted in form: frame_decode accepts what frame_encode produces
  * and nothing else, and the iterators over what it accepted can't fail. */
@@ -35,6 +36,9 @@
 #define MESSAGE_SHORTAGE_DISK 3u
 #define MESSAGE_SHORTAGE_MAX MESSAGE_SHORTAGE_DISK
 
+/* Where a node is with a snapshot of its own (raft/replica/replica_snapshot.c). */
+enum message_turn { MESSAGE_TURN_NONE, MESSAGE_TURN_WAITS, MESSAGE_TURN_WRITES };
+
 enum message_type {
     MESSAGE_VOTE_REQUEST = 1,
     MESSAGE_VOTE = 2,
@@ -51,9 +55,10 @@ enum message_type {
     MESSAGE_PROBE_ACK = 13,
     MESSAGE_LEASE = 14,
     MESSAGE_AUDIT = 15,
-    MESSAGE_SHORTAGE = 16
+    MESSAGE_SHORTAGE = 16,
+    MESSAGE_SNAPSHOT_TURN = 17
 };
-#define MESSAGE_TYPES 17u
+#define MESSAGE_TYPES 18u
 
 /* `leading`: the sender leads `term`. Stamps count within one life of a process; `life` is random and not 0. */
 struct message_envelope {
@@ -87,6 +92,7 @@ struct message {
         struct message_lease lease;
         struct message_audit audit;
         struct message_shortage shortage;
+        struct message_snapshot_turn snapshot_turn;
     };
 };
 

@@ -389,6 +389,9 @@ static lapse_result dispatch(struct replica *replica, uint64_t from, const struc
     case MESSAGE_SHORTAGE:
         replica_shortage_received(replica, from, message);
         break;
+    case MESSAGE_SNAPSHOT_TURN:
+        replica_snapshot_turn_received(replica, from, message);
+        break;
     }
     return lapse_ok();
 }

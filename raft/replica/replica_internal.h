@@ -12,7 +12,7 @@
  *   replica_lease.c     lease frames, and what leases rest on
  *   replica_memory.c    which voter's memory runs short
  *   replica_space.c     which nodes' disks are full
- *   replica_snapshot.c  taking snapshots
+ *   replica_snapshot.c  taking snapshots, one node after the other
  *   replica_backup.c    backups
  *   replica_members.c   membership, transfer of leadership, bootstrap
  *   transfer_send.c, transfer_receive.c   snapshots from node to node */
@@ -42,11 +42,13 @@ struct peer {
     uint64_t id;
     uint64_t life, stamp; /* the newest heard from it */
     int64_t heard_us;
-    int64_t warned_us;   /* about its wall clock; INT64_MIN: never */
-    int64_t trips_us[2]; /* the shortest round trip of this window, and of the one before; 0: none */
-    int64_t window_us;   /* when this one began */
-    uint64_t asked;      /* the stamp of an unanswered frame that it answers at once; 0: none is in flight */
-    int64_t full_us;     /* when it last reported a full disk; 0: never */
+    int64_t warned_us;      /* about its wall clock; INT64_MIN: never */
+    int64_t trips_us[2];    /* the shortest round trip of this window, and of the one before; 0: none */
+    int64_t window_us;      /* when this one began */
+    uint64_t asked;         /* the stamp of an unanswered frame that it answers at once; 0: none is in flight */
+    int64_t full_us;        /* when it last reported a full disk; 0: never */
+    enum message_turn turn; /* what it last said about its snapshot, */
+    int64_t turn_us;        /* and when */
 };
 
 /* Commands that end access never wait behind commands that grant it: on their way into the log they have their own
@@ -94,7 +96,7 @@ struct read_list {
     uint32_t n;
 };
 
-/* A follower's read request, which the leader answers when its round is complete. */
+/* A follower's read request, which the leader answers as soon as a majority has confirmed its term. */
 struct remote_read {
     uint64_t from, sequence;
 };
@@ -226,6 +228,8 @@ struct replica {
     struct backup backup;
     uint64_t state_bytes; /* that the store held at the last snapshot of our own */
     int64_t snapshot_retry_us;
+    enum message_turn turn; /* as the other nodes were last told */
+    int64_t turn_since_us, turn_told_us;
     uint64_t snapshots_taken, snapshots_installed;
     struct transfer_send sending;
     struct transfer_receive receiving;
@@ -376,6 +380,7 @@ void replica_backup_done(struct replica *replica, struct storage_job *job);
 /* Returns the metadata for the current state, with its own reference. */
 struct snapshot_meta replica_snapshot_meta(const struct replica *replica);
 void replica_snapshot_maybe_take(struct replica *replica);
+void replica_snapshot_turn_received(struct replica *replica, uint64_t from, const struct message *message);
 void replica_snapshot_saved(struct replica *replica, struct storage_job *job);
 void replica_snapshot_committed(struct replica *replica, struct storage_job *job);
 /* A snapshot from the leader is arriving: abandons ours if it is still held back. */

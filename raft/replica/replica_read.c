@@ -1,13 +1,17 @@
 /* Linearizable reads on any node, without writing to the log.
  *
- *   follower:  READ -----> leader: a round             leader:  a round
- *              READ_INDEX <--'                                  |
- *              wait until applied                               wait until applied
+ *   follower:  READ -----> leader: a round, if needed      leader:  a round
+ *              READ_INDEX <--'                                      |
+ *              wait until applied                                   wait until applied
  *
  * A round notes the commit index and asks all voters to prove that they are still in this term. When a majority has
  * done so *after* the round began (raft/time/evidence.h), nobody else can have committed anything before it began, so a
  * node that has applied up to that index has seen everything acknowledged before. Rounds don't overlap; a read that
  * arrives meanwhile joins the next.
+ *
+ * A follower's question is such a proof itself, for the reads that it asks about: it was made after they began, and says
+ * the term. Of three voters the follower and the leader are a majority, so the leader answers at once, with its commit
+ * index of a moment after the question came. Of five, one more voter's proof is enough.
  *
  * The answer's time: the leader's cluster time, plus all the time since we asked. Never less than cluster time now. */
 #include "raft/replica/replica_internal.h"
@@ -151,6 +155,23 @@ static void begin_round(struct replica *replica)
     probe_voters(replica);
 }
 
+/* Answers those of `n` followers for whom a majority was in this term after `stamp`; returns how many are left. */
+static uint32_t answer_followers(struct replica *replica, struct remote_read *remote, uint32_t n, uint64_t stamp,
+                                 uint64_t index)
+{
+    uint64_t end = tail_last(consensus_tail(replica->core));
+    uint32_t left = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        struct message answer = {.type = MESSAGE_READ_INDEX,
+                                 .read_index = {.sequence = remote[i].sequence, .index = index, .end = end}};
+        if (evidence_since_asked(&replica->evidence, replica->options.node_id, remote[i].from) >= stamp)
+            replica_send(replica, remote[i].from, &answer);
+        else
+            remote[left++] = remote[i];
+    }
+    return left;
+}
+
 static void end_round(struct replica *replica)
 {
     struct reads *reads = &replica->reads;
@@ -162,21 +183,21 @@ static void end_round(struct replica *replica)
         next = read->next;
         index_known(replica, read, reads->round_index, end, time_us, replica->now.boot_us);
     }
-    for (uint32_t i = 0; i < reads->n_remote[0]; i++) {
-        struct message answer = {
-            .type = MESSAGE_READ_INDEX,
-            .read_index = {.sequence = reads->remote[0][i].sequence, .index = reads->round_index, .end = end}};
-        replica_send(replica, reads->remote[0][i].from, &answer);
-    }
-    reads->n_remote[0] = 0;
 }
 
 static void lead_rounds(struct replica *replica)
 {
     struct reads *reads = &replica->reads;
+    if (replica_is_ready(replica))
+        reads->n_remote[1] = answer_followers(replica, reads->remote[1], reads->n_remote[1], UINT64_MAX,
+                                              consensus_commit(replica->core));
     for (;;) {
         if (reads->round_running) {
-            if (evidence_since(&replica->evidence, replica->options.node_id) < reads->round_stamp)
+            reads->n_remote[0] =
+                answer_followers(replica, reads->remote[0], reads->n_remote[0], reads->round_stamp, reads->round_index);
+            bool own_wait = reads->lists[READ_ASKED].n > 0 &&
+                            evidence_since(&replica->evidence, replica->options.node_id) < reads->round_stamp;
+            if (own_wait || reads->n_remote[0] > 0)
                 break;
             end_round(replica);
         }
@@ -191,8 +212,8 @@ static void lead_rounds(struct replica *replica)
 void replica_reads_asked(struct replica *replica, uint64_t from, const struct message *message)
 {
     struct reads *reads = &replica->reads;
-    if (replica->state != REPLICA_LEADER)
-        return; /* it asks again when it hears of the leader */
+    if (replica->state != REPLICA_LEADER || message->envelope.term != replica->term)
+        return; /* it asks again when it hears of the leader and its term */
     /* A later question of the same node covers its earlier ones. */
     for (uint32_t i = 0; i < reads->n_remote[1]; i++) {
         if (reads->remote[1][i].from != from)

@@ -1,14 +1,18 @@
 /* Our own snapshots: the store is frozen (which is cheap) and written beside the log. That file then becomes the
  * snapshot, and the log that it covers is dropped.
  *
- *   enough applied --> freeze, SAVE --> [held until the driver lets the log go] --> COMMIT
+ *   enough applied --> [waits for its turn] --> freeze, SAVE --> [held until the driver lets the log go] --> COMMIT
  *     --> consensus forgets, the tail is trimmed
+ *
+ * All nodes have the same log, so their snapshots fall due together. They take turns, so that a majority always has its
+ * disk and processors free for commits (docs/decisions/0080-snapshots-take-turns.md). Nothing but speed depends on that.
  *
  * No snapshot is taken while one from the leader is arriving, and none is accepted from the leader while ours is being
  * taken: the two would disagree about the log. */
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 
 #define RETRY_US (10ll * 1000 * 1000)
 
@@ -16,20 +20,86 @@
  * restart about half as long as to read the state. */
 #define STATE_PER_LOG 4u
 
+/* A node that waits or writes says so again and again: one that has died is soon forgotten. */
+#define TURN_TELL_US (100ll * 1000)
+#define TURN_VALID_US (1000ll * 1000)
+/* What the loops of two nodes may add to a round trip. */
+#define TURN_LISTEN_US (20ll * 1000)
+/* With a log of this size, in percent of that at which a snapshot is due, a node waits for nobody. */
+#define OVERDUE_PERCENT 150u
+
 static uint64_t due_bytes(const struct replica *replica)
 {
     uint64_t share = replica->state_bytes / STATE_PER_LOG;
     return share > replica->options.snapshot_bytes ? share : replica->options.snapshot_bytes;
 }
 
-static bool is_due(const struct replica *replica)
+static bool is_due(const struct replica *replica, uint64_t percent)
 {
     const struct tail *tail = consensus_tail(replica->core);
     uint64_t since = tail->snapshot_index;
     return replica->applied > since && tail_at(tail, replica->applied) != NULL &&
-           (replica->applied - since >= replica->options.snapshot_entries ||
-            tail_bytes(tail, since + 1, replica->applied) >= due_bytes(replica));
+           ((replica->applied - since) * 100 / percent >= replica->options.snapshot_entries ||
+            tail_bytes(tail, since + 1, replica->applied) * 100 / percent >= due_bytes(replica));
 }
+
+/* --- Turns --- */
+
+void replica_snapshot_turn_received(struct replica *replica, uint64_t from, const struct message *message)
+{
+    for (uint32_t i = 0; i < replica->n_peers; i++) {
+        if (replica->peers[i].id != from)
+            continue;
+        replica->peers[i].turn = (enum message_turn)message->snapshot_turn.turn;
+        replica->peers[i].turn_us = replica->now.boot_us;
+    }
+}
+
+static bool takes_turns(const struct replica *replica)
+{
+    const struct members *members = consensus_members(replica->core);
+    return members->n > 1 && members_find(members, replica->options.node_id) != NULL &&
+           store_level(replica->store) >= LEVEL_SNAPSHOT_TURNS;
+}
+
+static void tell_turn(struct replica *replica, enum message_turn turn)
+{
+    int64_t now_us = replica->now.boot_us;
+    if (turn != replica->turn)
+        replica->turn_since_us = now_us;
+    else if (turn == MESSAGE_TURN_NONE || now_us - replica->turn_told_us < TURN_TELL_US)
+        return;
+    replica->turn = turn;
+    replica->turn_told_us = now_us;
+    const struct members *members = consensus_members(replica->core);
+    for (uint32_t i = 0; i < members->n && takes_turns(replica); i++) {
+        struct message message = {.type = MESSAGE_SNAPSHOT_TURN, .snapshot_turn.turn = turn};
+        if (members->list[i].id != replica->options.node_id)
+            replica_send(replica, members->list[i].id, &message);
+    }
+}
+
+/* A node first says that it waits, and listens for a round trip. By then it has heard of each node that began without
+ * having heard of it. Of those that wait, the smallest id goes first. */
+static bool has_turn(const struct replica *replica)
+{
+    int64_t now_us = replica->now.boot_us;
+    if (!takes_turns(replica) || replica->low_on_space || is_due(replica, OVERDUE_PERCENT))
+        return true;
+    if (replica->turn != MESSAGE_TURN_WAITS ||
+        now_us - replica->turn_since_us < replica->round_trip_us + TURN_LISTEN_US)
+        return false;
+    for (uint32_t i = 0; i < replica->n_peers; i++) {
+        const struct peer *peer = &replica->peers[i];
+        bool goes_first = peer->turn == MESSAGE_TURN_WRITES ||
+                          (peer->turn == MESSAGE_TURN_WAITS && peer->id < replica->options.node_id);
+        if (goes_first && now_us - peer->turn_us < TURN_VALID_US)
+            return false;
+    }
+    return true;
+}
+
+/* --- Taking one --- */
 
 /* What is derived from the log must be safe before the log goes, but not at the price of the disk. */
 static bool may_drop(const struct replica *replica)
@@ -69,13 +139,8 @@ struct snapshot_meta replica_snapshot_meta(const struct replica *replica)
                                   .configuration = blob_ref(replica->configuration)};
 }
 
-void replica_snapshot_maybe_take(struct replica *replica)
+static void take(struct replica *replica)
 {
-    let_go(replica);
-    if (replica->stopped || replica->taking || replica->view != NULL || replica->configuration == NULL ||
-        replica_receiving_busy(replica) || consensus_installing(replica->core) ||
-        replica->now.boot_us < replica->snapshot_retry_us || !is_due(replica))
-        return;
     replica->view = store_freeze(replica->store);
     if (replica->view == NULL)
         return;
@@ -88,6 +153,20 @@ void replica_snapshot_maybe_take(struct replica *replica)
     job->meta = replica_snapshot_meta(replica);
     job->view = replica->view;
     replica->io.storage(replica->arg, job);
+}
+
+void replica_snapshot_maybe_take(struct replica *replica)
+{
+    let_go(replica);
+    if (replica->stopped)
+        return;
+    bool wants = !replica->taking && replica->view == NULL && replica->configuration != NULL &&
+                 !replica_receiving_busy(replica) && !consensus_installing(replica->core) &&
+                 replica->now.boot_us >= replica->snapshot_retry_us && is_due(replica, 100);
+    if (wants && has_turn(replica))
+        take(replica);
+    /* A backup waits for nobody, but it costs as much: the others wait for it. */
+    tell_turn(replica, replica->view != NULL ? MESSAGE_TURN_WRITES : wants ? MESSAGE_TURN_WAITS : MESSAGE_TURN_NONE);
 }
 
 void replica_snapshot_saved(struct replica *replica, struct storage_job *saved)

@@ -37,10 +37,15 @@ void evidence_add(struct evidence *evidence, uint64_t voter, uint64_t stamp)
 
 uint64_t evidence_since(const struct evidence *evidence, uint64_t self)
 {
+    return evidence_since_asked(evidence, self, self);
+}
+
+uint64_t evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker)
+{
     /* The majority's oldest member decides: the (n/2 + 1)-th newest stamp. */
     uint64_t sorted[LIMIT_PEERS];
     for (uint32_t i = 0; i < evidence->n; i++) {
-        uint64_t stamp = evidence->voters[i] == self ? UINT64_MAX : evidence->stamps[i];
+        uint64_t stamp = evidence->voters[i] == self || evidence->voters[i] == asker ? UINT64_MAX : evidence->stamps[i];
         uint32_t at = i;
         for (; at > 0 && sorted[at - 1] < stamp; at--)
             sorted[at] = sorted[at - 1];

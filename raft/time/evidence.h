@@ -29,5 +29,8 @@ void evidence_reset(struct evidence *evidence);
 void evidence_add(struct evidence *evidence, uint64_t voter, uint64_t stamp);
 /* Returns the newest t such that a majority was in our term after t; `self` always counts. 0 if there is no such t. */
 uint64_t evidence_since(const struct evidence *evidence, uint64_t self);
+/* The same, for the reads that `asker` has asked about in our term: it was in that term after they began, so it counts
+ * like `self`, if it votes. UINT64_MAX: these two are a majority. */
+uint64_t evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
 
 #endif

@@ -333,6 +333,9 @@ struct message attack_draw(struct sim *sim, const struct attack_target *target, 
         message.shortage.shortage = 1 + (uint32_t)sim_below(sim, MESSAGE_SHORTAGE_MAX);
         message.shortage.size = draw_number(sim, 1 << 20);
         break;
+    case MESSAGE_SNAPSHOT_TURN:
+        message.snapshot_turn.turn = (uint32_t)sim_below(sim, MESSAGE_TURN_WRITES + 1);
+        break;
     case MESSAGE_PROBE:
     case MESSAGE_PROBE_ACK:
         break;

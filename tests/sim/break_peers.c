@@ -1,4 +1,4 @@
-/* --break strangers, claims, unread: leaves out the checks that nodes make before they believe a frame, on all
+/* --break strangers, claims, unread, read-vote: leaves out the checks that nodes make before they believe a frame, on all
  * alike. */
 #include "raft/replica/replica_internal.h"
 #include "tests/sim/node.h"
@@ -26,6 +26,13 @@ lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t 
                                           const struct message *message, struct lapse_error *error)
 {
     return how == BREAK_CLAIMS ? lapse_ok() : __real_consensus_check_terms(core, wall_ms, from, message, error);
+}
+
+uint64_t __real_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
+uint64_t __wrap_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);
+uint64_t __wrap_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker)
+{
+    return how == BREAK_READ_VOTE ? UINT64_MAX : __real_evidence_since_asked(evidence, self, asker);
 }
 
 /* Writes entries before anybody has read them. */

@@ -8,7 +8,7 @@ sim_exe = executable('lapse-sim',
     'oracle/oracle.c', 'oracle/oracle_grants.c', 'oracle/oracle_clock.c', 'oracle/oracle_points.c', 'oracle/oracle_barriers.c', 'oracle/oracle_chain.c', 'oracle/oracle_governance.c', 'oracle/oracle_access.c', 'oracle/oracle_accounts.c', 'oracle/oracle_locks.c', 'oracle/oracle_logins.c', 'virtual_disk.c'),
   files('../../client/guard/guard_state.c', '../../node/shared/ring.c'), lease_sources, sim_commit, next_command, link_args: next_command_args + ['-Wl,--wrap=level_admits', '-Wl,--wrap=locks_of_login', '-Wl,--wrap=store_epoch_start', '-Wl,--wrap=login_encode', '-Wl,--wrap=accounts_identify',
     '-Wl,--wrap=tasks_spend', '-Wl,--wrap=tasks_named', '-Wl,--wrap=policies_purposes_differ',
-    '-Wl,--wrap=replica_is_welcome', '-Wl,--wrap=consensus_check_terms', '-Wl,--wrap=replica_can_apply'],
+    '-Wl,--wrap=replica_is_welcome', '-Wl,--wrap=consensus_check_terms', '-Wl,--wrap=replica_can_apply', '-Wl,--wrap=evidence_since_asked'],
   override_options: busy_options, dependencies: [raft_room_dep, store_dep, base_dep, threads_dep])
 
 checked += sim_exe
@@ -39,6 +39,7 @@ sim_breaks = {
   'ring': 'calm',
   'expiry': 'clocks',
   'read': 'partitions',
+  'read-vote': 'partitions',
   'lease-point': 'points',
   'lease-node': 'points',
   'lease-term': 'points-chaos',

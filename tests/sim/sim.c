@@ -46,7 +46,7 @@ const char *sim_break_name(enum sim_break broken)
         "lease-node", "lease-term",  "lease-life", "admission", "ack",   "cache-back",  "chain",     "ends",
         "grace",      "goodbye",     "lock",       "refusal",   "level", "unset-clock", "put-back",  "restore",
         "key",        "key-session", "logout",     "groups",    "epoch", "account",     "strangers", "claims",
-        "unread",     "far",         "budget",     "task-end",  "held"};
+        "unread",     "far",         "budget",     "task-end",  "held",  "read-vote"};
     return names[broken];
 }
 

@@ -68,6 +68,7 @@ enum sim_break {
     BREAK_BUDGET,      /* uses count for each grant, not for its task */
     BREAK_TASK_END,    /* the end of a task's first grant takes only what derives from it */
     BREAK_HELD,        /* after a refusal another way to the same end is open */
+    BREAK_READ_VOTE,   /* a follower that asks and its leader count as a majority, however many vote */
     BREAK_COUNT
 };
 const char *sim_break_name(enum sim_break broken);

@@ -26,6 +26,7 @@ static const char *const type_names[MESSAGE_TYPES] = {
     [MESSAGE_LEASE] = "lease",
     [MESSAGE_AUDIT] = "audit",
     [MESSAGE_SHORTAGE] = "shortage",
+    [MESSAGE_SNAPSHOT_TURN] = "snapshot-turn",
 };
 
 /* --- parts -------------------------------------------------------------------------------------------------------- */
@@ -178,6 +179,9 @@ static struct message full(enum message_type type, struct buf *list, struct slic
         break;
     case MESSAGE_AUDIT:
         message.audit.data = slice_str("audit frame");
+        break;
+    case MESSAGE_SNAPSHOT_TURN:
+        message.snapshot_turn.turn = MESSAGE_TURN_WRITES;
         break;
     case MESSAGE_SHORTAGE:
         message.shortage = (struct message_shortage){.shortage = 2, .size = 1 << 28};

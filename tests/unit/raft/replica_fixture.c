@@ -22,6 +22,10 @@ static void on_storage(void *arg, struct storage_job *job)
 {
     struct fixture_node *node = arg;
     job->next = NULL;
+    if (node->hold_save && job->type == STORAGE_SAVE) {
+        node->save = job;
+        return;
+    }
     *node->jobs_end = job;
     node->jobs_end = &job->next;
 }
@@ -33,6 +37,7 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
     struct message message;
     fixture->frames_sent++;
     CHECK(lapse_is_ok(frame_decode(bytes, &message, NULL)));
+    fixture->turn_frames_sent += message.type == MESSAGE_SNAPSHOT_TURN;
     node->early_times += message.envelope.leading && message.envelope.time_us > 0 && fixture_status(node).time_ms == 0;
     struct fixture_frame *frame = mem_calloc(1, sizeof *frame);
     frame->from = node->id;
@@ -194,6 +199,8 @@ static void drop_jobs(struct fixture_node *node)
         node->jobs = job->next;
         storage_job_free(job);
     }
+    storage_job_free(node->save);
+    node->save = NULL;
     node->jobs_end = &node->jobs;
 }
 
@@ -256,6 +263,10 @@ bool fixture_do_job(struct fixture_node *node)
 static bool do_jobs(struct fixture_node *node)
 {
     bool any = false;
+    if (node->save != NULL && !node->hold_save) {
+        on_storage(node, node->save);
+        node->save = NULL;
+    }
     while (!node->hold_disk && fixture_do_job(node))
         any = true;
     return any;

@@ -28,7 +28,9 @@ struct fixture_node {
     const struct clock_memory *clock; /* of an earlier life within this boot; NULL: the machine was started anew */
     bool cut_off;                     /* no frame comes or goes */
     bool hold_disk;
-    bool hold_log; /* it may not be dropped */
+    bool hold_save;           /* a snapshot is not written, while the log is */
+    struct storage_job *save; /* that is held so */
+    bool hold_log;            /* it may not be dropped */
     /* What the observer saw. */
     uint32_t applied, expired, stores, warnings, fatals;
     uint32_t n_members, n_voters;
@@ -48,7 +50,7 @@ struct fixture {
     int64_t way_us; /* that a frame takes, from any node to any other */
     struct replica_options options;
     struct fixture_frame *frames, **frames_end;
-    uint64_t frames_sent;
+    uint64_t frames_sent, turn_frames_sent;
 };
 
 /* `voters` of `n` nodes begin the cluster; the others have empty disks. None runs yet. */

@@ -107,6 +107,9 @@ static struct message full(enum message_type type, struct buf *list)
     case MESSAGE_AUDIT:
         message.audit.data = slice_str("audit frame");
         break;
+    case MESSAGE_SNAPSHOT_TURN:
+        message.snapshot_turn.turn = MESSAGE_TURN_WRITES;
+        break;
     case MESSAGE_SHORTAGE:
         message.shortage = (struct message_shortage){.shortage = 2, .size = 1 << 28};
         break;

@@ -1,0 +1,113 @@
+/* Nodes take turns with their snapshots, and no node waits for ever. */
+#include "proto/command/levels.h"
+#include "store/governance/governance.h"
+#include "tests/unit/raft/replica_fixture.h"
+#include "tests/unit/unit.h"
+
+#define DUE_ENTRIES 40u
+
+/* Three nodes whose snapshots are due with the next entry, and are written only when the test says so. Node 3 leads: it
+ * applies that entry first, and its id says that it is last. */
+static struct fixture *nearly_due(void)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    fixture->options.snapshot_entries = DUE_ENTRIES;
+    fixture->options.election_timeout_ms = 1000;
+    fixture_start_all(fixture);
+    struct fixture_node *leader = &fixture->nodes[2];
+    if (fixture_leader(fixture) != leader)
+        expect(lapse_is_ok(replica_transfer(fixture_leader(fixture)->replica, leader->id, NULL)));
+    fixture_run(fixture, 100);
+    for (uint32_t i = 1; fixture_status(leader).applied_index < DUE_ENTRIES - 1; i++)
+        fixture_fill(leader, 1, i);
+    for (uint32_t i = 0; i < 3; i++)
+        fixture->nodes[i].hold_save = true;
+    return fixture;
+}
+
+static void commit_entries(struct fixture *fixture, uint32_t n)
+{
+    struct fixture_node *leader = fixture_leader(fixture);
+    for (uint32_t i = 0; i < n; i++) {
+        struct fixture_write write;
+        fixture_write(leader, &write, 100 + (uint32_t)fixture_status(leader).last_index, 0, 1000);
+        while (write.done == 0)
+            fixture_run(fixture, 1);
+    }
+}
+
+/* A bit for each node that is writing, from node 1 on. */
+static uint32_t writers_after(struct fixture *fixture, int64_t ms)
+{
+    uint32_t writers = 0;
+    fixture_run(fixture, ms);
+    for (uint32_t i = 0; i < 3; i++)
+        writers |= (uint32_t)(fixture->nodes[i].save != NULL) << i;
+    return writers;
+}
+
+Test(replica_turns, one_node_after_the_other_writes_however_long_it_takes_and_however_far_they_are)
+{
+    for (int64_t way_ms = 0; way_ms <= 100; way_ms += 100) {
+        struct fixture *fixture = nearly_due();
+        fixture->way_us = way_ms * 1000;
+        fixture_run(fixture, way_ms == 0 ? 0 : 25000);
+        commit_entries(fixture, 1);
+        for (uint32_t turn = 0, done = 0; turn < 3; turn++) {
+            uint32_t writers = writers_after(fixture, 2000);
+            expect(__builtin_popcount(writers) == 1 && (writers & done) == 0, "turn %u: %x", turn, writers);
+            done |= writers;
+            fixture->nodes[__builtin_ctz(writers)].hold_save = false;
+        }
+        fixture_run(fixture, 10);
+        for (uint32_t i = 0; i < 3; i++)
+            expect_eq(fixture_status(&fixture->nodes[i]).snapshots_taken, 1);
+        fixture_free(fixture);
+    }
+}
+
+Test(replica_turns, the_next_node_begins_as_soon_as_one_has_written)
+{
+    struct fixture *fixture = nearly_due();
+    commit_entries(fixture, 1);
+    expect_eq(writers_after(fixture, 100), 1);
+    fixture->nodes[0].hold_save = false;
+    fixture->nodes[0].hold_log = true;
+    expect_eq(writers_after(fixture, 2), 2, "also while the first one keeps its log for the audit");
+    fixture_free(fixture);
+}
+
+Test(replica_turns, a_node_that_dies_while_it_writes_is_forgotten)
+{
+    struct fixture *fixture = nearly_due();
+    commit_entries(fixture, 1);
+    expect_eq(writers_after(fixture, 100), 1);
+    fixture_kill(&fixture->nodes[0]);
+    expect_eq(writers_after(fixture, 1100), 2);
+    fixture_free(fixture);
+}
+
+Test(replica_turns, nobody_waits_with_a_full_disk_or_a_log_that_has_grown_by_half)
+{
+    struct fixture *fixture = nearly_due();
+    commit_entries(fixture, DUE_ENTRIES / 2 - 1);
+    expect_eq(writers_after(fixture, 100), 1);
+    replica_set_low_on_space(fixture->nodes[2].replica, true);
+    expect_eq(writers_after(fixture, 1), 1 | 4);
+    replica_set_low_on_space(fixture->nodes[2].replica, false);
+    commit_entries(fixture, 2);
+    expect_eq(writers_after(fixture, 1), 1 | 2 | 4);
+    fixture_free(fixture);
+}
+
+Test(replica_turns, below_the_feature_level_nodes_say_nothing_and_write_at_once)
+{
+    struct fixture *fixture = nearly_due();
+    for (uint32_t i = 0; i < 3; i++)
+        level_set((struct store *)replica_store(fixture->nodes[i].replica), LEVEL_SNAPSHOT_TURNS - 1);
+    commit_entries(fixture, 1);
+    expect_eq(writers_after(fixture, 1), 1 | 2 | 4);
+    fixture_run(fixture, 300);
+    expect_eq(fixture->turn_frames_sent, 0, "the last release can't read them");
+    fixture_free(fixture);
+}
