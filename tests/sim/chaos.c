@@ -178,6 +178,23 @@ static void isolate(struct sim *sim, const struct sim_node *node, bool inward, b
     }
 }
 
+/* The others elect a new leader at once, while the old one still leads and answers its one follower. */
+static void split(struct sim *sim, const struct sim_node *leader)
+{
+    uint32_t follower = (leader->place + 1 + (uint32_t)sim_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
+    int64_t length_us = draw_length(sim);
+    for (uint32_t i = 0; i < sim->n_nodes; i++) {
+        if (i == leader->place || i == follower) {
+            continue;
+        }
+        cut(sim, i, leader->place, false, length_us);
+        cut(sim, leader->place, i, false, length_us);
+        cut(sim, i, follower, false, length_us);
+        cut(sim, follower, i, false, length_us);
+        node_handle_gone(sim->nodes[i], leader->id);
+    }
+}
+
 /* Cuts two nodes off from each other, in both directions. Every third node reaches both. */
 static void bridge(struct sim *sim)
 {
@@ -394,6 +411,9 @@ static void strike_network(struct sim *sim, enum fault fault)
         break;
     case FAULT_ISOLATE_LEADER:
         isolate(sim, leader == NULL ? draw_node(sim) : leader, true, true);
+        break;
+    case FAULT_SPLIT:
+        split(sim, leader == NULL ? draw_node(sim) : leader);
         break;
     case FAULT_REGION:
         regions_cut(sim->regions, region_of(draw_victim(sim)->place), draw_length(sim));

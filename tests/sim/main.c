@@ -41,7 +41,7 @@ static const char usage[] =
     "  --seeds N            run N seeds (default 100)\n"
     "  --first N            from this seed on (default 1)\n"
     "  --seed N             run this seed only\n"
-    "  --profile NAME       calm, crashy, partitions, elections, disks, clocks, reboots, failover, "
+    "  --profile NAME       calm, crashy, partitions, splits, elections, disks, clocks, reboots, failover, "
     "snapshots, datagrams, members, everything, points, lone-point, points-chaos,\n"
     "                       governance, upgrades, logins, login-upgrades, outsider, stolen, usurper, regions, tasks\n"
     "  --guarantee NAME     the profiles that serve G1, G2, G3, G4, G5, G6, G7 or G9 first\n"

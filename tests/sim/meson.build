@@ -28,6 +28,7 @@ foreach name, what : sim_tests
   test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: 0)
 endforeach
 test('sim G6 between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: 0)
+test('sim reads of a minority', sim_exe, args: ['--profile', 'splits', '--seeds', '2'], suite: 'sim', timeout: 0)
 test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: 0)
 test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: 0)
 
@@ -39,7 +40,7 @@ sim_breaks = {
   'ring': 'calm',
   'expiry': 'clocks',
   'read': 'partitions',
-  'read-vote': 'partitions',
+  'read-vote': 'splits',
   'lease-point': 'points',
   'lease-node': 'points',
   'lease-term': 'points-chaos',

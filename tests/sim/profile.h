@@ -18,6 +18,7 @@ enum fault {
     FAULT_PAUSE_ALL, /* one by one, sometimes for longer than any lease; each wakes up by itself */
     FAULT_ISOLATE,   /* one node is cut off */
     FAULT_ISOLATE_LEADER,
+    FAULT_SPLIT,   /* the leader and one follower are cut off together, and the others take it for dead */
     FAULT_REGION,  /* one region is cut off, with all its machines */
     FAULT_ONE_WAY, /* one node is no longer heard, or hears nothing */
     FAULT_BRIDGE,  /* two nodes no longer hear each other, a third hears both */
@@ -64,6 +65,7 @@ struct profile {
     uint32_t distance_ms;    /* between regions, one way, up to this; 0: there is a single site */
     bool datagrams;          /* frames may be reordered and duplicated, which connections prevent */
     uint32_t ring_events;    /* capacity; when it is small, subscribers fall behind */
+    uint32_t voters;         /* at the start; 0: by the seed, mostly 3 */
     uint32_t newcomers;      /* nodes beyond the first voters that may be added; 0: membership is fixed */
     uint32_t points;         /* actors, at most POINTS_MAX; the last of four and more has the first one's name */
     uint32_t point_lease_ms; /* their longest lease */

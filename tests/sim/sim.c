@@ -269,6 +269,9 @@ static void draw_world(struct sim *sim, const struct sim_options *options)
     uint64_t size = sim_below(sim, 100);
     sim->quiet_at_us = sim->profile->fault_gap_us == 0 ? FIRST_LEADER_US : INT64_MAX;
     sim->n_voters = sim->profile->newcomers > 0 ? 3 : size < 4 ? 1 : size < 80 ? 3 : 5;
+    if (sim->profile->voters != 0) {
+        sim->n_voters = sim->profile->voters;
+    }
     sim->n_nodes = sim->n_voters + sim->profile->newcomers;
     sim->oracle = oracle_new(sim);
     nodes_new(sim);

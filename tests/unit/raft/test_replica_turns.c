@@ -6,25 +6,6 @@
 
 #define DUE_ENTRIES 40u
 
-/* Three nodes whose snapshots are due with the next entry, and are written only when the test says so. Node 3 leads: it
- * applies that entry first, and its id says that it is last. */
-static struct fixture *nearly_due(void)
-{
-    struct fixture *fixture = fixture_new(3, 3);
-    fixture->options.snapshot_entries = DUE_ENTRIES;
-    fixture->options.election_timeout_ms = 1000;
-    fixture_start_all(fixture);
-    struct fixture_node *leader = &fixture->nodes[2];
-    if (fixture_leader(fixture) != leader)
-        expect(lapse_is_ok(replica_transfer(fixture_leader(fixture)->replica, leader->id, NULL)));
-    fixture_run(fixture, 100);
-    for (uint32_t i = 1; fixture_status(leader).applied_index < DUE_ENTRIES - 1; i++)
-        fixture_fill(leader, 1, i);
-    for (uint32_t i = 0; i < 3; i++)
-        fixture->nodes[i].hold_save = true;
-    return fixture;
-}
-
 static void commit_entries(struct fixture *fixture, uint32_t n)
 {
     struct fixture_node *leader = fixture_leader(fixture);
@@ -34,6 +15,30 @@ static void commit_entries(struct fixture *fixture, uint32_t n)
         while (write.done == 0)
             fixture_run(fixture, 1);
     }
+}
+
+/* Three nodes whose snapshots are due with the next entry, and are written only when the test says so. Node 3 leads: it
+ * applies that entry first, and its id says that it is last. */
+static struct fixture *nearly_due(int64_t way_ms)
+{
+    struct fixture *fixture = fixture_new(3, 3);
+    fixture->options.snapshot_entries = DUE_ENTRIES;
+    fixture->options.election_timeout_ms = 1000;
+    fixture_start_all(fixture);
+    struct fixture_node *leader = &fixture->nodes[2];
+    if (fixture_leader(fixture) != leader)
+        expect(lapse_is_ok(replica_transfer(fixture_leader(fixture)->replica, leader->id, NULL)));
+    fixture_run(fixture, 100);
+    fixture->way_us = way_ms * 1000;
+    for (uint32_t i = 0; way_ms > 0 && i < 3 * 25;
+         i++) { /* until all have measured it, and forgotten the shorter one */
+        replica_tick(fixture->nodes[i % 3].replica);
+        fixture_run(fixture, 334);
+    }
+    commit_entries(fixture, DUE_ENTRIES - 1 - (uint32_t)fixture_status(leader).applied_index);
+    for (uint32_t i = 0; i < 3; i++)
+        fixture->nodes[i].hold_save = true;
+    return fixture;
 }
 
 /* A bit for each node that is writing, from node 1 on. */
@@ -49,9 +54,7 @@ static uint32_t writers_after(struct fixture *fixture, int64_t ms)
 Test(replica_turns, one_node_after_the_other_writes_however_long_it_takes_and_however_far_they_are)
 {
     for (int64_t way_ms = 0; way_ms <= 100; way_ms += 100) {
-        struct fixture *fixture = nearly_due();
-        fixture->way_us = way_ms * 1000;
-        fixture_run(fixture, way_ms == 0 ? 0 : 25000);
+        struct fixture *fixture = nearly_due(way_ms);
         commit_entries(fixture, 1);
         for (uint32_t turn = 0, done = 0; turn < 3; turn++) {
             uint32_t writers = writers_after(fixture, 2000);
@@ -68,7 +71,7 @@ Test(replica_turns, one_node_after_the_other_writes_however_long_it_takes_and_ho
 
 Test(replica_turns, the_next_node_begins_as_soon_as_one_has_written)
 {
-    struct fixture *fixture = nearly_due();
+    struct fixture *fixture = nearly_due(0);
     commit_entries(fixture, 1);
     expect_eq(writers_after(fixture, 100), 1);
     fixture->nodes[0].hold_save = false;
@@ -79,7 +82,7 @@ Test(replica_turns, the_next_node_begins_as_soon_as_one_has_written)
 
 Test(replica_turns, a_node_that_dies_while_it_writes_is_forgotten)
 {
-    struct fixture *fixture = nearly_due();
+    struct fixture *fixture = nearly_due(0);
     commit_entries(fixture, 1);
     expect_eq(writers_after(fixture, 100), 1);
     fixture_kill(&fixture->nodes[0]);
@@ -89,7 +92,7 @@ Test(replica_turns, a_node_that_dies_while_it_writes_is_forgotten)
 
 Test(replica_turns, nobody_waits_with_a_full_disk_or_a_log_that_has_grown_by_half)
 {
-    struct fixture *fixture = nearly_due();
+    struct fixture *fixture = nearly_due(0);
     commit_entries(fixture, DUE_ENTRIES / 2 - 1);
     expect_eq(writers_after(fixture, 100), 1);
     replica_set_low_on_space(fixture->nodes[2].replica, true);
@@ -102,7 +105,7 @@ Test(replica_turns, nobody_waits_with_a_full_disk_or_a_log_that_has_grown_by_hal
 
 Test(replica_turns, below_the_feature_level_nodes_say_nothing_and_write_at_once)
 {
-    struct fixture *fixture = nearly_due();
+    struct fixture *fixture = nearly_due(0);
     for (uint32_t i = 0; i < 3; i++)
         level_set((struct store *)replica_store(fixture->nodes[i].replica), LEVEL_SNAPSHOT_TURNS - 1);
     commit_entries(fixture, 1);
