@@ -113,18 +113,21 @@
 #define LIMIT_SNAPSHOT_RECORD (32u * 1024)
 
 /* Enforcement points. Instances that went away stay registered for a while, so this exceeds the number of connected
- * ones. */
-#define LIMIT_POINTS 16384u
+ * ones. A name that ends in _LEVEL_3 is the limit below feature level 4. */
+#define LIMIT_POINTS 131072u
+#define LIMIT_POINTS_LEVEL_3 16384u
 #define LIMIT_POINTS_PER_PRINCIPAL 4096u
 /* Points that went away while something was still open are remembered separately, the newest of each principal. */
-#define LIMIT_POINTS_GONE 16384u
+#define LIMIT_POINTS_GONE LIMIT_POINTS
+#define LIMIT_POINTS_GONE_LEVEL_3 16384u
 #define LIMIT_POINTS_GONE_PER_PRINCIPAL 256u
 /* Instances of one id that have not ended yet. A point that restarts faster than its leases run out must wait. */
 #define LIMIT_POINT_INSTANCES 4u
 #define LIMIT_POINT_ID 64
 /* Ids that remain reserved for a principal while no instance of them is registered: in all, for each principal, and for
  * how long. */
-#define LIMIT_POINT_OWNERS 65536u
+#define LIMIT_POINT_OWNERS (2 * LIMIT_POINTS)
+#define LIMIT_POINT_OWNERS_LEVEL_3 65536u
 #define LIMIT_POINT_OWNERS_PER_PRINCIPAL 1024u
 #define LIMIT_POINT_OWNED_MS (30LL * 24 * 3600 * 1000)
 /* Catalogs, in all and of one principal: a list of what somebody may ask for reads all of them, in a few milliseconds.
@@ -156,9 +159,15 @@
 #define LIMIT_POINT_ABSENT_MS 60000u
 /* Barriers whose points are followed at once. Of a revocation beyond this, only the commit is known. */
 #define LIMIT_BARRIERS_OPEN 65536u
-/* Receipts that are kept: those of open barriers and the newest of finished ones, 24 bytes each and their reasons. */
+/* Receipts, 24 bytes each and their reasons: how many of finished barriers are kept, and how many open barriers may
+ * wait for. Below feature level 4 both share this number. */
 #define LIMIT_RECEIPTS 1000000u
+/* From level 4 on open barriers may wait for more, 32 revocations that concern all points, while few are open: one
+ * point's end may finish them all in one step. */
+#define LIMIT_RECEIPTS_OPEN (32 * LIMIT_POINTS)
+#define LIMIT_BARRIERS_OPEN_FEW 512u
 #define LIMIT_RECEIPT_REASON 256
+/* Receipts in one command or event. In a command, each may stand for as many points as the command's bytes allow. */
 #define LIMIT_RECEIPTS_PER_COMMAND 256u
 /* A signed head of the audit log: a cluster's name, a hash, a key, a signature and numbers, with some room. */
 #define LIMIT_SIGNED_HEAD 512

@@ -23,6 +23,8 @@
  *   - An instance that ended can't register again while a barrier that is kept names it (FAILED_PRECONDITION).
  *   - An instance that ends is taken out of all open barriers with a receipt LAPSED (LEFT after a goodbye), and its
  *     sessions are forgotten.
+ *   - Each receipt is in one event RECEIPTS, before the barrier's ENFORCED. From feature level 4 on such an event comes
+ *     as soon as it is full; below, all come when the barrier is done.
  *   - Done barriers are removed with their receipts after the retention of ended grants, or earlier, oldest first, when
  *     LIMIT_RECEIPTS is passed. Past LIMIT_BARRIERS_OPEN, or when the receipts of open barriers would pass their limit, a
  *     revocation still takes effect, but its barrier is `untracked` and never done.
@@ -37,13 +39,19 @@ struct store;
 /* All slices are valid until the next apply. */
 
 bool store_point_get(const struct store *store, struct random_id instance, struct point *point);
-/* Point `i` in canonical order (id, then revision); false past the end. O(1) for consecutive calls. */
+/* Point `i` in canonical order (id, then revision); false past the end. O(log n). */
 bool store_point_at(const struct store *store, uint32_t i, struct point *point);
 uint32_t store_points(const struct store *store);
 /* Without the points that are GONE, which store_point_at() shows, too. */
 uint32_t store_points_registered(const struct store *store);
 /* The place of the first point behind (id, revision) in that order, whether such a point is there or not. */
 uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision);
+/* The oldest registered point whose revision is above `revision`. False: there is none. O(log n). */
+bool store_point_after(const struct store *store, uint64_t revision, struct point *point);
+/* Visits the points whose scope overlaps `resource`, GONE ones too, in canonical order, until the visitor returns false.
+ * Returns false then. The time depends on the number of these points, not of all. */
+typedef bool (*store_point_cb)(void *arg, const struct point *point);
+bool store_points_over(const struct store *store, struct slice resource, store_point_cb visit, void *arg);
 /* Whether `principal` is an enforcer that may guard all of `scope`. */
 bool store_may_guard(const struct store *store, struct slice principal, struct slice scope);
 /* Whether `principal`, an enforcer, may guard something that overlaps `resource`. */
@@ -59,6 +67,9 @@ bool store_barrier_get(const struct store *store, uint64_t id, struct barrier *b
 bool store_barrier_of(const struct store *store, struct grant_id grant, struct barrier *barrier);
 /* Whether the instance is in scope of that open barrier and has no receipt yet. */
 bool store_barrier_waits_for(const struct store *store, uint64_t id, struct random_id instance);
+/* Finds the next instance that the barrier waits for, in the order of registration: begin with `*place` 0. It moves
+ * `*place` behind that instance. False: there is none. */
+bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *place, struct random_id *instance);
 /* Visits the receipts of a barrier; `point` is the id. Returns false when there is no such barrier. */
 typedef void (*store_receipt_cb)(void *arg, const struct receipt *receipt, struct slice point);
 bool store_barrier_receipts(const struct store *store, uint64_t id, store_receipt_cb visit, void *arg);

@@ -139,6 +139,8 @@ struct receipt {
     struct slice point;
     uint32_t left_ms;
     bool not_ended; /* what it had let in may go on */
+    /* Only in commands, with ENFORCED: more instances that have the same receipt, 16 bytes each. */
+    struct slice others;
 };
 
 enum point_end {
@@ -207,8 +209,10 @@ bool command_has_key(struct slice bytes);
 
 /* A command's receipts are appended one by one to a buffer that becomes its slice, at most LIMIT_RECEIPTS_PER_COMMAND;
  * RESOURCE_EXHAUSTED when a receipt belongs in the next command. `receipts_next` reads them one by one, after
- * command_validate or command_decode has accepted them. */
+ * command_validate or command_decode has accepted them; it leaves `others` to receipt_next_instance. */
 lapse_result receipts_add(struct buf *receipts, const struct receipt *receipt) LAPSE_MUST_USE;
 bool receipts_next(struct slice *receipts, struct receipt *receipt);
+/* Makes the first of the receipt's `others` its instance. False: there is none left. */
+bool receipt_next_instance(struct receipt *receipt);
 
 #endif

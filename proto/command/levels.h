@@ -49,6 +49,8 @@
 #define LEVEL_STARTER 4u
 /* Several changes in one command (0072). */
 #define LEVEL_CHANGE_SETS 4u
+/* More enforcement points, and their receipts in batches (0077). */
+#define LEVEL_MANY_POINTS 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"

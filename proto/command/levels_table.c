@@ -17,7 +17,7 @@
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2, 2, 2, 2)                                                                     \
     ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 14)                                                             \
     ROW(LEVEL_RECEIPTS, DISK_RECEIPTS_HIGHEST, 1, 1, 1, 1)                                                             \
-    ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 5, 5, 5, 5)                                                               \
+    ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 5, 5, 5, 6)                                                               \
     ROW(LEVEL_POLICY, FIELD_POLICY_HIGHEST, 11, 11, 11, 11)                                                            \
     ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 37)                                                  \
     ROW(LEVEL_APPROVAL_STEP, FIELD_APPROVAL_STEP_HIGHEST, 2, 2, 2, 2)                                                  \

@@ -66,6 +66,16 @@ bool receipts_next(struct slice *receipts, struct receipt *receipt)
     return found == 1;
 }
 
+bool receipt_next_instance(struct receipt *receipt)
+{
+    const size_t size = sizeof receipt->instance.bytes;
+    if (receipt->others.len < size)
+        return false;
+    memcpy(receipt->instance.bytes, receipt->others.data, size);
+    receipt->others = slice_of(receipt->others.data + size, receipt->others.len - size);
+    return true;
+}
+
 bool receipts_well_formed(struct slice receipts)
 {
     struct receipt receipt;
@@ -83,6 +93,10 @@ static lapse_result validate_one(const struct receipt *receipt, struct lapse_err
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's instance is missing");
     if (receipt->level < RECEIPT_ENFORCED || receipt->level > RECEIPT_LEFT)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's level must be between 1 and %d", RECEIPT_LEFT);
+    if (receipt->others.len % sizeof receipt->instance.bytes != 0 ||
+        (receipt->others.len > 0 && receipt->level != RECEIPT_ENFORCED))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "only a receipt ENFORCED may have other instances, and each has 16 bytes");
     if (receipt->time_ms < 0 || receipt->time_ms > LIMIT_TIME_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "a receipt's time must be between 0 and %lld",
                           (long long)LIMIT_TIME_MS_MAX);

@@ -87,7 +87,7 @@ static void make_room_for_gone(struct store *store, string_id principal)
     }
     if (own >= LIMIT_POINTS_GONE_PER_PRINCIPAL)
         retire_point(store, oldest_own);
-    else if (points->n_gone >= LIMIT_POINTS_GONE)
+    else if (points->n_gone >= (store->level < LEVEL_MANY_POINTS ? LIMIT_POINTS_GONE_LEVEL_3 : LIMIT_POINTS_GONE))
         retire_point(store, oldest);
 }
 
@@ -162,7 +162,8 @@ static lapse_result check_points(struct apply *apply)
     const struct points *points = &store->points;
     string_id principal = strings_find(&store->strings, apply->command->principal);
     uint32_t own = 0, registered = points->n - points->n_gone;
-    if (registered >= LIMIT_POINTS - 1) /* the last one is for points_register_unknown() */
+    uint32_t most = store->level < LEVEL_MANY_POINTS ? LIMIT_POINTS_LEVEL_3 : LIMIT_POINTS;
+    if (registered >= most - 1) /* the last one is for points_register_unknown() */
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u points are registered, which is the limit",
                           registered);
     for (uint32_t i = 0; principal != 0 && i < points->n; i++) {
@@ -348,8 +349,11 @@ lapse_result apply_receipts(struct apply *apply)
     struct slice receipts = apply->command->receipts;
     struct receipt receipt;
     lapse_result result = apply_permit(apply);
-    while (lapse_is_ok(result) && receipts_next(&receipts, &receipt))
-        take_receipt(apply, &receipt);
+    while (lapse_is_ok(result) && receipts_next(&receipts, &receipt)) {
+        do
+            take_receipt(apply, &receipt);
+        while (receipt_next_instance(&receipt));
+    }
     return result;
 }
 

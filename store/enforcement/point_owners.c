@@ -32,7 +32,8 @@ static bool make_room(struct store *store, struct slice principal)
         }
     if (n >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
         set_free(store, oldest);
-    return store->objects.kinds[OBJECT_POINT_OWNER].n < LIMIT_POINT_OWNERS;
+    return store->objects.kinds[OBJECT_POINT_OWNER].n <
+           (store->level < LEVEL_MANY_POINTS ? LIMIT_POINT_OWNERS_LEVEL_3 : LIMIT_POINT_OWNERS);
 }
 
 void point_owner_keep(struct apply *apply, struct slice id, struct slice principal)

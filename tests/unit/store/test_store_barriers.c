@@ -428,7 +428,7 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
 }
 
 /* One place is kept for what a restore registers. */
-#define POINTS_MAX (LIMIT_POINTS - 1)
+#define POINTS_MAX (LIMIT_POINTS_LEVEL_3 - 1)
 
 /* With the greatest number of points, 61 open barriers have all the receipts that are kept. */
 Test(store_barriers, a_revocation_beyond_the_receipts_takes_effect_untracked, .timeout = 300)
