@@ -124,6 +124,8 @@
 /* Instances of one id that have not ended yet. A point that restarts faster than its leases run out must wait. */
 #define LIMIT_POINT_INSTANCES 4u
 #define LIMIT_POINT_ID 64
+/* The newest changes of points that a store remembers for its readers: those of 16 full commands. */
+#define LIMIT_POINT_CHANGES 4096u
 /* Ids that remain reserved for a principal while no instance of them is registered: in all, for each principal, and for
  * how long. */
 #define LIMIT_POINT_OWNERS (2 * LIMIT_POINTS)

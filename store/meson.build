@@ -1,7 +1,7 @@
 # The store knows base and the shared vocabulary: no I/O, no clock, no threads of its own.
 store_lib = static_library('lapse-store',
   files(
-    'memory/item_pool.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
+    'memory/item_pool.c', 'memory/order.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
   files(
     'state/barriers.c', 'state/digest.c', 'state/extra_approvals.c', 'state/index.c', 'state/keys.c',
     'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c', 'state/requesters.c', 'state/roles.c',

@@ -46,8 +46,13 @@ uint32_t store_points(const struct store *store);
 uint32_t store_points_registered(const struct store *store);
 /* The place of the first point behind (id, revision) in that order, whether such a point is there or not. */
 uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision);
-/* The oldest registered point whose revision is above `revision`. False: there is none. O(log n). */
+/* The oldest point whose revision is above `revision`; it may be GONE. False: there is none. O(log n). */
 bool store_point_after(const struct store *store, uint64_t revision, struct point *point);
+/* A journal of the instances that were fenced or ended, for those who keep tables of points. It is not state: each
+ * store counts from 0, also a restored one. `store_point_changes` is the number of the next change. `store_point_change`
+ * takes a number below that; false: the journal has forgotten it, so look at all points. */
+uint64_t store_point_changes(const struct store *store);
+bool store_point_change(const struct store *store, uint64_t number, struct random_id *instance);
 /* Visits the points whose scope overlaps `resource`, GONE ones too, in canonical order, until the visitor returns false.
  * Returns false then. The time depends on the number of these points, not of all. */
 typedef bool (*store_point_cb)(void *arg, const struct point *point);

@@ -73,6 +73,21 @@ static struct slice find_resource(struct core_call *call)
     return (struct slice){0};
 }
 
+struct found {
+    struct core_call *call;
+    uint32_t n;
+    lapse_result result;
+};
+
+static bool add_address(void *arg, const struct point *point)
+{
+    struct found *found = arg;
+    if (point->address.len == 0 || point->fenced || point->gone_ms != 0)
+        return true;
+    found->result = PROTO_ENCODE_ITEM(&found->call->response, point_address, ANSWER_FIND_POINTS_RESPONSE_POINTS, point);
+    return lapse_is_ok(found->result) && ++found->n < LIMIT_POINTS_FOUND;
+}
+
 void core_points_find(struct core_call *call)
 {
     struct position position = core_call_position(call);
@@ -81,17 +96,10 @@ void core_points_find(struct core_call *call)
         core_call_answer(call);
         return;
     }
-    lapse_result result = PROTO_ENCODE(&call->response, find_points_response, PROTO_PLACE(position));
-    struct point point;
-    uint32_t found = 0;
-    for (uint32_t i = 0; found < LIMIT_POINTS_FOUND && store_point_at(core_call_store(call), i, &point); i++) {
-        if (point.address.len == 0 || point.fenced || point.gone_ms != 0 || !scope_overlaps(point.scope, resource))
-            continue;
-        found++;
-        if (lapse_is_ok(result))
-            result = PROTO_ENCODE_ITEM(&call->response, point_address, ANSWER_FIND_POINTS_RESPONSE_POINTS, &point);
-    }
-    core_call_finish(call, result);
+    struct found found = {call, 0, PROTO_ENCODE(&call->response, find_points_response, PROTO_PLACE(position))};
+    if (lapse_is_ok(found.result))
+        (void)store_points_over(core_call_store(call), resource, add_address, &found);
+    core_call_finish(call, found.result);
 }
 
 /* --- one barrier -------------------------------------------------------------------------------------------------- */
@@ -138,9 +146,10 @@ static void add_waiting(struct receipts *receipts, const struct barrier *barrier
 {
     const struct store *store = core_call_store(receipts->call);
     struct point point;
-    for (uint32_t i = 0; store_point_at(store, i, &point); i++) {
-        if (!store_barrier_waits_for(store, barrier->id, point.instance))
-            continue;
+    struct random_id instance;
+    for (uint32_t place = 0;
+         receipts->n < LIMIT_PAGE && store_barrier_next_waiting(store, barrier->id, &place, &instance);) {
+        CHECK(store_point_get(store, instance, &point));
         const struct receipt message = {.point = point.id,
                                         .instance = point.instance,
                                         .level = RECEIPT_WAITING,
@@ -165,7 +174,7 @@ static lapse_result encode_barrier(struct core_call *call, const struct barrier 
     if (!lapse_is_ok(receipts.result))
         return receipts.result;
     return PROTO_ENCODE(&call->response, get_barrier_response,
-                        .omitted = receipts.n > LIMIT_PAGE ? receipts.n - LIMIT_PAGE : 0);
+                        .omitted = barrier->points > LIMIT_PAGE ? barrier->points - LIMIT_PAGE : 0);
 }
 
 static bool find_barrier(const struct core_call *call, struct barrier *barrier)

@@ -35,6 +35,8 @@ static void tell_point(struct apply *apply, enum store_event_type type, uint32_t
     point.ended = ended;
     if (type == STORE_EVENT_POINT_REGISTERED)
         point.advisory = apply->command->advisory;
+    else
+        points_note_change(&apply->store->points, item);
     const struct store_event event = {.type = type, .point = &point};
     transition_tell(apply, &event);
 }
@@ -76,19 +78,11 @@ static void retire_point(struct store *store, uint32_t item)
 static void make_room_for_gone(struct store *store, string_id principal)
 {
     const struct points *points = &store->points;
-    uint32_t own = 0, oldest_own = 0, oldest = 0;
-    for (uint32_t i = points->n; i > 0 && points->n_gone > 0; i--) {
-        uint32_t item = points->by_age[i - 1].item;
-        if (points_at(points, item)->state != POINT_GONE)
-            continue;
-        oldest = item;
-        own += points_at(points, item)->principal == principal;
-        oldest_own = points_at(points, item)->principal == principal ? item : oldest_own;
-    }
-    if (own >= LIMIT_POINTS_GONE_PER_PRINCIPAL)
-        retire_point(store, oldest_own);
-    else if (points->n_gone >= (store->level < LEVEL_MANY_POINTS ? LIMIT_POINTS_GONE_LEVEL_3 : LIMIT_POINTS_GONE))
-        retire_point(store, oldest);
+    uint32_t first, most = store->level < LEVEL_MANY_POINTS ? LIMIT_POINTS_GONE_LEVEL_3 : LIMIT_POINTS_GONE;
+    if (points_of_principal(points, POINTS_GONE_BY_PRINCIPAL, principal, &first) >= LIMIT_POINTS_GONE_PER_PRINCIPAL)
+        retire_point(store, points_listed(points, POINTS_GONE_BY_PRINCIPAL, first));
+    else if (points->n_gone >= most)
+        retire_point(store, points_listed(points, POINTS_GONE_BY_AGE, 0));
 }
 
 /* REGISTER */
@@ -117,13 +111,10 @@ static lapse_result check_known(struct apply *apply, uint32_t item)
 bool points_has_registered(const struct store *store, struct slice id)
 {
     const struct points *points = &store->points;
-    for (uint32_t i = points_first_of_id(points, store->strings.chunks, id); i < points->n; i++) {
-        const struct point_item *item = points_at(points, points->by_id[i]);
-        if (!slice_equal(store_string(store, item->id), id))
-            return false;
-        if (item->state != POINT_GONE)
+    uint8_t *const *chunks = store->strings.chunks;
+    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0; i++)
+        if (points_at(points, at)->state != POINT_GONE)
             return true;
-    }
     return false;
 }
 
@@ -134,10 +125,10 @@ static lapse_result check_id(struct apply *apply)
     const struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
     uint32_t n = 0;
-    for (uint32_t i = points_first_of_id(points, chunks, apply->command->text); i < points->n; i++) {
-        const struct point_item *item = points_at(points, points->by_id[i]);
-        if (!slice_equal(string_at(chunks, item->id), apply->command->text))
-            break;
+    const struct slice id = apply->command->text;
+    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
+         i++) {
+        const struct point_item *item = points_at(points, at);
         if (item->state == POINT_GONE)
             continue;
         n++;
@@ -161,15 +152,12 @@ static lapse_result check_points(struct apply *apply)
     const struct store *store = apply->store;
     const struct points *points = &store->points;
     string_id principal = strings_find(&store->strings, apply->command->principal);
-    uint32_t own = 0, registered = points->n - points->n_gone;
+    uint32_t first, registered = points->n - points->n_gone;
     uint32_t most = store->level < LEVEL_MANY_POINTS ? LIMIT_POINTS_LEVEL_3 : LIMIT_POINTS;
     if (registered >= most - 1) /* the last one is for points_register_unknown() */
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u points are registered, which is the limit",
                           registered);
-    for (uint32_t i = 0; principal != 0 && i < points->n; i++) {
-        const struct point_item *item = points_at(points, points->by_age[i].item);
-        own += item->principal == principal && item->state != POINT_GONE;
-    }
+    uint32_t own = points_of_principal(points, POINTS_BY_PRINCIPAL, principal, &first);
     if (own >= LIMIT_POINTS_PER_PRINCIPAL)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u points are registered by this principal, which is the limit; use another one", own);
@@ -181,16 +169,15 @@ void points_fence(struct apply *apply, struct slice id)
     struct store *store = apply->store;
     struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
-    for (uint32_t i = points_first_of_id(points, chunks, id); i < points->n; i++) {
-        const struct point_item *item = points_at(points, points->by_id[i]);
-        if (!slice_equal(string_at(chunks, item->id), id))
-            break;
+    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
+         i++) {
+        const struct point_item *item = points_at(points, at);
         if (item->state != POINT_LIVE)
             continue;
         digest_sub(&store->sum, point_digest(item, chunks));
-        ((struct point_item *)slabs_edit(&points->items, points->by_id[i]))->state = POINT_FENCED;
-        digest_add(&store->sum, point_digest(points_at(points, points->by_id[i]), chunks));
-        tell_point(apply, STORE_EVENT_POINT_FENCED, points->by_id[i], 0);
+        ((struct point_item *)slabs_edit(&points->items, at))->state = POINT_FENCED;
+        digest_add(&store->sum, point_digest(points_at(points, at), chunks));
+        tell_point(apply, STORE_EVENT_POINT_FENCED, at, 0);
     }
 }
 
@@ -202,12 +189,12 @@ static void answer_for_gone(struct apply *apply)
     const struct command *command = apply->command;
     const struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
-    uint32_t i = points_first_of_id(points, chunks, command->text);
-    while (i < points->n && slice_equal(string_at(chunks, points_at(points, points->by_id[i])->id), command->text)) {
-        const struct point_item *item = points_at(points, points->by_id[i]);
+    uint32_t i = points_behind(points, chunks, command->text, 0), at;
+    while ((at = points_with_id(points, chunks, command->text, i)) != 0) {
+        const struct point_item *item = points_at(points, at);
         if (item->state == POINT_GONE && item->ends == command->ends && item->ends != POINT_ENDS_ASKS &&
             slice_equal(string_at(chunks, item->principal), command->principal))
-            retire_point(store, points->by_id[i]); /* the next one takes its place */
+            retire_point(store, at); /* the next one takes its place */
         else
             i++;
     }
@@ -232,6 +219,7 @@ static void insert_point(struct apply *apply, const struct command *command)
     };
     uint32_t item = points_insert(&store->points, store->strings.chunks, &point);
     digest_add(&store->sum, point_digest(&point, store->strings.chunks));
+    point_owner_follow(store, command->text);
     tell_point(apply, STORE_EVENT_POINT_REGISTERED, item, 0);
 }
 
@@ -269,10 +257,9 @@ static bool has_point_of(const struct store *store, struct slice principal)
 {
     const struct points *points = &store->points;
     string_id id = strings_find(&store->strings, principal);
-    for (uint32_t i = 0; id != 0 && i < points->n; i++)
-        if (points_at(points, points->by_age[i].item)->principal == id)
-            return true;
-    return false;
+    uint32_t first;
+    return points_of_principal(points, POINTS_BY_PRINCIPAL, id, &first) > 0 ||
+           points_of_principal(points, POINTS_GONE_BY_PRINCIPAL, id, &first) > 0;
 }
 
 void points_register_unknown(struct apply *apply, struct slice principal)
@@ -301,7 +288,7 @@ static uint64_t successor_since(const struct store *store, uint32_t item)
     const struct point_item *point = points_at(points, item);
     uint8_t *const *chunks = store->strings.chunks;
     uint32_t i = points_behind(points, chunks, string_at(chunks, point->id), u48_get(point->revision));
-    const struct point_item *next = i < points->n ? points_at(points, points->by_id[i]) : NULL;
+    const struct point_item *next = i < points->n ? points_at(points, points_listed(points, POINTS_BY_ID, i)) : NULL;
     bool answers = next != NULL && next->id == point->id && next->ends == point->ends && next->ends != POINT_ENDS_ASKS;
     return answers ? u48_get(next->revision) : UINT64_MAX;
 }
@@ -314,34 +301,33 @@ static void end_point(struct apply *apply, uint32_t item, enum point_end end, in
                                     .time_ms = time_ms,
                                     .not_ended = point_leaves_open(points_at(&store->points, item)->ends, end)};
     uint64_t answered_since = successor_since(store, item);
+    string_id id = strings_ref(&store->strings, points_at(&store->points, item)->id);
     tell_point(apply, STORE_EVENT_POINT_ENDED, item, end);
-    point_owner_left(apply, store_string(store, points_at(&store->points, item)->id));
+    point_owner_left(apply, store_string(store, id));
     barriers_give_up(apply, item, &receipt, answered_since);
     if (receipt.not_ended && answered_since == UINT64_MAX) {
         /* It may have left something open: later barriers name it. */
         make_room_for_gone(store, points_at(&store->points, item)->principal);
         struct point_item *point = take_out(store, item);
-        point->state = POINT_GONE;
-        point->gone_ms = u48_of((uint64_t)apply->now_ms);
-        store->points.n_gone++;
+        points_set_gone(&store->points, store->strings.chunks, item, apply->now_ms);
         digest_add(&store->sum, point_digest(point, store->strings.chunks));
     } else {
         retire_point(store, item);
     }
+    point_owner_follow(store, store_string(store, id));
+    strings_unref(&store->strings, id);
 }
 
 static void take_receipt(struct apply *apply, const struct receipt *receipt)
 {
     struct store *store = apply->store;
     uint32_t item = points_find(&store->points, &receipt->instance);
-    if (!is_registered(store, item) || !store_barrier_waits_for(store, receipt->barrier, receipt->instance))
+    if (!is_registered(store, item))
         return;
-    if (receipt->level == RECEIPT_LAPSED)
-        end_point(apply, item, POINT_END_LAPSED, receipt->time_ms);
-    else if (receipt->level == RECEIPT_LEFT)
-        end_point(apply, item, POINT_END_LEFT, receipt->time_ms);
-    else
+    if (receipt->level != RECEIPT_LAPSED && receipt->level != RECEIPT_LEFT)
         barrier_receive(apply, receipt, item);
+    else if (store_barrier_waits_for(store, receipt->barrier, receipt->instance))
+        end_point(apply, item, receipt->level == RECEIPT_LEFT ? POINT_END_LEFT : POINT_END_LAPSED, receipt->time_ms);
 }
 
 lapse_result apply_receipts(struct apply *apply)
@@ -419,10 +405,9 @@ static lapse_result check_session_share(struct apply *apply, uint32_t point)
     uint32_t own = 0, free_places = LIMIT_SESSIONS - store->sessions.n;
     if (store->sessions.n < free_places) /* and nobody has to count */
         return lapse_ok();
-    for (uint32_t i = 0; i < points->n; i++) {
-        const struct point_item *item = points_at(points, points->by_age[i].item);
-        own += item->principal == principal && point_is_registered(item) ? item->sessions : 0;
-    }
+    uint32_t first, n = points_of_principal(points, POINTS_BY_PRINCIPAL, principal, &first);
+    for (uint32_t i = first; i < first + n; i++)
+        own += points_at(points, points_listed(points, POINTS_BY_PRINCIPAL, i))->sessions;
     if (own < free_places)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,

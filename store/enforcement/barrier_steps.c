@@ -1,10 +1,12 @@
 /* How barriers open, take receipts, are done, and leave.
  *
- * Opening is on the path of every revocation. Without points it is one small item; with many it is a walk over all that
- * are registered, whose scopes stand in one dense array, and one block of receipts to be. */
+ * Opening is on the path of every revocation. Without points it is one small item; with points it is a search for those
+ * in scope, and one block of receipts to be. The receipts become events 256 at a time, so that the last one is no large
+ * step. */
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/governance/tasks.h"
@@ -45,14 +47,14 @@ static void leave_point(struct store *store, uint32_t point)
     points_erase(&store->points, point);
 }
 
-static void drop_track(struct store *store, uint64_t id, uint32_t track)
+static void drop_track(struct store *store, uint32_t track)
 {
     struct barriers *barriers = &store->barriers;
     struct receipt_block *block = track_at(barriers, track)->block;
     barriers->places -= weight(track_at(barriers, track));
+    digest_sub(&store->sum, track_at(barriers, track)->receipts_sum);
     for (uint32_t i = 0; block != NULL && i < block->n; i++) {
         CHECK(block->entries[i].level != 0);
-        digest_sub(&store->sum, receipt_digest(id, &block->entries[i], store->strings.chunks));
         strings_unref(&store->strings, block->entries[i].reason);
         leave_point(store, block->entries[i].point);
     }
@@ -70,7 +72,7 @@ static void drop_oldest(struct store *store, struct barrier_list *list)
     list->oldest = place->newer;
     list->n--;
     if (place->track != 0)
-        drop_track(store, id, place->track);
+        drop_track(store, place->track);
     strings_unref(&store->strings, place->scope);
     table_remove(&barriers->table, item, id);
     slabs_give(&barriers->items, item);
@@ -109,46 +111,25 @@ static uint32_t new_item(struct apply *apply, struct grant_id grant, string_id s
     return item;
 }
 
+struct matching {
+    struct store *store;
+    int64_t since_ms; /* when the access began */
+    uint32_t n;
+};
+
 /* A point that is GONE can't have let anybody in by a grant that became active later, or that ended long ago. */
-static bool may_concern(const struct store *store, uint32_t item, int64_t since_ms)
+static bool match(void *arg, uint32_t item)
 {
-    const struct point_item *point = points_at(&store->points, item);
+    struct matching *matching = arg;
+    struct barriers *barriers = &matching->store->barriers;
+    const struct point_item *point = points_at(&matching->store->points, item);
     int64_t gone_ms = (int64_t)u48_get(point->gone_ms);
-    return point->state != POINT_GONE || (gone_ms >= since_ms && gone_ms + LIMIT_DURATION_MS_MAX > store->time_ms);
-}
-
-/* Collects the points in scope of access that began at `since_ms`. Many points have the same scope. */
-static uint32_t match(struct store *store, struct slice scope, int64_t since_ms)
-{
-    const struct points *points = &store->points;
-    struct barriers *barriers = &store->barriers;
-    string_id last = 0;
-    bool last_overlaps = false;
-    uint32_t n = 0;
-    if (barriers->matched_capacity < points->n) {
-        barriers->matched_capacity = points->capacity;
-        barriers->matched = mem_realloc(barriers->matched, points->capacity * sizeof barriers->matched[0]);
+    if (point->state != POINT_GONE ||
+        (gone_ms >= matching->since_ms && gone_ms + LIMIT_DURATION_MS_MAX > matching->store->time_ms)) {
+        ARRAY_GROW(barriers->matched, matching->n, barriers->matched_capacity);
+        barriers->matched[matching->n++] = item;
     }
-    for (uint32_t i = 0; i < points->n; i++) {
-        if (points->by_age[i].scope != last) {
-            last = points->by_age[i].scope;
-            last_overlaps = scope_overlaps(store_string(store, last), scope);
-        }
-        if (last_overlaps && (points->n_gone == 0 || may_concern(store, points->by_age[i].item, since_ms)))
-            barriers->matched[n++] = i;
-    }
-    return n;
-}
-
-/* A point that is GONE denies, but what it had let in may go on, and nobody will confirm its end. */
-static void place_gone(struct store *store, struct track_item *track, uint64_t barrier, struct receipt_entry *entry)
-{
-    entry->level = RECEIPT_LEFT;
-    entry->not_ended = true;
-    entry->time_ms = points_at(&store->points, entry->point)->gone_ms;
-    track->counts[RECEIPT_LEFT]++;
-    track->not_ended++;
-    digest_add(&store->sum, receipt_digest(barrier, entry, store->strings.chunks));
+    return true;
 }
 
 /* Gives the first `n` matched points their places. */
@@ -156,30 +137,40 @@ static void fill_track(struct store *store, uint32_t track, uint64_t barrier, ui
 {
     struct barriers *barriers = &store->barriers;
     struct track_item *place = slabs_edit(&barriers->tracks, track);
-    struct receipt_block *block = receipt_block_new(barriers, n);
+    place->block = receipt_block_new(barriers, n);
+    place->untold = n == 0 ? NULL : mem_alloc(n * sizeof place->untold[0]);
     for (uint32_t i = 0; i < n; i++) {
-        const struct point_ref *ref = &store->points.by_age[barriers->matched[i]];
-        struct point_item *point = points_at(&store->points, ref->item);
-        block->entries[i] = (struct receipt_entry){.revision = u48_of(ref->revision), .point = ref->item};
-        place->members += receipt_member(ref->revision);
+        struct point_item *point = points_at(&store->points, barriers->matched[i]);
+        struct receipt_entry *entry = &place->block->entries[i];
+        *entry = (struct receipt_entry){.revision = point->revision, .point = barriers->matched[i]};
+        place->members += receipt_member(u48_get(point->revision));
         point->named++;
-        if (point->state == POINT_GONE) {
-            place_gone(store, place, barrier, &block->entries[i]);
+        if (point->state != POINT_GONE) {
+            point->waits++;
+            place->counts[0]++;
             continue;
         }
-        point->waits++;
-        place->counts[0]++;
+        /* It denies, but what it had let in may go on, and nobody will confirm its end. */
+        entry->level = RECEIPT_LEFT;
+        entry->not_ended = true;
+        entry->time_ms = point->gone_ms;
+        track_count(place, barrier, i, store->strings.chunks, &store->sum);
     }
-    place->block = block;
 }
 
 /* Makes room for `n` more places by removing the barriers that were done first. */
 static bool make_room(struct store *store, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
-    if (barriers->places_open + n > LIMIT_RECEIPTS)
+    const bool has_many = store->level >= LEVEL_MANY_POINTS;
+    if (barriers->places_open + n >
+        (has_many && barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
         return false;
-    while (barriers->places + n > LIMIT_RECEIPTS && barriers->kept.n > 0)
+    while (!has_many && barriers->places + n > LIMIT_RECEIPTS && barriers->kept.n > 0)
+        drop_oldest(store, &barriers->kept);
+    /* Many large barriers may be done at once. They leave by and by: their callers have yet to read them. */
+    for (const uint32_t before = barriers->places;
+         has_many && barriers->places - barriers->places_open > LIMIT_RECEIPTS && before - barriers->places < 2 * n;)
         drop_oldest(store, &barriers->kept);
     return true;
 }
@@ -233,29 +224,24 @@ static void settle(struct apply *apply, uint32_t item, uint64_t revision)
     barriers_append(barriers, &barriers->kept, item);
 }
 
-static uint32_t receipt_events(const struct receipt_block *block)
-{
-    return (block->n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND;
-}
-
-/* One event for each LIMIT_RECEIPTS_PER_COMMAND receipts. */
-static void tell_some_receipts(struct apply *apply, const struct barrier *barrier, const struct receipt_entry *entries,
-                               uint32_t n)
+static void tell_some_receipts(struct apply *apply, const struct barrier *barrier, const struct receipt_block *block,
+                               const uint32_t *places, uint32_t n)
 {
     struct store *store = apply->store;
     struct wire_writer writer = wire_writer(&store->receipts);
     buf_clear(&store->receipts);
     for (uint32_t i = 0; i < n; i++) {
-        const struct point_item *point = points_at(&store->points, entries[i].point);
+        const struct receipt_entry *entry = &block->entries[places[i]];
+        const struct point_item *point = points_at(&store->points, entry->point);
         receipt_put(&writer, FIELD_EVENT_RECEIPTS,
                     &(struct receipt){
                         .barrier = barrier->id,
                         .instance = point->instance,
-                        .level = (enum receipt_level)entries[i].level,
-                        .time_ms = (int64_t)u48_get(entries[i].time_ms),
-                        .reason = store_string(store, entries[i].reason),
+                        .level = (enum receipt_level)entry->level,
+                        .time_ms = (int64_t)u48_get(entry->time_ms),
+                        .reason = store_string(store, entry->reason),
                         .point = store_string(store, point->id),
-                        .not_ended = entries[i].not_ended,
+                        .not_ended = entry->not_ended,
                     });
     }
     CHECK(!writer.failed);
@@ -264,43 +250,57 @@ static void tell_some_receipts(struct apply *apply, const struct barrier *barrie
                                                  .receipts = buf_slice(&store->receipts)});
 }
 
-/* First the evidence, which is what each point has answered, then ENFORCED. */
-static void tell_done(struct apply *apply, uint32_t item)
+static int compare_places(const void *a, const void *b)
+{
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    return x < y ? -1 : x > y;
+}
+
+/* The barrier was opened, or has got a receipt, and is off the digest. Puts it back, and tells what there is to tell:
+ * the evidence, which is what each point has answered, and ENFORCED when that is complete. */
+static void step(struct apply *apply, uint32_t item)
 {
     struct store *store = apply->store;
+    struct barriers *barriers = &store->barriers;
+    uint32_t track = barrier_at(barriers, item)->track;
+    struct track_item *place = track == 0 ? NULL : slabs_edit(&barriers->tracks, track);
+    const bool has_points = place != NULL && place->untold != NULL, done = has_points && place->counts[0] == 0;
+    uint32_t n = has_points ? track_untold(place) : 0;
+    if (!done && (n < LIMIT_RECEIPTS_PER_COMMAND || store->level < LEVEL_MANY_POINTS))
+        n = 0;
+    if (done)
+        settle(apply, item, store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
+    if (has_points)
+        place->told = done ? 0 : place->told + n;
+    digest_add(&store->sum, digest_of_barrier(store, item));
+    if (n == 0)
+        return;
+
     struct barrier barrier;
+    barrier_read(barriers, item, store->strings.chunks, &barrier);
+    /* A store that was restored doesn't know in which order they came. */
+    qsort(place->untold, n, sizeof place->untold[0], compare_places);
+    for (uint32_t i = 0; i < n; i++)
+        place->block->entries[place->untold[i]].told = true; /* the block was just written: no view reads it */
+    for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
+        tell_some_receipts(apply, &barrier, place->block, place->untold + i,
+                           n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
+    if (!done)
+        return;
+    free(place->untold);
+    place->untold = NULL;
     struct grant grant;
-    const struct receipt_block *block = track_at(&store->barriers, barrier_at(&store->barriers, item)->track)->block;
-    barrier_read(&store->barriers, item, store->strings.chunks, &barrier);
-    for (uint32_t i = 0; i < block->n; i += LIMIT_RECEIPTS_PER_COMMAND) {
-        uint32_t left = block->n - i;
-        tell_some_receipts(apply, &barrier, block->entries + i,
-                           left < LIMIT_RECEIPTS_PER_COMMAND ? left : LIMIT_RECEIPTS_PER_COMMAND);
-    }
     bool is_here = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
     transition_tell(apply, &(struct store_event){
                                .type = STORE_EVENT_ENFORCED, .barrier = &barrier, .grant = is_here ? &grant : NULL});
 }
 
-/* The barrier's item and track are filled. When all points in scope are GONE, it is done at once. */
-static void finish_opening(struct apply *apply, uint32_t item)
-{
-    struct store *store = apply->store;
-    uint32_t track = barrier_at(&store->barriers, item)->track;
-    const struct track_item *place = track == 0 ? NULL : track_at(&store->barriers, track);
-    bool done = place != NULL && place->block != NULL && place->block->n > 0 && place->counts[0] == 0;
-    if (done)
-        settle(apply, item, store->revision + receipt_events(place->block) + 1);
-    digest_add(&store->sum, digest_of_barrier(store, item));
-    if (!done)
-        return;
-    tell_done(apply, item);
-}
-
 void barrier_announce(struct apply *apply, uint64_t id, struct slice scope, int64_t since_ms)
 {
+    struct matching matching = {apply->store, since_ms, 0};
+    (void)points_over(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE, match, &matching);
     apply->barrier.id = id;
-    apply->barrier.points = match(apply->store, scope, since_ms);
+    apply->barrier.points = matching.n;
     apply->barrier.counted = true;
 }
 
@@ -331,7 +331,7 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
         track_at(barriers, track)->revision = barrier_at(barriers, item)->id;
         add_open(store, item, track);
     }
-    finish_opening(apply, item);
+    step(apply, item);
 }
 
 void barrier_begin(struct apply *apply, struct slice scope)
@@ -369,7 +369,7 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->untracked = !room;
     if (n == 0 || !room)
         settle(apply, item, store->revision);
-    finish_opening(apply, item);
+    step(apply, item);
 }
 
 void barrier_open_scope(struct apply *apply, struct slice scope)
@@ -394,40 +394,36 @@ static struct receipt_block *edit_block(struct barriers *barriers, uint32_t trac
     return copy;
 }
 
-/* Fills the point's place in an open barrier that waits for it. */
+/* The place at which a barrier waits for the point that registered at that revision; NULL: it doesn't. */
+static const struct receipt_entry *waits_for(const struct store *store, uint32_t item, uint64_t registered)
+{
+    uint32_t track = barrier_at(&store->barriers, item)->track;
+    const struct receipt_entry *entry =
+        track == 0 ? NULL : receipt_find(track_at(&store->barriers, track)->block, registered);
+    return entry != NULL && entry->level == 0 ? entry : NULL;
+}
+
+/* Fills the point's place, if the barrier waits for it. */
 static void give(struct apply *apply, uint32_t item, uint32_t point, const struct receipt *receipt)
 {
     struct store *store = apply->store;
     struct barriers *barriers = &store->barriers;
+    const struct receipt_entry *waiting = waits_for(store, item, u48_get(points_at(&store->points, point)->revision));
+    if (waiting == NULL)
+        return;
     uint32_t track = barrier_at(barriers, item)->track;
+    uint32_t at = (uint32_t)(waiting - track_at(barriers, track)->block->entries);
     digest_sub(&store->sum, digest_of_barrier(store, item));
-    struct receipt_block *block = edit_block(barriers, track);
-    struct receipt_entry *entry = receipt_find(block, u48_get(points_at(&store->points, point)->revision));
+    struct receipt_entry *entry = &edit_block(barriers, track)->entries[at];
     struct track_item *place = slabs_edit(&barriers->tracks, track);
     entry->level = (uint8_t)receipt->level;
     entry->not_ended = receipt->not_ended;
     entry->time_ms = u48_of((uint64_t)receipt->time_ms);
     entry->reason = strings_intern(&store->strings, receipt->reason);
-    digest_add(&store->sum, receipt_digest(u48_get(barrier_at(barriers, item)->id), entry, store->strings.chunks));
+    track_count(place, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
     place->counts[0]--;
-    place->counts[receipt->level]++;
-    place->not_ended += receipt->not_ended;
     points_at(&store->points, point)->waits--;
-    bool done = place->counts[0] == 0;
-    if (done)
-        settle(apply, item, store->revision + receipt_events(block) + 1);
-    digest_add(&store->sum, digest_of_barrier(store, item));
-    if (done)
-        tell_done(apply, item);
-}
-
-static bool waits_for(const struct store *store, uint32_t item, uint64_t registered)
-{
-    uint32_t track = barrier_at(&store->barriers, item)->track;
-    if (track == 0)
-        return false;
-    const struct receipt_entry *entry = receipt_find(track_at(&store->barriers, track)->block, registered);
-    return entry != NULL && entry->level == 0;
+    step(apply, item);
 }
 
 void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_t point)
@@ -442,22 +438,20 @@ void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_
         given.level = RECEIPT_RECEIVED;
         given.not_ended = true;
     }
-    if (item != 0 && waits_for(store, item, u48_get(points_at(&store->points, point)->revision)))
+    if (item != 0)
         give(apply, item, point, &given);
 }
 
 void barriers_give_up(struct apply *apply, uint32_t point, const struct receipt *receipt, uint64_t answered_since)
 {
     struct store *store = apply->store;
-    uint64_t registered = u48_get(points_at(&store->points, point)->revision);
     uint32_t item = store->barriers.open.oldest;
     while (points_at(&store->points, point)->waits > 0) {
         const struct barrier_item *barrier = barrier_at(&store->barriers, item);
         struct receipt given = *receipt;
         uint32_t newer = barrier->newer;
         given.not_ended = receipt->not_ended && u48_get(barrier->id) < answered_since;
-        if (waits_for(store, item, registered))
-            give(apply, item, point, &given);
+        give(apply, item, point, &given);
         item = newer;
     }
 }
@@ -528,7 +522,28 @@ bool store_barrier_of(const struct store *store, struct grant_id grant, struct b
 bool store_barrier_waits_for(const struct store *store, uint64_t id, struct random_id instance)
 {
     uint32_t item = barriers_find(&store->barriers, id), point = points_find(&store->points, &instance);
-    return item != 0 && point != 0 && waits_for(store, item, u48_get(points_at(&store->points, point)->revision));
+    return item != 0 && point != 0 &&
+           waits_for(store, item, u48_get(points_at(&store->points, point)->revision)) != NULL;
+}
+
+/* NULL: there is no such barrier, or no point is in its scope. */
+static const struct receipt_block *block_of(const struct store *store, uint32_t item)
+{
+    uint32_t track = item == 0 ? 0 : barrier_at(&store->barriers, item)->track;
+    return track == 0 ? NULL : track_at(&store->barriers, track)->block;
+}
+
+bool store_barrier_next_waiting(const struct store *store, uint64_t id, uint32_t *place, struct random_id *instance)
+{
+    const struct receipt_block *block = block_of(store, barriers_find(&store->barriers, id));
+    for (uint32_t i = *place; block != NULL && i < block->n; i++) {
+        if (block->entries[i].level != 0)
+            continue;
+        *instance = points_at(&store->points, block->entries[i].point)->instance;
+        *place = i + 1;
+        return true;
+    }
+    return false;
 }
 
 bool store_barrier_receipts(const struct store *store, uint64_t id, store_receipt_cb visit, void *arg)
@@ -536,8 +551,7 @@ bool store_barrier_receipts(const struct store *store, uint64_t id, store_receip
     uint32_t item = barriers_find(&store->barriers, id);
     if (item == 0)
         return false;
-    uint32_t track = barrier_at(&store->barriers, item)->track;
-    const struct receipt_block *block = track == 0 ? NULL : track_at(&store->barriers, track)->block;
+    const struct receipt_block *block = block_of(store, item);
     for (uint32_t i = 0; block != NULL && i < block->n; i++) {
         const struct receipt_entry *entry = &block->entries[i];
         const struct point_item *point = points_at(&store->points, entry->point);

@@ -14,24 +14,63 @@ bool point_owner_allows(const struct store *store, struct slice id, struct slice
            (store_roles_of(store, owner->value) & ROLE_ENFORCER) == 0;
 }
 
+/* --- the owners of ids without an instance, by principal, then by the time when they are due --------------------- */
+
+static const struct object *owner_of(uint64_t value)
+{
+    return (const struct object *)(uintptr_t)value;
+}
+
+static bool is_before(uint64_t value, const void *key)
+{
+    const struct object *a = owner_of(value), *b = key;
+    int order = slice_compare(a->value, b->value);
+    if (order != 0)
+        return order < 0;
+    return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : slice_compare(a->name, b->name) < 0;
+}
+
+static void on_put(struct store *store, const struct object *owner)
+{
+    struct order *idle = &store->points.idle_owners;
+    if (!points_has_registered(store, owner->name))
+        order_insert(idle, order_place(idle, is_before, owner), (uintptr_t)owner);
+}
+
+static void on_remove(struct store *store, const struct object *owner)
+{
+    struct order *idle = &store->points.idle_owners;
+    uint32_t place = order_place(idle, is_before, owner);
+    if (place < idle->n && owner_of(order_at(idle, place)) == owner)
+        order_remove(idle, place);
+}
+
+void point_owner_follow(struct store *store, struct slice id)
+{
+    const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
+    if (owner == NULL)
+        return;
+    on_remove(store, owner);
+    on_put(store, owner);
+}
+
+/* --- changes ------------------------------------------------------------------------------------------------------ */
+
 static void set_free(struct store *store, const struct object *owner)
 {
     catalogs_forget(store, owner->name);
+    on_remove(store, owner);
     object_remove(&store->objects, &store->sum, OBJECT_POINT_OWNER, owner->name);
 }
 
 /* Of a principal's ids without an instance, the one that was registered longest ago makes way. */
 static bool make_room(struct store *store, struct slice principal)
 {
-    const struct object *object, *oldest = NULL;
-    uint32_t n = 0;
-    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_POINT_OWNER, i)) != NULL; i++)
-        if (slice_equal(object->value, principal) && !points_has_registered(store, object->name)) {
-            n++;
-            oldest = oldest == NULL || object->due_ms < oldest->due_ms ? object : oldest;
-        }
-    if (n >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
-        set_free(store, oldest);
+    const struct order *idle = &store->points.idle_owners;
+    uint32_t first = order_place(idle, is_before, &(struct object){.value = principal, .due_ms = 0});
+    uint32_t end = order_place(idle, is_before, &(struct object){.value = principal, .due_ms = INT64_MAX});
+    if (end - first >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
+        set_free(store, owner_of(order_at(idle, first)));
     return store->objects.kinds[OBJECT_POINT_OWNER].n <
            (store->level < LEVEL_MANY_POINTS ? LIMIT_POINT_OWNERS_LEVEL_3 : LIMIT_POINT_OWNERS);
 }
@@ -77,4 +116,4 @@ static void due(struct apply *apply, const struct object *object)
         set_free(store, object);
 }
 
-const struct object_module point_owner_module = {.check = check, .due = due};
+const struct object_module point_owner_module = {.check = check, .on_put = on_put, .on_remove = on_remove, .due = due};

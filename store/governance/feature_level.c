@@ -57,14 +57,10 @@ static bool is_behind(const struct point_item *item, uint32_t level)
 static const struct point_item *find_live(const struct store *store, struct slice id)
 {
     const struct points *points = &store->points;
-    uint32_t i = points_first_of_id(points, store->strings.chunks, id);
-    for (; i < points->n; i++) {
-        const struct point_item *item = points_at(points, points->by_id[i]);
-        if (!slice_equal(store_string(store, item->id), id))
-            return NULL;
-        if (item->state == POINT_LIVE)
-            return item;
-    }
+    uint8_t *const *chunks = store->strings.chunks;
+    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0; i++)
+        if (points_at(points, at)->state == POINT_LIVE)
+            return points_at(points, at);
     return NULL;
 }
 
@@ -96,7 +92,7 @@ static lapse_result check_points(struct apply *apply)
     char names[NAMED_MAX * (LIMIT_POINT_ID + 2) + 1] = "";
     size_t len = 0, n = 0;
     for (uint32_t i = 0; i < store->points.n; i++) {
-        const struct point_item *item = points_at(&store->points, store->points.by_id[i]);
+        const struct point_item *item = points_at(&store->points, points_listed(&store->points, POINTS_BY_ID, i));
         struct slice id = store_string(store, item->id);
         if (!is_behind(item, apply->command->count) || is_named(apply->command->scope, id) || n++ >= NAMED_MAX)
             continue;

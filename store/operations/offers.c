@@ -157,15 +157,21 @@ static bool has_catalog(const struct store *store, struct slice id)
     return object_find(&store->objects, OBJECT_CATALOG, id) != NULL;
 }
 
+struct asking {
+    const struct store *store;
+    bool connects;
+};
+
+static bool has_told(void *arg, const struct point *point)
+{
+    const struct asking *asking = arg;
+    return (asking->connects && point->address.len == 0) || has_catalog(asking->store, point->id);
+}
+
 /* Whether a point without a catalog guards the resource. `connects`: one that has an address. */
 static bool has_silent_point(const struct store *store, struct slice resource, bool connects)
 {
-    struct point point;
-    for (uint32_t i = 0; store_point_at(store, i, &point); i++)
-        if ((!connects || point.address.len > 0) && scope_overlaps(point.scope, resource) &&
-            !has_catalog(store, point.id))
-            return true;
-    return false;
+    return !store_points_over(store, resource, has_told, &(struct asking){store, connects});
 }
 
 /* Whether the binding's member has points, and each of them has a catalog: also those that are away. */

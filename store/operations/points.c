@@ -16,7 +16,7 @@ bool store_point_at(const struct store *store, uint32_t i, struct point *point)
 {
     if (i >= store->points.n)
         return false;
-    point_read(points_at(&store->points, store->points.by_id[i]), store->strings.chunks, point);
+    point_read(points_at(&store->points, points_listed(&store->points, POINTS_BY_ID, i)), store->strings.chunks, point);
     return true;
 }
 
@@ -33,6 +33,48 @@ uint32_t store_points_registered(const struct store *store)
 uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision)
 {
     return points_behind(&store->points, store->strings.chunks, id, revision);
+}
+
+bool store_point_after(const struct store *store, uint64_t revision, struct point *point)
+{
+    const struct points *points = &store->points;
+    uint32_t item = points_listed(points, POINTS_BY_AGE, points_since(points, revision + 1));
+    if (item != 0)
+        point_read(points_at(points, item), store->strings.chunks, point);
+    return item != 0;
+}
+
+uint64_t store_point_changes(const struct store *store)
+{
+    return store->points.n_changes;
+}
+
+bool store_point_change(const struct store *store, uint64_t number, struct random_id *instance)
+{
+    if (number >= store->points.n_changes || store->points.n_changes - number > LIMIT_POINT_CHANGES)
+        return false;
+    *instance = store->points.changes[number % LIMIT_POINT_CHANGES];
+    return true;
+}
+
+struct visiting {
+    const struct store *store;
+    store_point_cb visit;
+    void *arg;
+};
+
+static bool visit_item(void *arg, uint32_t item)
+{
+    const struct visiting *visiting = arg;
+    struct point point;
+    point_read(points_at(&visiting->store->points, item), visiting->store->strings.chunks, &point);
+    return visiting->visit(visiting->arg, &point);
+}
+
+bool store_points_over(const struct store *store, struct slice resource, store_point_cb visit, void *arg)
+{
+    return points_over(&store->points, store->strings.chunks, resource, POINTS_BY_ID, visit_item,
+                       &(struct visiting){store, visit, arg});
 }
 
 bool store_may_guard(const struct store *store, struct slice principal, struct slice scope)
@@ -99,10 +141,10 @@ bool store_session_list(const struct store *store, struct session_place *place, 
     uint32_t items[SESSIONS_AT_ONCE], n;
     struct session session;
     for (uint32_t i = points_since(&store->points, place->point); i < store->points.n; i += n < SESSIONS_AT_ONCE) {
-        const struct point_ref *point = &store->points.by_age[i];
-        if (point->revision != place->point)
-            *place = (struct session_place){.point = point->revision};
-        n = next_sessions(store, points_at(&store->points, point->item), &place->session, items);
+        const struct point_item *point = points_at(&store->points, points_listed(&store->points, POINTS_BY_AGE, i));
+        if (u48_get(point->revision) != place->point)
+            *place = (struct session_place){.point = u48_get(point->revision)};
+        n = next_sessions(store, point, &place->session, items);
         for (uint32_t k = 0; k < n; k++) {
             session_read(&store->sessions, &store->points, items[k], store->strings.chunks, &session);
             place->session = session.id;

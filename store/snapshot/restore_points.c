@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/command/command_internal.h"
+#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/governance/governance.h"
@@ -75,7 +76,7 @@ const char *restore_point(struct store *store, struct restored_points *read, str
         return "points out of order";
     if (points_find(&store->points, &point.instance) != 0)
         return "two points of one instance";
-    bool fits = point.state == POINT_OVER   ? store->points.n_over < LIMIT_RECEIPTS
+    bool fits = point.state == POINT_OVER   ? store->points.n_over < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
                 : point.state == POINT_GONE ? store->points.n_gone < LIMIT_POINTS_GONE
                                             : store->points.n - store->points.n_gone < LIMIT_POINTS;
     if (!fits)
@@ -147,6 +148,7 @@ static void insert_track(struct store *store, uint32_t item, const struct disk_b
     barriers->places += weight;
     if (barrier->done_revision != 0)
         return; /* listed by restore_points_link() */
+    place->untold = barrier->points == 0 ? NULL : mem_alloc(barrier->points * sizeof place->untold[0]);
     barriers->places_open += weight;
     barriers_append(barriers, &barriers->open, item);
 }
@@ -175,7 +177,8 @@ static bool has_room(const struct store *store, const struct disk_barrier *barri
     if (!has_track(barrier))
         return barriers->plain.n < store->ended_max;
     uint32_t weight = barrier->points == 0 ? 1 : barrier->points;
-    return barriers->places + weight <= LIMIT_RECEIPTS + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED &&
+    uint32_t most = LIMIT_RECEIPTS + (store->level < LEVEL_MANY_POINTS ? 0 : LIMIT_RECEIPTS_OPEN);
+    return barriers->places + weight <= most + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED &&
            barriers->open.n < LIMIT_BARRIERS_OPEN + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED;
 }
 
@@ -202,7 +205,7 @@ static bool place_valid(const struct disk_place *place)
     bool waits = place->level == 0;
     return place->level <= RECEIPT_RECEIVED && place->time_ms <= LIMIT_TIME_MS_MAX &&
            lapse_is_ok(text_validate(place->reason, LIMIT_RECEIPT_REASON, "reason", NULL)) &&
-           (!waits || (place->time_ms == 0 && place->reason.len == 0 && !place->not_ended));
+           (!waits || (place->time_ms == 0 && place->reason.len == 0 && !place->not_ended && !place->told));
 }
 
 static uint32_t places_filled(const struct track_item *track)
@@ -226,6 +229,8 @@ static const char *insert_place(struct store *store, const struct barrier_item *
     struct point_item *point = points_at(&store->points, item);
     if (record->level == 0 && (!point_is_registered(point) || u48_get(track->done_revision) != 0))
         return "a barrier that waits in vain";
+    if (record->told && (u48_get(track->done_revision) != 0 || store->level < LEVEL_MANY_POINTS))
+        return "bad receipt";
     entries[n] = (struct receipt_entry){
         .revision = u48_of(record->point),
         .time_ms = u48_of(record->time_ms),
@@ -233,15 +238,16 @@ static const char *insert_place(struct store *store, const struct barrier_item *
         .reason = strings_intern(&store->strings, record->reason),
         .level = (uint8_t)record->level,
         .not_ended = record->not_ended,
+        .told = record->told,
     };
-    track->not_ended += record->not_ended;
-    track->counts[record->level]++;
     track->members += receipt_member(record->point);
     point->named++;
-    if (record->level == 0)
+    if (record->level == 0) {
         point->waits++;
-    else
-        digest_add(&store->sum, receipt_digest(u48_get(barrier->id), &entries[n], store->strings.chunks));
+        track->counts[0]++;
+    } else {
+        track_count(track, u48_get(barrier->id), n, store->strings.chunks, &store->sum);
+    }
     return NULL;
 }
 

@@ -189,6 +189,7 @@ void points_view_put_receipts(const struct points_view *view, uint32_t i, uint8_
     const struct batch *batch = &view->batches[i];
     const struct barrier_item *barrier = frozen_at(&view->barriers, batch->barrier);
     const struct receipt_block *block = track_of(view, barrier)->block;
+    const bool is_open = u48_get(track_of(view, barrier)->done_revision) == 0;
     size_t mark = wire_begin(writer, DISK_SNAPSHOT_RECEIPTS);
     wire_put_uint(writer, DISK_BARRIER_RECEIPTS_BARRIER, u48_get(barrier->id));
     for (uint32_t place = batch->first; place < block->n && place < batch->first + SNAPSHOT_PLACES; place++) {
@@ -199,6 +200,7 @@ void points_view_put_receipts(const struct points_view *view, uint32_t i, uint8_
                            .time_ms = u48_get(block->entries[place].time_ms),
                            .reason = string_at(chunks, block->entries[place].reason),
                            .not_ended = block->entries[place].not_ended,
+                           .told = block->entries[place].told && is_open,
                        });
     }
     wire_end(writer, mark);

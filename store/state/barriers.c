@@ -29,8 +29,10 @@ void barriers_init(struct barriers *barriers)
 
 void barriers_free(struct barriers *barriers)
 {
-    for (uint32_t track = 1; track < barriers->tracks.n_items; track++)
+    for (uint32_t track = 1; track < barriers->tracks.n_items; track++) {
         free(track_at(barriers, track)->block);
+        free(track_at(barriers, track)->untold);
+    }
     barriers_drain(barriers, UINT32_MAX);
     slabs_free(&barriers->items);
     slabs_free(&barriers->tracks);
@@ -121,6 +123,29 @@ struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t r
     return (struct receipt_entry *)&block->entries[low];
 }
 
+uint32_t track_untold(const struct track_item *track)
+{
+    uint32_t n = 0;
+    for (size_t level = 1; level < ARRAY_LEN(track->counts); level++)
+        n += track->counts[level];
+    return n - track->told;
+}
+
+void track_count(struct track_item *track, uint64_t barrier, uint32_t place, uint8_t *const *chunks,
+                 struct store_digest *sum)
+{
+    const struct receipt_entry *entry = &track->block->entries[place];
+    const struct store_digest digest = receipt_digest(barrier, entry, chunks);
+    if (entry->told)
+        track->told++;
+    else if (track->untold != NULL)
+        track->untold[track_untold(track)] = place;
+    track->counts[entry->level]++;
+    track->not_ended += entry->not_ended;
+    digest_add(&track->receipts_sum, digest);
+    digest_add(sum, digest);
+}
+
 /* Murmur's finalizer: sums of such numbers tell sets apart. */
 uint64_t receipt_member(uint64_t revision)
 {
@@ -179,6 +204,8 @@ struct store_digest barrier_digest(const struct barrier_item *item, const struct
         digest_put(&message, track->counts, sizeof track->counts);
         digest_put(&message, &track->not_ended, sizeof track->not_ended);
         digest_put(&message, &track->members, sizeof track->members);
+        if (track->told != 0) /* never below feature level 4 */
+            digest_put(&message, &track->told, sizeof track->told);
     }
     return digest_of_message(DIGEST_BARRIER, &message);
 }

@@ -25,6 +25,7 @@ struct receipt_entry {
     string_id reason;
     uint8_t level;  /* enum receipt_level; 0: waits */
     bool not_ended; /* what it had let in may go on */
+    bool told;      /* an event has it; counts only while the barrier is open */
 };
 _Static_assert(sizeof(struct receipt_entry) == 24, "a million of them are kept");
 
@@ -43,8 +44,12 @@ struct track_item {
     struct u48 done_ms, done_revision;
     uint32_t counts[RECEIPT_RECEIVED + 1]; /* by level; 0: those that wait */
     uint32_t not_ended;                    /* how many of them */
+    uint32_t told;                         /* how many of them an event has; 0 once it is done */
     uint64_t members;                      /* stands for who is in scope, in the digest */
     struct receipt_block *block;           /* NULL: nobody is, or it isn't known yet */
+    /* Derived. */
+    uint32_t *untold;                 /* while it is open: the places of the receipts that no event has yet */
+    struct store_digest receipts_sum; /* of their digests: it goes with the barrier in one step */
 };
 
 struct barrier_item {
@@ -70,7 +75,7 @@ struct barriers {
     struct barrier_list open, kept, plain;
     uint32_t places;      /* of all tracks; one without any counts as one */
     uint32_t places_open; /* of open ones */
-    uint32_t *matched;    /* scratch: places in points.by_age */
+    uint32_t *matched;    /* scratch: items of points */
     uint32_t matched_capacity;
     uint32_t generation;
     bool frozen;
@@ -101,6 +106,11 @@ void barriers_append(struct barriers *barriers, struct barrier_list *list, uint3
 struct receipt_block *receipt_block_new(const struct barriers *barriers, uint32_t n);
 /* The place of the point that registered at `revision`; NULL when it isn't in scope. */
 struct receipt_entry *receipt_find(const struct receipt_block *block, uint64_t revision);
+/* How many receipts of an open barrier no event has yet. */
+uint32_t track_untold(const struct track_item *track);
+/* Counts a place that is filled now, and adds its receipt to `sum`. The track's `counts[0]` is the caller's. */
+void track_count(struct track_item *track, uint64_t barrier, uint32_t place, uint8_t *const *chunks,
+                 struct store_digest *sum);
 /* What one point adds to `members`. */
 uint64_t receipt_member(uint64_t revision);
 

@@ -33,15 +33,19 @@ void points_free(struct points *points)
 {
     slabs_free(&points->items);
     table_free(&points->table);
-    free(points->by_age);
-    free(points->by_id);
+    for (int order = 0; order < POINT_ORDERS; order++)
+        order_free(&points->orders[order]);
+    order_free(&points->idle_owners);
+    free(points->changes);
     *points = (struct points){0};
 }
 
 size_t points_bytes(const struct points *points)
 {
-    return slabs_bytes(&points->items) + table_bytes(&points->table) +
-           points->capacity * (sizeof points->by_age[0] + sizeof points->by_id[0]);
+    size_t bytes = slabs_bytes(&points->items) + table_bytes(&points->table) + order_bytes(&points->idle_owners);
+    for (int order = 0; order < POINT_ORDERS; order++)
+        bytes += order_bytes(&points->orders[order]);
+    return bytes;
 }
 
 uint32_t points_find(const struct points *points, const struct random_id *instance)
@@ -52,61 +56,189 @@ uint32_t points_find(const struct points *points, const struct random_id *instan
     return item;
 }
 
-/* The place in by_id where (id, revision) is, or belongs. */
-static uint32_t place_by_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision)
+/* --- The lists --- */
+
+/* What a list is sorted by. A value of a list is an item; in POINTS_BY_PATTERN, the offset and the length of the
+ * pattern in its scope are above it, 16 bits each. */
+struct key {
+    const struct points *points;
+    uint8_t *const *chunks;
+    enum point_order order;
+    struct slice text; /* an id or a pattern */
+    string_id principal;
+    uint64_t revision;
+};
+_Static_assert(LIMIT_SCOPE <= UINT16_MAX, "offsets in a scope have 16 bits");
+
+static struct key key_of(const struct key *list, uint64_t value)
 {
-    uint32_t low = 0, high = points->n;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const struct point_item *item = points_at(points, points->by_id[middle]);
-        int order = slice_compare(string_at(chunks, item->id), id);
-        if (order < 0 || (order == 0 && u48_get(item->revision) < revision))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    const struct point_item *point = points_at(list->points, (uint32_t)value);
+    struct key key = {list->points, list->chunks, list->order, .revision = u48_get(point->revision)};
+    if (key.order == POINTS_BY_ID)
+        key.text = string_at(key.chunks, point->id);
+    else if (key.order == POINTS_BY_PATTERN)
+        key.text = slice_of(string_at(key.chunks, point->scope).data + (uint16_t)(value >> 32), value >> 48);
+    else if (key.order == POINTS_BY_PRINCIPAL || key.order == POINTS_GONE_BY_PRINCIPAL)
+        key.principal = point->principal;
+    return key;
 }
 
-uint32_t points_first_of_id(const struct points *points, uint8_t *const *chunks, struct slice id)
+static bool is_before(uint64_t value, const void *arg)
 {
-    return place_by_id(points, chunks, id, 0);
+    const struct key *key = arg, own = key_of(key, value);
+    int order = slice_compare(own.text, key->text);
+    if (order != 0)
+        return order < 0;
+    return own.principal != key->principal ? own.principal < key->principal : own.revision < key->revision;
+}
+
+static uint32_t place_of(struct key key)
+{
+    return order_place(&key.points->orders[key.order], is_before, &key);
+}
+
+uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place)
+{
+    return place < points->orders[order].n ? (uint32_t)order_at(&points->orders[order], place) : 0;
 }
 
 uint32_t points_behind(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision)
 {
-    return place_by_id(points, chunks, id, revision + 1);
+    return place_of((struct key){points, chunks, POINTS_BY_ID, .text = id, .revision = revision + 1});
+}
+
+uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t place)
+{
+    uint32_t item = points_listed(points, POINTS_BY_ID, place);
+    return item != 0 && slice_equal(string_at(chunks, points_at(points, item)->id), id) ? item : 0;
 }
 
 uint32_t points_since(const struct points *points, uint64_t revision)
 {
-    uint32_t low = 0, high = points->n;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (points->by_age[middle].revision < revision)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    return place_of((struct key){points, .order = POINTS_BY_AGE, .revision = revision});
 }
 
-static void list(struct points *points, uint8_t *const *chunks, uint32_t item)
+uint32_t points_of_principal(const struct points *points, enum point_order order, string_id principal, uint32_t *first)
+{
+    *first = place_of((struct key){points, .order = order, .principal = principal});
+    return place_of((struct key){points, .order = order, .principal = principal, .revision = UINT64_MAX}) - *first;
+}
+
+static void set_value(struct points *points, uint8_t *const *chunks, enum point_order order, uint64_t value, bool is_in)
+{
+    uint32_t place = place_of(key_of(&(struct key){points, chunks, order}, value));
+    if (is_in) {
+        order_insert(&points->orders[order], place, value);
+        return;
+    }
+    CHECK(points_listed(points, order, place) == (uint32_t)value);
+    order_remove(&points->orders[order], place);
+}
+
+/* Puts the item into the lists that its state belongs to, or takes it out. */
+static void set_listed(struct points *points, uint8_t *const *chunks, uint32_t item, bool is_in)
 {
     const struct point_item *point = points_at(points, item);
-    uint64_t revision = u48_get(point->revision);
-    if (points->n == points->capacity) {
-        points->capacity = points->capacity == 0 ? 16 : points->capacity * 2;
-        points->by_age = mem_realloc(points->by_age, points->capacity * sizeof points->by_age[0]);
-        points->by_id = mem_realloc(points->by_id, points->capacity * sizeof points->by_id[0]);
-    }
-    uint32_t at = place_by_id(points, chunks, string_at(chunks, point->id), revision);
-    memmove(points->by_id + at + 1, points->by_id + at, (points->n - at) * sizeof points->by_id[0]);
-    points->by_id[at] = item;
-    CHECK(points->n == 0 || points->by_age[points->n - 1].revision < revision);
-    points->by_age[points->n++] = (struct point_ref){revision, item, point->scope};
-    points->n_gone += point->state == POINT_GONE;
+    const struct slice scope = string_at(chunks, point->scope);
+    set_value(points, chunks, POINTS_BY_AGE, item, is_in);
+    set_value(points, chunks, POINTS_BY_ID, item, is_in);
+    for (struct slice rest = scope, pattern; scope_next(&rest, &pattern);)
+        set_value(points, chunks, POINTS_BY_PATTERN,
+                  item | (uint64_t)(pattern.data - scope.data) << 32 | (uint64_t)pattern.len << 48, is_in);
+    set_value(points, chunks, point->state == POINT_GONE ? POINTS_GONE_BY_PRINCIPAL : POINTS_BY_PRINCIPAL, item, is_in);
+    if (point->state == POINT_GONE)
+        set_value(points, chunks, POINTS_GONE_BY_AGE, item, is_in);
+    points->n = points->orders[POINTS_BY_AGE].n;
+    points->n_gone = points->orders[POINTS_GONE_BY_AGE].n;
 }
+
+/* --- Who guards a resource --- */
+
+/* When more than this share of all points is found by its patterns, a walk through all is faster than sorting them. */
+#define SORTED_SHARE 16u
+
+/* The items that were found by their patterns; when `items` is NULL they are only counted. */
+struct found {
+    uint32_t *items;
+    uint32_t n;
+};
+
+static void add_found(const struct points *points, uint32_t first, uint32_t end, struct found *found)
+{
+    for (uint32_t i = first; found->items != NULL && i < end; i++)
+        found->items[found->n + i - first] = points_listed(points, POINTS_BY_PATTERN, i);
+    found->n += end - first;
+}
+
+static uint32_t pattern_place(const struct points *points, uint8_t *const *chunks, struct slice text, uint64_t revision)
+{
+    return place_of((struct key){points, chunks, POINTS_BY_PATTERN, .text = text, .revision = revision});
+}
+
+/* For a/b/c these are the patterns of everything, of all below a and below a/b, and a/b/c. For a subtree they are
+ * those above it, and all inside. A point may be found twice. */
+static void find_patterns(const struct points *points, uint8_t *const *chunks, struct slice resource,
+                          struct found *found)
+{
+    uint8_t text[LIMIT_RESOURCE + 1];
+    for (size_t len = 0; len < resource.len && len < LIMIT_RESOURCE; len++) {
+        if (len == 0 || text[len - 1] == '/') {
+            text[len] = '*';
+            const struct slice above = slice_of(text, len + 1);
+            if (slice_equal(above, resource)) {
+                uint32_t first = pattern_place(points, chunks, slice_of(text, len), 0);
+                text[len] = UINT8_MAX;
+                add_found(points, first, pattern_place(points, chunks, above, 0), found);
+                return;
+            }
+            add_found(points, pattern_place(points, chunks, above, 0), pattern_place(points, chunks, above, UINT64_MAX),
+                      found);
+        }
+        text[len] = resource.data[len];
+    }
+    add_found(points, pattern_place(points, chunks, resource, 0), pattern_place(points, chunks, resource, UINT64_MAX),
+              found);
+}
+
+static int compare_items(const void *a, const void *b, void *list)
+{
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    const struct key key = key_of(list, y);
+    return x == y ? 0 : is_before(x, &key) ? -1 : 1;
+}
+
+bool points_over(const struct points *points, uint8_t *const *chunks, struct slice resource, enum point_order order,
+                 bool (*visit)(void *arg, uint32_t item), void *arg)
+{
+    struct found found = {0};
+    if (points->n > 0)
+        find_patterns(points, chunks, resource, &found);
+    if (found.n == 0)
+        return true;
+    uint32_t n = points->n;
+    if (found.n <= points->n / SORTED_SHARE) {
+        n = found.n;
+        found = (struct found){.items = mem_alloc(n * sizeof found.items[0])};
+        find_patterns(points, chunks, resource, &found);
+        qsort_r(found.items, n, sizeof found.items[0], compare_items, &(struct key){points, chunks, order});
+    }
+    bool goes_on = true, overlaps = false;
+    string_id scope = 0; /* many points have the same */
+    for (uint32_t i = 0, last = 0; goes_on && i < n; i++) {
+        uint32_t item = found.items != NULL ? found.items[i] : points_listed(points, order, i);
+        if (points_at(points, item)->scope != scope) {
+            scope = points_at(points, item)->scope;
+            overlaps = scope_overlaps(string_at(chunks, scope), resource);
+        }
+        if (overlaps && item != last)
+            goes_on = visit(arg, item);
+        last = item;
+    }
+    free(found.items);
+    return goes_on;
+}
+
+/* --- Changes --- */
 
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point)
 {
@@ -117,22 +249,32 @@ uint32_t points_insert(struct points *points, uint8_t *const *chunks, const stru
     if (place->state == POINT_OVER)
         points->n_over++;
     else
-        list(points, chunks, item);
+        set_listed(points, chunks, item, true);
     return item;
+}
+
+void points_set_gone(struct points *points, uint8_t *const *chunks, uint32_t item, int64_t time_ms)
+{
+    struct point_item *point = slabs_edit(&points->items, item);
+    set_value(points, chunks, POINTS_BY_PRINCIPAL, item, false);
+    point->state = POINT_GONE;
+    point->gone_ms = u48_of((uint64_t)time_ms);
+    set_value(points, chunks, POINTS_GONE_BY_PRINCIPAL, item, true);
+    set_value(points, chunks, POINTS_GONE_BY_AGE, item, true);
+    points->n_gone++;
 }
 
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item)
 {
-    const struct point_item *point = points_at(points, item);
-    uint64_t revision = u48_get(point->revision);
-    uint32_t by_id = place_by_id(points, chunks, string_at(chunks, point->id), revision);
-    uint32_t by_age = points_since(points, revision);
-    CHECK(by_id < points->n && points->by_id[by_id] == item && points->by_age[by_age].item == item);
-    points->n--;
-    points->n_gone -= point->state == POINT_GONE;
-    memmove(points->by_id + by_id, points->by_id + by_id + 1, (points->n - by_id) * sizeof points->by_id[0]);
-    memmove(points->by_age + by_age, points->by_age + by_age + 1, (points->n - by_age) * sizeof points->by_age[0]);
+    set_listed(points, chunks, item, false);
     points->n_over++;
+}
+
+void points_note_change(struct points *points, uint32_t item)
+{
+    if (points->changes == NULL)
+        points->changes = mem_alloc(LIMIT_POINT_CHANGES * sizeof points->changes[0]);
+    points->changes[points->n_changes++ % LIMIT_POINT_CHANGES] = points_at(points, item)->instance;
 }
 
 void points_erase(struct points *points, uint32_t item)

@@ -6,11 +6,12 @@
  *     '--end, what it had let in may |
  *        go on--> GONE --a new instance of its id, or time--'
  *
- * Registered ones (LIVE, FENCED) and GONE ones are in two lists: by age, that is by the revision of their registration,
- * for barriers; and by id, for people. */
+ * Registered ones (LIVE, FENCED) and GONE ones are *listed*: they are in sorted lists, so that no command has to look
+ * through all of them. */
 #ifndef LAPSE_STORE_STATE_POINT_TABLE_H
 #define LAPSE_STORE_STATE_POINT_TABLE_H
 
+#include "store/memory/order.h"
 #include "store/memory/slabs.h"
 #include "store/memory/table.h"
 #include "store/points.h"
@@ -47,21 +48,27 @@ struct point_item {
     struct point_use use;
 };
 
-/* A listed instance, for walks over all of them. */
-struct point_ref {
-    uint64_t revision;
-    uint32_t item;
-    string_id scope;
+/* The lists. Equals are in the order of age, that is of the revision of their registration. */
+enum point_order {
+    POINTS_BY_AGE,
+    POINTS_BY_ID,
+    POINTS_BY_PATTERN,        /* once for each pattern of its scope */
+    POINTS_BY_PRINCIPAL,      /* registered ones */
+    POINTS_GONE_BY_PRINCIPAL, /* GONE ones */
+    POINTS_GONE_BY_AGE,
+    POINT_ORDERS
 };
 
 struct points {
     struct slabs items;
-    struct table table;       /* by instance */
-    struct point_ref *by_age; /* registered and GONE ones */
-    uint32_t *by_id;          /* the same, by (id, revision) */
-    uint32_t n, capacity;
+    struct table table; /* by instance */
+    struct order orders[POINT_ORDERS];
+    struct order idle_owners; /* of store/enforcement/point_owners.c */
+    uint32_t n;               /* listed ones */
     uint32_t n_over;
-    uint32_t n_gone; /* among the `n` that are listed */
+    uint32_t n_gone;           /* among the `n` that are listed */
+    struct random_id *changes; /* a ring of LIMIT_POINT_CHANGES; NULL before the first */
+    uint64_t n_changes;
     uint64_t seed;
 };
 
@@ -81,18 +88,29 @@ static inline bool point_is_registered(const struct point_item *point)
 
 /* The instance, also one that is OVER or GONE; 0: there is none. */
 uint32_t points_find(const struct points *points, const struct random_id *instance);
-/* The place in by_id of the first instance whose id is not less than `id`. */
-uint32_t points_first_of_id(const struct points *points, uint8_t *const *chunks, struct slice id);
-/* The place in by_id of the first instance after (id, revision). */
+/* The item at a place of a list; 0 past its end. */
+uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place);
+/* The place in POINTS_BY_ID of the first instance after (id, revision); revision 0 finds the first of that id. */
 uint32_t points_behind(const struct points *points, uint8_t *const *chunks, struct slice id, uint64_t revision);
-
-/* The place in by_age of the first instance that registered at this revision or later. */
+/* The item at a place of POINTS_BY_ID if it has that id, or 0. */
+uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t place);
+/* The place in POINTS_BY_AGE of the first instance that registered at this revision or later. */
 uint32_t points_since(const struct points *points, uint64_t revision);
+/* How many instances a principal has in one of the lists by principal, and the place of the first. */
+uint32_t points_of_principal(const struct points *points, enum point_order order, string_id principal, uint32_t *first);
+/* Visits the listed items whose scope overlaps `resource`, by age or by id, until the visitor returns false. Returns
+ * false then. The visitor doesn't change the lists. */
+bool points_over(const struct points *points, uint8_t *const *chunks, struct slice resource, enum point_order order,
+                 bool (*visit)(void *arg, uint32_t item), void *arg);
 
 /* Adds a new item with the state in `point`, and takes over its strings. */
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point);
-/* Removes an item from both lists. */
+/* Makes a registered item GONE. */
+void points_set_gone(struct points *points, uint8_t *const *chunks, uint32_t item, int64_t time_ms);
+/* Removes an item from all lists. */
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item);
+/* Writes the item's instance into the journal (store_point_change). */
+void points_note_change(struct points *points, uint32_t item);
 /* Frees an item that is in no list. */
 void points_erase(struct points *points, uint32_t item);
 

@@ -473,24 +473,24 @@ Test(store_approvals, a_restored_store_has_them_all_and_goes_on)
     store_free(restored);
 }
 
-struct order {
+struct approval_order {
     uint64_t hash;
     uint32_t n;
 };
 
 static bool order_visit(void *arg, const struct grant *grant)
 {
-    struct order *order = arg;
+    struct approval_order *order = arg;
     for (size_t i = 0; i < sizeof grant->id.bytes; i++)
         order->hash = (order->hash ^ grant->id.bytes[i]) * 1099511628211ULL;
     order->n++;
     return true;
 }
 
-static struct order order_of(const struct store *store, const char *approver)
+static struct approval_order order_of(const struct store *store, const char *approver)
 {
     struct store_filter filter = {.approver = slice_str(approver)};
-    struct order order = {.hash = 1469598103934665603ULL};
+    struct approval_order order = {.hash = 1469598103934665603ULL};
     uint64_t cursor = 0;
     while (store_list(store, &filter, &cursor, 3, order_visit, &order)) {
     }
@@ -513,7 +513,7 @@ Test(store_approvals, a_restored_store_lists_approvals_in_the_order_in_which_the
     struct store *restored = restored_from(buf_slice(&bytes));
     static const char *const both[] = {"user:a1", "user:a2"};
     for (int i = 0; i < 2; i++) {
-        struct order here = order_of(store, both[i]), there = order_of(restored, both[i]);
+        struct approval_order here = order_of(store, both[i]), there = order_of(restored, both[i]);
         expect_eq(here.n, 20);
         expect_eq(there.n, 20);
         expect_eq(here.hash, there.hash);

@@ -1,0 +1,35 @@
+/* A sorted list of values, such as items or pointers, with access by place. The owner says what comes before what.
+ * Internal to store/.
+ *
+ *   chunks:  [0: a c d] [3: f g] [5: k m p q]     each knows the place of its first value
+ *
+ * A change moves the values of one chunk, and counts the places of the later chunks up or down. All zero is empty. */
+#ifndef LAPSE_STORE_MEMORY_ORDER_H
+#define LAPSE_STORE_MEMORY_ORDER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct order_chunk {
+    uint32_t first, n; /* n > 0 */
+    uint64_t *values;
+};
+
+struct order {
+    struct order_chunk *chunks;
+    uint32_t n_chunks, capacity;
+    uint32_t n;
+};
+
+void order_free(struct order *order);
+size_t order_bytes(const struct order *order);
+/* The place of the first value that is not before `key`; `n` when there is none. */
+uint32_t order_place(const struct order *order, bool (*is_before)(uint64_t value, const void *key), const void *key);
+/* `place` is below `n`. */
+uint64_t order_at(const struct order *order, uint32_t place);
+void order_remove(struct order *order, uint32_t place);
+/* `place` is at most `n`. The values from there on move up. */
+void order_insert(struct order *order, uint32_t place, uint64_t value);
+
+#endif
