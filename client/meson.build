@@ -177,7 +177,7 @@ cli_sources = [
   files('console/calls.c', 'console/company.c', 'console/console.c', 'console/documents.c', 'console/entry.c', 'console/exchange.c',
   'console/feed.c', 'console/http.c', 'console/info.c', 'console/methods.c', 'console/nodes.c', 'console/person.c', 'console/routes.c', 'console/sessions.c', 'console/watches.c'),
   console_page_table,
-  files('cli/checkup.c', 'cli/checkup_nodes.c', 'cli/checkup_ports.c', 'cli/status.c', 'cli/commands/cmd_cluster_check.c'),
+  files('cli/checkup.c', 'cli/checkup_nodes.c', 'cli/checkup_ports.c', 'cli/commands/cmd_cluster_check.c'),
   plan_sources, files('cli/passphrase.c', 'cli/commands/cmd_plan.c'),
   files('connect/relay.c', 'connect/relay_connection.c'),
   files('login/browser.c', 'login/login.c', 'login/login_call.c'),

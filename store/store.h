@@ -17,6 +17,7 @@
 #include "proto/grant/principal.h"
 #include "proto/grant/prospect.h"
 #include "proto/policy/account.h"
+#include "proto/command/preference.h"
 #include "proto/policy/lifecycle.h"
 #include "store/points.h"
 
@@ -91,7 +92,8 @@ enum store_event_type {
     STORE_EVENT_TASK_REFUSED = 66,
     STORE_EVENT_TASK_ENDED = 67,
     STORE_EVENT_CHANGES_APPLIED = 68,
-    STORE_EVENT_LAST = STORE_EVENT_CHANGES_APPLIED
+    STORE_EVENT_LEADER_PREFERRED = 69,
+    STORE_EVENT_LAST = STORE_EVENT_LEADER_PREFERRED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -205,6 +207,8 @@ const struct cluster_time *store_cluster_time(const struct store *store);
 bool store_has_far_nodes(const struct store *store);
 /* With the defaults for what was never set. Its slices are valid until the next apply. */
 struct lifecycle_settings store_lifecycle(const struct store *store);
+/* Where the leader should be. The store doesn't know the members: it may name nodes that were removed. */
+struct leader_preference store_preference(const struct store *store);
 /* Visits the names that occur in the store, by `kind` (enum lock_kind): of people and workloads, of resources, or of
  * points. In any order; patterns and repeated names are visited, too. */
 typedef void (*store_name_cb)(void *arg, struct slice name);

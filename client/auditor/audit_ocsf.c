@@ -108,6 +108,7 @@ static const struct mapping mappings[] = {
     {"EVENT_TASK_REFUSED", ENTITY, UPDATE, "task", "id", MEDIUM},
     {"EVENT_TASK_ENDED", ENTITY, DELETE, "task", "id", INFORMATIONAL},
     {"EVENT_CHANGES_APPLIED", ENTITY, UPDATE, "changes", "source", MEDIUM},
+    {"EVENT_LEADER_PREFERRED", ENTITY, UPDATE, "preference", "", LOW},
 };
 
 static struct mapping mapping_of(const json_t *event)

@@ -9,7 +9,6 @@
 #define LAPSE_CLIENT_CLI_CHECKUP_H
 
 #include "client/cli/cli.h"
-#include "client/cli/status.h"
 #include "client/lib/link.h"
 
 enum checkup_result {
@@ -24,7 +23,6 @@ struct checkup_node {
     char *endpoint;
     struct lapse_client *client; /* speaks to this node alone */
     struct lapse_cluster_status status;
-    struct status_more more;
     bool serves;            /* it has answered a read that a quorum confirmed */
     int64_t clock_ahead_ms; /* of this machine's, at least; negative: behind */
 };

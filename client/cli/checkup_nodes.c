@@ -28,7 +28,7 @@ static const struct checkup_node *node_with_id(const struct checkup *checkup, ui
 static lapse_result ask_status(struct checkup_node *node, uint32_t timeout_ms, struct lapse_error *error)
 {
     int64_t before_ms = clock_wall_ms();
-    lapse_result result = status_read(node->client, timeout_ms, &node->status, &node->more, error);
+    lapse_result result = lapse_cluster_status(node->client, NULL, timeout_ms, &node->status, error);
     int64_t after_ms = clock_wall_ms(), its_ms = node->status.wall_ms;
     node->clock_ahead_ms = its_ms > after_ms ? its_ms - after_ms : its_ms < before_ms ? its_ms - before_ms : 0;
     return result;
@@ -147,7 +147,7 @@ static void check_clock(struct checkup *checkup, const struct checkup_node *node
     if (node->status.cluster_time.in_doubt)
         checkup_say(checkup, CHECKUP_FAILED, "Set the nodes' clocks: docs/operations/incidents.md#clocks-are-wrong",
                     "cluster time is in doubt, so all access is denied");
-    else if (llabs(node->clock_ahead_ms) > STATUS_CLOCK_DIFFERS_MS)
+    else if (llabs(node->clock_ahead_ms) > CLI_CLOCK_DIFFERS_MS)
         checkup_say(checkup, CHECKUP_WARNING, "On both machines: timedatectl set-ntp true",
                     "is %s %s this machine's clock", by, node->clock_ahead_ms > 0 ? "ahead of" : "behind");
     else
@@ -173,7 +173,7 @@ static void check_certificates(struct checkup *checkup)
     int64_t authority_ms = INT64_MAX;
     for (size_t i = 0; i < checkup->n_nodes; i++) {
         const struct checkup_node *node = &checkup->nodes[i];
-        int64_t end_ms = node->more.certificates_end_ms;
+        int64_t end_ms = node->status.certificates_end_ms;
         for (size_t j = 0; end_ms == 0 && j < node->status.n_nodes; j++) /* an older release */
             if (node->status.nodes[j].id == node->status.node_id)
                 end_ms = node->status.nodes[j].certificate_ends_ms;
@@ -215,8 +215,8 @@ static void check_versions(struct checkup *checkup)
 static bool was_said_before(const struct checkup *checkup, const struct checkup_node *node, const char *warning)
 {
     for (const struct checkup_node *other = checkup->nodes; other < node; other++)
-        for (size_t i = 0; i < other->more.n_warnings; i++)
-            if (strcmp(other->more.warnings[i], warning) == 0)
+        for (size_t i = 0; i < other->status.n_warnings; i++)
+            if (strcmp(other->status.warnings[i], warning) == 0)
                 return true;
     return false;
 }
@@ -225,13 +225,13 @@ static bool was_said_before(const struct checkup *checkup, const struct checkup_
 static void check_health(struct checkup *checkup, const struct checkup_node *node)
 {
     checkup_about(checkup, "health", "node %" PRIu64, node->status.node_id);
-    if (node->more.disk_is_low)
+    if (node->status.disk_is_low)
         checkup_say(checkup, CHECKUP_FAILED, "Make room: docs/operations/incidents.md#a-disk-is-full",
                     "its disk is nearly full");
-    for (size_t i = 0; i < node->more.n_warnings; i++)
-        if (!was_said_before(checkup, node, node->more.warnings[i]))
+    for (size_t i = 0; i < node->status.n_warnings; i++)
+        if (!was_said_before(checkup, node, node->status.warnings[i]))
             checkup_say(checkup, CHECKUP_WARNING, "See to it; this tells more: lapse cluster status", "%s",
-                        node->more.warnings[i]);
+                        node->status.warnings[i]);
 }
 
 void checkup_nodes(struct checkup *checkup)

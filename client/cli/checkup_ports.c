@@ -226,7 +226,7 @@ void checkup_backup(struct checkup *checkup)
     checkup_about(checkup, "backup", "%s", "");
     take_backup(checkup);
     for (size_t i = 0; i < checkup->n_nodes; i++) /* only one node is told of each */
-        last_ms = max_i64(last_ms, checkup->nodes[i].more.last_backup_ms);
+        last_ms = max_i64(last_ms, checkup->nodes[i].status.last_backup_ms);
     value_format_time(last_ms, now_ms, when, sizeof when);
     if (last_ms == 0)
         checkup_say(checkup, CHECKUP_WARNING, remedy, "the nodes know of none that is kept");

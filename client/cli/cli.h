@@ -188,7 +188,10 @@ int cli_fail(const struct lapse_error *error);
 /* The same for commands that verify records: CLI_DENIED for DATA_LOSS. */
 int cli_fail_records(const struct lapse_error *error);
 int cli_usage_error(const struct cli *cli, const char *format, ...) LAPSE_PRINTF(2, 3);
-/* Parses the first operand as a node's id. Returns false after a usage error. */
-bool cli_node_id(const struct cli *cli, uint64_t *id);
+/* Parses an operand, 0 being the first, as a node's id. Returns false after a usage error. */
+bool cli_node_id(const struct cli *cli, int operand, uint64_t *id);
+
+/* Synchronised clocks differ by less. */
+#define CLI_CLOCK_DIFFERS_MS 2000
 
 #endif

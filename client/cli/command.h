@@ -164,6 +164,7 @@ extern const struct cli_command command_cluster_roles_certify;
 extern const struct cli_command command_cluster_register_certificate;
 extern const struct cli_command command_cluster_set_time;
 extern const struct cli_command command_cluster_transfer;
+extern const struct cli_command command_cluster_prefer;
 extern const struct cli_command command_cluster_add_node;
 extern const struct cli_command command_cluster_set_address;
 extern const struct cli_command command_cluster_remove_node;

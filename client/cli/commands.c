@@ -113,6 +113,7 @@ const struct cli_command *const cli_commands[] = {
     &command_cluster_register_certificate,
     &command_cluster_set_time,
     &command_cluster_transfer,
+    &command_cluster_prefer,
     &command_cluster_plan,
     &command_cluster_add_node,
     &command_cluster_set_address,

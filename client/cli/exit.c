@@ -146,10 +146,10 @@ int cli_usage_error(const struct cli *cli, const char *format, ...)
     return CLI_USAGE;
 }
 
-bool cli_node_id(const struct cli *cli, uint64_t *id)
+bool cli_node_id(const struct cli *cli, int operand, uint64_t *id)
 {
     char *end = NULL;
-    const char *text = cli->operands[0];
+    const char *text = cli->operands[operand];
     uint64_t number = strtoull(text, &end, 10);
     if (number == 0 || *end != '\0' || text[0] < '0' || text[0] > '9') {
         (void)cli_usage_error(cli, "\"%s\" is not a node id: use a number from 1 on", text);

@@ -522,6 +522,13 @@ struct lapse_cluster_status {
     int64_t applied_ms; /* when the last command was applied: as of then is what the node has */
     const struct lapse_offline_certificate *certificates; /* for operators and auditors; the first 16 by name */
     size_t n_certificates;
+    uint64_t disk_free_bytes;    /* on the disk with the answering node's data; 0: it doesn't know */
+    bool disk_is_low;            /* so little that new access is refused, unless most other nodes have room */
+    const char *const *warnings; /* what an operator has to see to, each a sentence without its full stop */
+    size_t n_warnings;
+    int64_t last_backup_ms;      /* the newest that the answering node was told is kept; 0: it knows of none */
+    int64_t certificates_end_ms; /* when the first of the answering node's ends; 0: its release doesn't say */
+    struct lapse_leader_preference preference;
 };
 void lapse_cluster_status_free(struct lapse_cluster_status *status);
 typedef void (*lapse_cluster_status_cb)(void *arg, const struct lapse_cluster_status *result,
@@ -698,6 +705,20 @@ lapse_result lapse_transfer_leadership(struct lapse_client *client, const struct
 lapse_result lapse_transfer_leadership_async(struct lapse_client *client, const struct lapse_transfer_args *args,
                                              uint32_t timeout_ms, lapse_transfer_cb callback, void *arg,
                                              struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_prefer_args {
+    const char *request_id;
+    const struct lapse_preferred_node *nodes; /* the best one first, each once; none: the leader may be anywhere */
+    size_t n_nodes;
+};
+
+/* Names the nodes that should lead. By an operator. Returns when that is committed: the leader hands over later, once a
+ * better node is healthy and has caught up. FAILED_PRECONDITION: one of them is not a member. */
+lapse_result lapse_prefer(struct lapse_client *client, const struct lapse_prefer_args *args, uint32_t timeout_ms,
+                          struct lapse_roles_change *result, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_prefer_async(struct lapse_client *client, const struct lapse_prefer_args *args, uint32_t timeout_ms,
+                                lapse_set_roles_cb callback, void *arg, struct lapse_call **call,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 
 struct lapse_add_node_args {
     uint64_t node_id;    /* one that no node of the cluster has had, unless it moves */

@@ -676,6 +676,17 @@ struct lapse_door_report {
     const char *finding;                                    /* the latest fault in words, at most 512 bytes; "": none */
 };
 
+struct lapse_preferred_node {
+    uint64_t id;
+};
+
+/* Where the leader should be: lapse_prefer. */
+struct lapse_leader_preference {
+    const struct lapse_preferred_node *nodes; /* the best one first; none: anywhere */
+    size_t n_nodes;
+    int64_t set_ms; /* when an operator said so; 0: nobody has */
+};
+
 /* How much the cluster ends by itself, before it waits for an operator. In a call, 0 leaves a setting as it is. */
 struct lapse_lifecycle_settings {
     uint32_t movers_max;     /* people whose access one cause may end within an hour; at most 1000 */
@@ -839,7 +850,8 @@ enum lapse_event_type {
     LAPSE_EVENT_TASK_BEGAN = 65,
     LAPSE_EVENT_TASK_REFUSED = 66, /* the last one of the task's refusals */
     LAPSE_EVENT_TASK_ENDED = 67,
-    LAPSE_EVENT_CHANGES_APPLIED = 68 /* behind the events of its items */
+    LAPSE_EVENT_CHANGES_APPLIED = 68, /* behind the events of its items */
+    LAPSE_EVENT_LEADER_PREFERRED = 69
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -888,6 +900,7 @@ struct lapse_event {
     struct lapse_leaver leaver;
     struct lapse_task task;
     struct lapse_change_set changes;
+    struct lapse_leader_preference preference;
 };
 
 #ifdef __cplusplus

@@ -102,6 +102,7 @@ CALL(set_time, CLUSTER "SetTime", schema_set_time_args, lapse_set_time_args, sch
      lapse_set_roles_cb, offsetof(struct lapse_set_time_args, request_id))
 CALL(transfer_leadership, CLUSTER "TransferLeadership", schema_transfer_args, lapse_transfer_args, schema_transfer,
      lapse_transfer, lapse_transfer_cb, CALL_NO_REQUEST_ID)
+CALL(prefer, CLUSTER "Prefer", schema_prefer_args, lapse_prefer_args, schema_roles_change, lapse_roles_change, lapse_set_roles_cb, offsetof(struct lapse_prefer_args, request_id))
 CALL(add_node, CLUSTER "AddNode", schema_add_node_args, lapse_add_node_args, schema_node_change, lapse_node_change,
      lapse_node_change_cb, CALL_NO_REQUEST_ID)
 CALL(upgrade, CLUSTER "Upgrade", schema_upgrade_args, lapse_upgrade_args, schema_upgrade, lapse_upgrade,

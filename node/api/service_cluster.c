@@ -12,6 +12,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/principal.h"
+#include "proto/model.h"
 
 static lapse_result prepare_status(const struct unary_request *request, struct core_call *call,
                                    struct lapse_error *error)
@@ -149,6 +150,26 @@ static lapse_result prepare_transfer(const struct unary_request *request, struct
     return result;
 }
 
+static lapse_result prepare_prefer(const struct unary_request *request, struct core_call *call,
+                                   struct lapse_error *error)
+{
+    lapse_v1_PreferRequest message;
+    struct leader_preference preference = {0};
+    struct buf value;
+    lapse_result result = proto_decode(lapse_v1_PreferRequest_fields, request->bytes, &message, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (pb_size_t i = 0; i < message.nodes_count; i++)
+        preference.nodes[preference.n_nodes++].id = message.nodes[i].id;
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&value);
+    leader_preference_write(&writer, &preference);
+    struct command command = {.type = COMMAND_PREFER_LEADER, .value = buf_slice(&value)};
+    result = parse_command(call, &command, message.request_id, NULL, error);
+    buf_free(&value);
+    return result;
+}
+
 static lapse_result prepare_add_node(const struct unary_request *request, struct core_call *call,
                                      struct lapse_error *error)
 {
@@ -249,6 +270,7 @@ static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/Find", CORE_FIND, prepare_find),
     UNARY_METHOD("/lapse.v1.Cluster/ListRoles", CORE_ROLES, prepare_list_roles),
     UNARY_METHOD("/lapse.v1.Cluster/TransferLeadership", CORE_TRANSFER, prepare_transfer),
+    UNARY_METHOD("/lapse.v1.Cluster/Prefer", CORE_PREFER, prepare_prefer),
     UNARY_METHOD("/lapse.v1.Cluster/AddNode", CORE_ADD_NODE, prepare_add_node),
     UNARY_METHOD("/lapse.v1.Cluster/RemoveNode", CORE_REMOVE_NODE, prepare_remove_node),
     UNARY_METHOD("/lapse.v1.Cluster/Backup", CORE_BACKUP, prepare_backup),

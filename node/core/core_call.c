@@ -309,6 +309,7 @@ static const struct {
     [CORE_FIND] = {core_find, .quorum = true, .stale = true, .is_long = true},
     [CORE_FIND_LEAVERS] = {core_find_leavers, .quorum = true},
     [CORE_TRANSFER] = {core_cluster_transfer},
+    [CORE_PREFER] = {core_cluster_prefer},
     [CORE_ADD_NODE] = {core_cluster_add_node},
     [CORE_REMOVE_NODE] = {core_cluster_remove_node},
     [CORE_UPGRADE] = {core_upgrade},
@@ -430,7 +431,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         core_login_answer(call);
     else if (call->op == CORE_OWN_WRITE)
         core_call_answer(call);
-    else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES)
+    else if (call->op == CORE_SET_ROLES || call->op == CORE_SEED_ROLES || call->op == CORE_PREFER)
         core_call_finish(call, proto_encode(lapse_v1_SetRolesResponse_fields, &message, &call->response));
     else
         core_barrier_committed(call, outcome); /* a write that is no revocation has no barrier, and waits for none */

@@ -29,7 +29,8 @@ enum core_op {
     CORE_FIND,         /* `find` -> FindResponse */
     CORE_FIND_LEAVERS, /* `find.name`: names, a NUL behind each -> FindLeaversResponse */
     CORE_TRANSFER,     /* `node` -> TransferLeadershipResponse */
-    CORE_ADD_NODE,     /* `node` -> AddNodeResponse; likewise on the leader only */
+    CORE_PREFER,       /* `command` -> SetRolesResponse; likewise on the leader only */
+    CORE_ADD_NODE,     /* `node` -> AddNodeResponse; likewise */
     CORE_REMOVE_NODE,  /* `node` -> RemoveNodeResponse */
     CORE_UPGRADE,      /* `upgrade`, and `command` if there is anything to raise -> UpgradeResponse; likewise */
     CORE_WATCH_OPEN,   /* -> `revision`, `epoch`, `time_ms`, and what the caller may see; linearizable */

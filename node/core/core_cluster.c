@@ -12,6 +12,7 @@
 #include "proto/command/levels.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
+#include "proto/model.h"
 
 /* --- status and roles --------------------------------------------------------------------------------------------- */
 
@@ -69,6 +70,11 @@ static void fill_store(const struct store *store, lapse_v1_StatusResponse *messa
     message->revision = store_revision(store);
     struct slice domains = own_domains_list(store_own_domains(store));
     CHECK(slice_to_cstr(domains, message->domains, sizeof message->domains));
+    const struct leader_preference preference = store_preference(store);
+    message->has_preference = preference.set_ms != 0;
+    message->preference.set_ms = preference.set_ms;
+    for (uint32_t i = 0; i < preference.n_nodes; i++)
+        message->preference.nodes[message->preference.nodes_count++].id = preference.nodes[i].id;
     message->live_grants = counts.live;
     message->ended_grants = counts.ended;
     (void)snprintf(message->digest, sizeof message->digest, "%016" PRIx64 "%016" PRIx64, digest.words[0],
@@ -248,6 +254,33 @@ void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms
     else
         core_call_refuse(call, LAPSE_ABORTED,
                          "leadership was not handed over in time: is that node up and caught up? try again");
+}
+
+/* The store doesn't know the members, so the leader looks for a mistyped id. */
+void core_cluster_prefer(struct core_call *call)
+{
+    const struct replica_member *members = NULL;
+    uint32_t n = replica_members(call->core->replica, &members);
+    struct leader_preference preference = {0};
+    struct command command;
+    CHECK(lapse_is_ok(command_decode(buf_slice(&call->command), &command)) &&
+          leader_preference_read(command.value, &preference));
+    bool may = core_may_change_cluster(call);
+    for (uint32_t i = 0; may && i < preference.n_nodes; i++) {
+        may = false;
+        for (uint32_t k = 0; k < n; k++)
+            may = may || members[k].id == preference.nodes[i].id;
+        if (!may)
+            (void)lapse_fail(&call->error, LAPSE_FAILED_PRECONDITION,
+                             "node %" PRIu64 " is not a member of this cluster: `lapse cluster status` lists them",
+                             preference.nodes[i].id);
+    }
+    if (!may) {
+        core_call_answer(call);
+        return;
+    }
+    call->write_begun_us = clock_boot_us();
+    core_call_write_as(call, slice_str(call->principal));
 }
 
 static bool is_member_at(const struct core *core, uint64_t id, const char *address)

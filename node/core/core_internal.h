@@ -106,6 +106,7 @@ struct core {
 
     struct core_call *transfer; /* waits until another node leads; NULL: none */
     int64_t transfer_until_ms;
+    uint32_t raising; /* commands that raise the feature level, on their way */
 
     uv_timer_t step_down;
     void (*step_down_done)(void *arg);
@@ -238,6 +239,7 @@ void core_offers_list(struct core_call *call);
 void core_offers_find(struct core_call *call);
 void core_cluster_roles(struct core_call *call);
 void core_cluster_transfer(struct core_call *call);
+void core_cluster_prefer(struct core_call *call);
 void core_cluster_add_node(struct core_call *call);
 void core_cluster_remove_node(struct core_call *call);
 
@@ -250,6 +252,8 @@ void core_backup_read(struct core_call *call);
 void core_backup_kept(struct core_call *call);
 
 /* core_upgrade.c: what nodes and enforcement points know, and raising the feature level. */
+/* Tells the replica whether an upgrade is under way: members run different releases, or the level is being raised. */
+void core_upgrade_look(struct core *core);
 void core_upgrade(struct core_call *call);
 /* What is known of a member's program; level 0: nothing yet. */
 struct peer_program core_program_of(const struct core *core, uint64_t id);

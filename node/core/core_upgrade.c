@@ -20,6 +20,19 @@ struct peer_program core_program_of(const struct core *core, uint64_t id)
     return program;
 }
 
+void core_upgrade_look(struct core *core)
+{
+    const struct replica_member *members = NULL;
+    uint32_t n = replica_members(core->replica, &members);
+    bool upgrading = core->raising > 0;
+    for (uint32_t i = 0; i < n; i++) {
+        struct peer_program program = core_program_of(core, members[i].id);
+        upgrading |=
+            program.level != 0 && (program.level != level_newest() || strcmp(program.release, LAPSE_VERSION) != 0);
+    }
+    replica_set_upgrading(core->replica, upgrading);
+}
+
 /* Adds those that don't know the level that is wanted, and counts them. */
 static lapse_result add_old_nodes(struct core_call *call, uint32_t *n_old)
 {
@@ -75,6 +88,7 @@ static lapse_result begin_answer(struct core_call *call)
 static void on_raised(struct replica_write *write, const struct store_outcome *outcome)
 {
     struct core_call *call = write->owner;
+    call->core->raising--;
     call->error = outcome->error;
     if (outcome->error.code != LAPSE_OK) {
         core_call_answer(call);
@@ -100,6 +114,8 @@ void core_upgrade(struct core_call *call)
     if (!lapse_is_ok(result) || is_reached || n_old > 0 || call->upgrade.dry_run) {
         core_call_finish(call, result);
     } else {
+        call->core->raising++;
+        core_upgrade_look(call->core);
         /* Only this node knows that the others can follow. */
         call->write = (struct replica_write){.done = on_raised, .owner = call, .leader_only = true};
         replica_write_encoded(call->core->replica, &call->write, buf_slice(&call->command), call->timeout_ms);

@@ -172,6 +172,7 @@ static void on_housekeeping(uv_timer_t *timer)
     core_space_look(core, low);
     core_memory_look(core, (uint64_t)metric_get(METRIC_STORE_BYTES), closely);
     promote_newcomers(core);
+    core_upgrade_look(core);
     core_cluster_transferred(core, 0, clock_boot_ms());
     core_hooks_housekeep(core);
     core_refusals_housekeep(core);

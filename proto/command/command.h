@@ -73,7 +73,8 @@ enum command_type {
     COMMAND_ENABLE = 59,        /* `name`: a leaver's, `text` */
     COMMAND_SET_CATALOG = 60,   /* `value`: a lapse.v1.Catalog; by its enforcement point */
     COMMAND_APPLY_CHANGES = 61, /* `value`: a lapse.v1.ChangeSet; `count` 1: a dry run */
-    COMMAND_LAST = COMMAND_APPLY_CHANGES
+    COMMAND_PREFER_LEADER = 62, /* `value`: a lapse.v1.LeaderPreference; empty: none */
+    COMMAND_LAST = COMMAND_PREFER_LEADER
 };
 
 /* Roles as a bit set. A principal without a binding has none and is denied everything. */

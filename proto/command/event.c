@@ -80,6 +80,11 @@ void event_write_lifecycle(struct wire_writer *out, uint32_t number, const struc
     write_cluster_object(out, number, event->object, CLUSTER_LIFECYCLE);
 }
 
+void event_write_preference(struct wire_writer *out, uint32_t number, const struct event_message *event)
+{
+    write_cluster_object(out, number, event->object, CLUSTER_PREFERENCE);
+}
+
 void event_write_later_object(struct wire_writer *out, uint32_t number, const struct event_message *event)
 {
     static const uint32_t fields[OBJECT_KINDS] = {[OBJECT_ISSUER] = FIELD_EVENT_ISSUER,

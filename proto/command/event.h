@@ -55,6 +55,7 @@ void event_write_object(struct wire_writer *out, uint32_t number, const struct e
 void event_write_epoch_start(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_cluster_time(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_lifecycle(struct wire_writer *out, uint32_t number, const struct event_message *event);
+void event_write_preference(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_later_object(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_role_term(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_task(struct wire_writer *out, uint32_t number, const struct event_message *event);

@@ -36,6 +36,7 @@ static const struct inner {
     {LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_ELIGIBILITY, LEVEL_ELIGIBILITY},
     {LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_ROLES, LEVEL_MEMBER_ROLES},
     {LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_HAD, LEVEL_MEMBER_ROLES},
+    {LEVEL_LEADER_PREFERENCE, FIELD_LEADER_PREFERENCE_NODES, LEVEL_PREFERRED_NODE},
 };
 
 /* Which part `value` is, by the type of command; LEVEL_PARTS: no message that grows. */
@@ -73,6 +74,8 @@ static enum level_part value_of(uint64_t type)
         return LEVEL_STANDING_SCAN;
     case COMMAND_APPLY_CHANGES:
         return LEVEL_CHANGE_SET;
+    case COMMAND_PREFER_LEADER:
+        return LEVEL_LEADER_PREFERENCE;
     default:
         return LEVEL_PARTS;
     }

@@ -51,6 +51,8 @@
 #define LEVEL_CHANGE_SETS 4u
 /* More enforcement points, and their receipts in batches (0077). */
 #define LEVEL_MANY_POINTS 4u
+/* Operators say where the leader should be (0079). */
+#define LEVEL_PREFERENCE 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"
@@ -93,6 +95,8 @@ enum level_part {
     LEVEL_CHANGE_SET,
     LEVEL_CHANGE_ITEM,
     LEVEL_MEMBER_ROLES,
+    LEVEL_LEADER_PREFERENCE,
+    LEVEL_PREFERRED_NODE,
     LEVEL_PARTS
 };
 

@@ -10,7 +10,7 @@
 /* The highest type of command, and the highest field of each message that a command can hold. */
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1   2   3   4 */                                             \
-    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 61)                                                                      \
+    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 62)                                                                      \
     ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 33)                                                           \
     ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 45)                                                   \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
@@ -43,6 +43,8 @@
     ROW(LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_HIGHEST, 0, 0, 0, 10)                                                     \
     ROW(LEVEL_MEMBER_ROLES, FIELD_MEMBER_ROLES_HIGHEST, 0, 0, 0, 4)                                                    \
     ROW(LEVEL_DOOR_REPORT, FIELD_DOOR_REPORT_HIGHEST, 0, 0, 0, 12)                                                     \
+    ROW(LEVEL_LEADER_PREFERENCE, FIELD_LEADER_PREFERENCE_HIGHEST, 0, 0, 0, 2)                                          \
+    ROW(LEVEL_PREFERRED_NODE, FIELD_PREFERRED_NODE_HIGHEST, 0, 0, 0, 1)                                                \
     ROW(LEVEL_CATALOG, FIELD_CATALOG_HIGHEST, 0, 0, 0, 3)                                                              \
     ROW(LEVEL_CATALOG_ENTRY, FIELD_CATALOG_ENTRY_HIGHEST, 0, 0, 0, 2)                                                  \
     ROW(LEVEL_LIFECYCLE, FIELD_LIFECYCLE_SETTINGS_HIGHEST, 0, 0, 0, 5)

@@ -59,6 +59,7 @@ struct object {
 #define CLUSTER_TIME "clock"                /* lapse.v1.ClusterTime (proto/command/cluster_time.h) */
 #define CLUSTER_FAR_NODES "far-nodes"       /* empty; its presence is the value: store_has_far_nodes */
 #define CLUSTER_LIFECYCLE "lifecycle"       /* lapse.v1.LifecycleSettings */
+#define CLUSTER_PREFERENCE "preference"     /* lapse.v1.LeaderPreference (proto/command/preference.h) */
 #define CLUSTER_ROLES_SINCE "roles-since"   /* the last revision below LEVEL_POWER, in the form of a hook's */
 
 /* Reads a webhook's revision. */

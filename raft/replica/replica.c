@@ -354,7 +354,9 @@ static lapse_result dispatch(struct replica *replica, uint64_t from, const struc
     case MESSAGE_VOTE_REQUEST:
     case MESSAGE_VOTE:
     case MESSAGE_APPEND_RESULT:
+        return receive_for_consensus(replica, from, message, error);
     case MESSAGE_TIMEOUT_NOW:
+        replica_prefer_given(replica, from, message);
         return receive_for_consensus(replica, from, message, error);
     case MESSAGE_CHUNK:
         return replica_receiving_chunk(replica, from, message, error);
@@ -489,6 +491,7 @@ void replica_flush(struct replica *replica)
     if (!replica->stopped) {
         replica_disk_look(replica);
         replica_space_look(replica);
+        replica_prefer_look(replica);
         replica_apply(replica);
         replica_lease_flush(replica);
         replica_reads_flush(replica);

@@ -179,9 +179,11 @@ void replica_cancel_read(struct replica *replica, struct replica_read *read);
 /* Ends all operations that wait for other nodes with the next flush, as if they had timed out. */
 void replica_end_waiting(struct replica *replica);
 
-/* Asks a leader to hand over (0: to the voter whose log is most up to date). Best effort; FAILED_PRECONDITION when not
- * leader or alone. */
+/* Asks a leader to hand over (0: to a preferred voter if one is healthy, else to the one whose log is most up to date).
+ * Best effort; FAILED_PRECONDITION when not leader or alone. */
 lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse_error *error) LAPSE_MUST_USE;
+/* Reports whether an upgrade is under way. Meanwhile a leader doesn't hand over to a preferred node. */
+void replica_set_upgrading(struct replica *replica, bool upgrading);
 
 /* --- Backups: the bytes of a snapshot file (raft/log/backup_file.h) of one moment, one backup at a time ---
  *

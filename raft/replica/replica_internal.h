@@ -13,6 +13,7 @@
  *   replica_memory.c    which voter's memory runs short
  *   replica_space.c     which nodes' disks are full
  *   replica_snapshot.c  taking snapshots, one node after the other
+ *   replica_prefer.c    handing over to a node that operators prefer
  *   replica_backup.c    backups
  *   replica_members.c   membership, transfer of leadership, bootstrap
  *   transfer_send.c, transfer_receive.c   snapshots from node to node */
@@ -49,6 +50,8 @@ struct peer {
     int64_t full_us;        /* when it last reported a full disk; 0: never */
     enum message_turn turn; /* what it last said about its snapshot, */
     int64_t turn_us;        /* and when */
+    uint64_t fit_life;      /* its life at the last look (replica_prefer.c) */
+    uint32_t fit_looks;     /* how many looks in a row found it fit to lead */
 };
 
 /* Commands that end access never wait behind commands that grant it: on their way into the log they have their own
@@ -153,6 +156,17 @@ struct disk_watch {
     int64_t retry_us; /* no attempt to hand over before */
 };
 
+struct prefer {
+    int64_t looked_us;
+    uint64_t commit; /* at that look */
+    bool upgrading;
+    int64_t tried_us, pause_us; /* the last attempt to hand over, and how long none follows; 0: there was none */
+    int64_t tried_for_ms;       /* `set_ms` of the preference at that attempt */
+    /* The last leader that asked this node to take over; `giver` 0: none, or it doesn't matter any more. */
+    uint64_t giver, giver_life;
+    int64_t given_us, given_ms; /* boot time, cluster time */
+};
+
 struct backup {
     struct replica_backup *owner; /* the reader, which may still be waiting; NULL: none */
     enum { BACKUP_IDLE, BACKUP_SAVING, BACKUP_OPEN, BACKUP_ENDING } state;
@@ -203,6 +217,7 @@ struct replica {
     bool election_is_estimated; /* from the disk's time, the round trips and the voters as they are now */
     struct disk_watch disk;
     int64_t space_retry_us; /* no attempt to hand over for a full disk before */
+    struct prefer prefer;
 
     /* The leader's start: its own term's first entry must be applied before it reads or expires anything. */
     uint64_t term_entry; /* index; 0: not submitted yet */
@@ -370,6 +385,16 @@ lapse_result replica_memory_admits(const struct replica *replica, const struct c
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error) LAPSE_MUST_USE;
 /* Called with every flush: a leader whose disk is full hands over. */
 void replica_space_look(struct replica *replica);
+/* Whether the disk of this node was full not long ago, so that it isn't handed leadership. */
+bool replica_space_was_full(const struct replica *replica, const struct peer *peer);
+
+/* --- replica_prefer.c --- */
+/* A leader has asked this node to take over. */
+void replica_prefer_given(struct replica *replica, uint64_t from, const struct message *message);
+/* Called with every flush: a leader hands over to a better node. */
+void replica_prefer_look(struct replica *replica);
+/* For a leader: the best of the other preferred nodes that is fit to lead; 0: none. */
+uint64_t replica_prefer_successor(const struct replica *replica);
 
 /* --- replica_backup.c --- */
 /* Begins the waiting backup, if it can. */

@@ -161,6 +161,7 @@ lapse_result replica_transfer(struct replica *replica, uint64_t to, struct lapse
     if (replica->stopped || replica->state != REPLICA_LEADER)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "this node is not the leader");
     replica->io.clock(replica->arg, &replica->now);
+    to = to == 0 ? replica_prefer_successor(replica) : to;
     lapse_result result = consensus_transfer(replica->core, replica_now_ms(replica), to, &local);
     if (!lapse_is_ok(result) && error != NULL)
         *error = local;

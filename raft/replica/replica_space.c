@@ -123,6 +123,11 @@ lapse_result replica_space_admits(const struct replica *replica, struct lapse_er
 
 /* --- Who leads --- */
 
+bool replica_space_was_full(const struct replica *replica, const struct peer *peer)
+{
+    return peer->full_us != 0 && replica->now.boot_us - peer->full_us < FULL_LATELY_US;
+}
+
 /* The voter with room that has the most of the log; 0: none. */
 static uint64_t successor(const struct replica *replica)
 {
@@ -132,8 +137,8 @@ static uint64_t successor(const struct replica *replica)
         const struct peer peer = peer_of(replica, members->list[i].id);
         uint64_t match = consensus_match(replica->core, peer.id);
         bool answers = peer.id != replica->options.node_id && replica->now.boot_us - peer.heard_us < WORD_US;
-        bool was_full = peer.full_us != 0 && replica->now.boot_us - peer.full_us < FULL_LATELY_US;
-        if (members->list[i].role != REPLICA_VOTER || !answers || was_full || match <= most)
+        if (members->list[i].role != REPLICA_VOTER || !answers || replica_space_was_full(replica, &peer) ||
+            match <= most)
             continue;
         best = peer.id;
         most = match;

@@ -125,6 +125,9 @@ static lapse_result begin(struct apply *apply)
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     store->epoch = command->epoch;
+    /* Its ids were those of other machines. */
+    if (store_preference(store).set_ms != 0)
+        object_remove(&store->objects, &store->sum, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
     if (command->member.len > 0)
         roles_set(&store->roles, command->member, roles_bound(&store->roles, command->member) | ROLE_OPERATOR,
                   roles_scope(&store->roles, command->member), &store->sum);

@@ -86,6 +86,7 @@ static const struct {
     [COMMAND_CONFIRM_HOLD] = {holds_validate, holds_apply},
     [COMMAND_DISMISS_HOLD] = {holds_validate, holds_apply},
     [COMMAND_REPORT_STANDING] = {standing_validate, standing_apply},
+    [COMMAND_PREFER_LEADER] = {preference_validate, preference_apply},
 };
 
 lapse_result governance_validate(const struct command *command, struct lapse_error *error)

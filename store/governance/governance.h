@@ -261,6 +261,8 @@ lapse_result domains_apply(struct apply *apply) LAPSE_MUST_USE;
 void domains_begin(struct store *store, struct slice domain);
 
 /* cluster.c */
+lapse_result preference_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result preference_apply(struct apply *apply) LAPSE_MUST_USE;
 
 /* NULL or what is wrong with the value of "epoch". */
 const char *epoch_check(const struct store *store, struct slice value);

@@ -109,6 +109,7 @@ static const struct transition transitions[] = {
     {COMMAND_RECORD_USE, GRANT_NONE, BY_ENFORCER | BY_CLUSTER, GRANT_NONE, STORE_EVENT_USE_RECORDED, ENFORCERS},
     {COMMAND_SET_ROLE_TERM, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ROLES_CHANGED, OPERATORS},
     {COMMAND_APPLY_CHANGES, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_CHANGES_APPLIED, OPERATORS},
+    {COMMAND_PREFER_LEADER, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_LEADER_PREFERRED, OPERATORS},
 };
 
 const struct transition *transitions_at(size_t n)
@@ -187,7 +188,8 @@ const char *command_name(int command)
                                         "SCIM_MEMBERS",
                                         "ENABLE",
                                         "SET_CATALOG",
-                                        "APPLY_CHANGES"};
+                                        "APPLY_CHANGES",
+                                        "PREFER_LEADER"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

@@ -89,7 +89,8 @@ const char *store_event_name(enum store_event_type type)
                                         "TASK_BEGAN",
                                         "TASK_REFUSED",
                                         "TASK_ENDED",
-                                        "CHANGES_APPLIED"};
+                                        "CHANGES_APPLIED",
+                                        "LEADER_PREFERRED"};
     return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
 }
 

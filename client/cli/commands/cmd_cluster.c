@@ -12,7 +12,6 @@
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
-#include "client/cli/status.h"
 #include "client/include/lapse_governance.h"
 #include "client/lib/call.h"
 #include "client/text/value.h"
@@ -34,7 +33,7 @@ static void print_clock(FILE *out, const struct lapse_cluster_status *status)
 {
     char by[VALUE_TIME_SIZE], moment[VALUE_TIME_SIZE];
     int64_t ahead_ms = status->time_ms - status->wall_ms;
-    bool differs = status->time_ms != 0 && llabs(ahead_ms) > STATUS_CLOCK_DIFFERS_MS;
+    bool differs = status->time_ms != 0 && llabs(ahead_ms) > CLI_CLOCK_DIFFERS_MS;
     fprintf(out, "time       %s", value_format_moment(status->time_ms, false, moment));
     duration_format(llabs(ahead_ms), by, sizeof by);
     if (status->cluster_time.in_doubt)
@@ -62,6 +61,15 @@ static void print_certificates(FILE *out, const struct lapse_cluster_status *sta
     }
 }
 
+/* "node 2, then 3" */
+static void print_preferred(FILE *out, const char *before, const struct lapse_preferred_node *nodes, size_t n,
+                            const char *after)
+{
+    for (size_t i = 0; i < n; i++)
+        fprintf(out, "%s%s %" PRIu64 "%s", i == 0 ? before : "", i == 0 ? "node" : ", then", nodes[i].id,
+                i + 1 == n ? after : "");
+}
+
 static void print_status(FILE *out, const struct lapse_cluster_status *status)
 {
     static const char *const titles[] = {"NODE",  "ADDRESS", "ROLE",  "LINK",
@@ -75,6 +83,7 @@ static void print_status(FILE *out, const struct lapse_cluster_status *status)
     fprintf(out, "leader     ");
     fprintf(out, status->leader_id == 0 ? "none known\n" : "node %" PRIu64 ", term %" PRIu64 "\n", status->leader_id,
             status->term);
+    print_preferred(out, "preferred  ", status->preference.nodes, status->preference.n_nodes, "\n");
     fprintf(out, "answered   node %" PRIu64 " (%s), version %s\n", status->node_id, status->state, status->version);
     fprintf(out, "state      epoch %" PRIu64 ", revision %" PRIu64 ", digest %s\n", status->epoch, status->revision,
             status->digest);
@@ -131,18 +140,17 @@ static lapse_result wait_for_voters(struct cli *cli, int64_t wanted, struct laps
 static int cmd_cluster_status(struct cli *cli)
 {
     struct lapse_cluster_status status;
-    struct status_more more;
     struct lapse_error error;
     int64_t wanted = cli_number(cli, "voters"), there;
     lapse_result result = wanted == 0 ? lapse_ok() : wait_for_voters(cli, wanted, &error);
     if (lapse_is_ok(result))
-        result = status_read(cli->client, cli->timeout_ms, &status, &more, &error);
+        result = lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     /* On standard error, so that the output keeps its form. */
-    for (size_t i = 0; i < more.n_warnings; i++) {
+    for (size_t i = 0; i < status.n_warnings; i++) {
         fputs("WARNING: ", stderr);
-        output_text(stderr, more.warnings[i]);
+        output_text(stderr, status.warnings[i]);
         fputc('\n', stderr);
     }
     if (cli_output(cli) == CLI_JSON)
@@ -429,7 +437,7 @@ static int cmd_transfer(struct cli *cli)
     struct lapse_transfer_args args = {0};
     struct lapse_transfer transfer;
     struct lapse_error error;
-    if (cli->n_operands == 1 && !cli_node_id(cli, &args.node_id))
+    if (cli->n_operands == 1 && !cli_node_id(cli, 0, &args.node_id))
         return CLI_USAGE;
     if (!lapse_is_ok(lapse_transfer_leadership(cli->client, &args, cli->timeout_ms, &transfer, &error)))
         return cli_fail(&error);
@@ -437,6 +445,29 @@ static int cmd_transfer(struct cli *cli)
         output_json_answer(cli->out, &schema_transfer, &transfer, cli_request_id());
     else
         fprintf(cli->out, "Node %" PRIu64 " leads.\n", transfer.leader_id);
+    return CLI_OK;
+}
+
+static int cmd_prefer(struct cli *cli)
+{
+    struct lapse_preferred_node nodes[LIMIT_PEERS];
+    const struct lapse_prefer_args args = {cli_text(cli, "request-id"), nodes, (size_t)cli->n_operands};
+    struct lapse_roles_change change;
+    struct lapse_error error;
+    if (cli_given(cli, "clear") == (cli->n_operands > 0))
+        return cli_usage_error(cli, "name the nodes that should lead, or give --clear alone");
+    for (int i = 0; i < cli->n_operands; i++)
+        if (!cli_node_id(cli, i, &nodes[i].id))
+            return CLI_USAGE;
+    if (!lapse_is_ok(lapse_prefer(cli->client, &args, cli->timeout_ms, &change, &error)))
+        return cli_fail(&error);
+    if (cli_output(cli) == CLI_JSON)
+        output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
+    else if (args.n_nodes == 0)
+        fprintf(cli->out, "Any node may lead.\n");
+    else
+        print_preferred(cli->out, "Preferred as leader: ", nodes, args.n_nodes,
+                        ". `lapse cluster status` shows who leads.\n");
     return CLI_OK;
 }
 
@@ -490,7 +521,7 @@ static int cmd_add_node(struct cli *cli)
     struct lapse_add_node_args args = {.address = cli->operands[1], .moves = moves};
     struct lapse_node_change change;
     struct lapse_error error;
-    if (!cli_node_id(cli, &args.node_id))
+    if (!cli_node_id(cli, 0, &args.node_id))
         return CLI_USAGE;
     if (!lapse_is_ok(lapse_add_node(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
@@ -504,7 +535,7 @@ static int cmd_remove_node(struct cli *cli)
     struct lapse_remove_node_args args = {0};
     struct lapse_node_change change;
     struct lapse_error error;
-    if (!cli_node_id(cli, &args.node_id))
+    if (!cli_node_id(cli, 0, &args.node_id))
         return CLI_USAGE;
     if (!lapse_is_ok(lapse_remove_node(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
@@ -605,7 +636,17 @@ const struct cli_command command_cluster_set_time = {
 EXAMPLES(transfer_examples) = {
     {"before maintenance of the leader: to node 2", "lapse cluster transfer 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_transfer = {
-    "cluster transfer", "[NODE-ID]", 0, 1, "hand leadership to another node", "Without a node's id, to any voter that is up to date. Needs the role operator.", NULL, transfer_examples, cmd_transfer, true};
+    "cluster transfer", "[NODE-ID]", 0, 1, "hand leadership to another node", "Without a node's id, to a preferred voter, or else to any that is up to date. After a transfer, `lapse cluster prefer` rests for ten minutes, or until the old leader is stopped. Needs the role operator.", NULL, transfer_examples, cmd_transfer, true};
+
+static const struct cli_flag prefer_flags[] = {
+    {.name = "clear", .kind = CLI_SWITCH, .help = "prefer no node: the leader stays where it is"},
+    {0}};
+EXAMPLES(prefer_examples) = {
+    {"most people work near node 1", "lapse cluster prefer 1", OPERATOR, NULL, 0},
+    {"any node may lead again", "lapse cluster prefer --clear", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_cluster_prefer = {
+    "cluster prefer", "[NODE-ID...]", 0, LIMIT_PEERS, "say which nodes should lead",
+    "The best node comes first. A leader hands over to a node that stands before it in the list, once that node has been healthy and up to date for three seconds. While no such node is there, any other leads. The preference rests during an upgrade, and after `lapse cluster transfer`: give it again to end that rest. `lapse cluster status` shows it. Needs the role operator.", prefer_flags, prefer_examples, cmd_prefer, true};
 
 EXAMPLES(add_node_examples) = {
     {"a node made with lapsed join, by the address of its peer port", "lapse cluster add-node 4 lapse4.example.org:7401", OPERATOR, NULL, -1}, NO_EXAMPLES};

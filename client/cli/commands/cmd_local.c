@@ -113,7 +113,7 @@ static int cmd_pki_login_signer(struct cli *cli)
     uint64_t node;
     char name[48], whom[32];
     struct pki_request request = {.days = (uint32_t)cli_number(cli, "days"), .key_from = cli_text(cli, "request")};
-    if (!cli_node_id(cli, &node))
+    if (!cli_node_id(cli, 0, &node))
         return CLI_USAGE;
     if (!lapse_is_ok(cli_passphrase(cli, false, &request.passphrase, &error)) ||
         !lapse_is_ok(pki_issue_login_signer(cli_text(cli, "dir"), node, &request, &error)))

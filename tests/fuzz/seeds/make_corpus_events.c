@@ -285,6 +285,9 @@ static void webhook(struct story *story)
 static void far_nodes(struct story *story)
 {
     tell_seed(story, "allow-far-nodes", (struct command){.type = COMMAND_ALLOW_FAR_NODES});
+    struct command prefer = by_ops(COMMAND_PREFER_LEADER, "", "");
+    prefer.value = slice_str("\n\2\10\2\n\2\10\1"); /* node 2, then 1 */
+    tell_seed(story, "prefer-leader", prefer);
 }
 
 static void door(struct story *story)

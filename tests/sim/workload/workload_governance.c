@@ -43,7 +43,7 @@ static enum command_type draw_kind(struct sim *sim)
                  {COMMAND_SET_DOMAIN, 1},     {COMMAND_REPORT_STANDING, 4},
                  {COMMAND_SET_LIFECYCLE, 4},  {COMMAND_CONFIRM_HOLD, 8},
                  {COMMAND_DISMISS_HOLD, 2},   {COMMAND_SET_CATALOG, 2},
-                 {COMMAND_APPLY_CHANGES, 8}};
+                 {COMMAND_APPLY_CHANGES, 8},  {COMMAND_PREFER_LEADER, 2}};
     uint32_t total = 0;
     for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
         total += kinds[i].weight;
@@ -176,6 +176,11 @@ static void name_what(struct governance *governance, struct workload_op *op)
         break;
     case COMMAND_SET_LIFECYCLE:
         command->value = slice_str("\x08\x01"); /* one mover: so that holds open among so few */
+        command->text = (struct slice){0};
+        break;
+    case COMMAND_PREFER_LEADER: /* up to three of the nodes 3, 1, 2, 3, 1 in a row */
+        command->value =
+            slice_of(&"\n\2\10\3\n\2\10\1\n\2\10\2\n\2\10\3\n\2\10\1"[4 * sim_below(sim, 3)], 4 * sim_below(sim, 4));
         command->text = (struct slice){0};
         break;
     case COMMAND_CONFIRM_HOLD:

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "proto/command/levels.h"
 #include "store/governance/governance.h"
+#include "store/operations/command_validate.h"
 #include "tests/next/next.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
@@ -144,6 +145,41 @@ Test(store_levels, that_nodes_are_far_from_each_other_is_known_for_good)
     struct buf bytes = fixture_snapshot(store, 100);
     struct store *restored = fixture_restore(buf_slice(&bytes), 100, NULL, &error);
     expect(restored != NULL && store_has_far_nodes(restored));
+    store_free(restored);
+    buf_free(&bytes);
+    store_free(store);
+}
+
+Test(store_levels, operators_say_where_the_leader_should_be_until_the_next_epoch)
+{
+    struct store *store = fixture_store(NULL);
+    struct command prefer = {
+        .type = COMMAND_PREFER_LEADER, .principal = slice_str("user:req1"), .value = slice_str("\n\2\10\3\n\2\10\1")};
+    struct lapse_error error;
+    level_set(store, LEVEL_PREFERENCE);
+    expect_eq(fixture_apply(store, prefer, T0).error.code, LAPSE_PERMISSION_DENIED);
+    expect_eq(store_preference(store).n_nodes, 0);
+    prefer.principal = slice_str("user:ops");
+    expect_eq(fixture_must(store, prefer, T0 + 5).n_events, 1);
+    struct buf bytes = fixture_snapshot(store, 100);
+    struct store *restored = fixture_restore(buf_slice(&bytes), 100, NULL, &error);
+    expect_not_null(restored, "%s", error.message);
+    const struct leader_preference kept = store_preference(restored);
+    expect(kept.n_nodes == 2 && kept.nodes[0].id == 3 && kept.nodes[1].id == 1 && kept.set_ms == T0 + 5);
+    fixture_must(restored,
+                 (struct command){.type = COMMAND_BEGIN_EPOCH, .epoch = 1ull << 32, .text = slice_str("restored")},
+                 T0 + 6);
+    expect_eq(store_preference(restored).n_nodes, 0);
+
+    /* A node twice, node 0, and a time of the caller's. */
+    const struct slice wrong[] = {slice_str("\n\2\10\3\n\2\10\3"), slice_of("\n\0", 2), slice_str("\n\2\10\3\20\1")};
+    for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
+        prefer.value = wrong[i];
+        expect_eq(command_validate(&prefer, &error).code, LAPSE_INVALID_ARGUMENT, "%zu", i);
+    }
+    prefer.value = (struct slice){0};
+    fixture_must(store, prefer, T0 + 6);
+    expect_eq(store_preference(store).n_nodes, 0);
     store_free(restored);
     buf_free(&bytes);
     store_free(store);

@@ -605,6 +605,10 @@ static void fill(struct random_commands *world, struct command *command)
     case COMMAND_DISMISS_HOLD:
         lifecycle(world, command);
         break;
+    case COMMAND_PREFER_LEADER:
+        command->principal = caller(world);
+        command->value = slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* none; 2; 2 and 1 */
+        break;
     case COMMAND_ALLOW_FAR_NODES:
         break;
     case COMMAND_SET_CATALOG:
@@ -680,6 +684,7 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_DISMISS_HOLD, 8},
         {COMMAND_DOUBT_TIME, 1},
         {COMMAND_ALLOW_FAR_NODES, 1},
+        {COMMAND_PREFER_LEADER, 4},
         {COMMAND_RECORD_USE, 20},
         {COMMAND_REPORT_DOOR, 20},
         {COMMAND_REPORT_STANDING, 20},
