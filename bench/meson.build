@@ -3,6 +3,8 @@ store_bench = executable('store-bench', 'micro/store_bench.c', dependencies: [no
 # What revoking 100,000 of a million grants costs, by each of the ways in which they come about.
 executable('provenance-bench', 'micro/provenance_bench.c', dependencies: [store_dep])
 executable('store-points-bench', 'micro/store_points_bench.c', dependencies: [store_dep])
+# Stores and leases of three nodes with as many simulated points as a cluster takes.
+many_points_bench = executable('many-points-bench', 'micro/many_points_bench.c', dependencies: node_dep)
 # What a decision at an enforcement point costs (guard-bench --grants 100000).
 executable('guard-bench', 'micro/guard_bench.c', 'micro/guard_checks.c', dependencies: client_dep)
 

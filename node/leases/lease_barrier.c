@@ -4,17 +4,21 @@
  *           --> [ready] --proposed--> [in the log] --applied--> dropped here
  *
  * In the good case every point acknowledges within milliseconds: each acknowledgement costs a look at the barriers it
- * covers and nothing else. Only a barrier that is still open after BARRIER_LOOK_US makes us walk through the points to
- * see who is missing (lease_decide.c waits for those). The store decides what a receipt means; a superfluous one is
+ * covers and nothing else. Only a barrier that is still open after BARRIER_LOOK_US makes us ask the store
+ * who is missing (lease_decide.c waits for those). The store decides what a receipt means; a superfluous one is
  * ignored there. */
 #include "node/leases/lease_leader_internal.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/command/levels.h"
 
 /* Receipts in one command; the rest of it is small. */
 #define RECEIPTS_BYTES_MAX (LIMIT_COMMAND_BYTES - 2048u)
+/* The most that one of them takes, without its other instances. */
+#define RECEIPT_BYTES_MAX (LIMIT_RECEIPT_REASON + 128u)
+#define INSTANCES_MAX (RECEIPTS_BYTES_MAX / sizeof(struct random_id))
 
 void lease_barriers_clear(struct lease_leader *leader)
 {
@@ -24,7 +28,7 @@ void lease_barriers_clear(struct lease_leader *leader)
     leader->receipts = NULL;
     leader->first_receipt = leader->n_proposed = leader->n_receipts = leader->receipts_capacity = 0;
     leader->barrier_complete = false;
-    leader->not_before_us = NEVER;
+    leader->not_before_us = leader->time_read_us = NEVER;
     free(leader->barriers);
     leader->barriers = NULL;
     leader->n_barriers = leader->barriers_capacity = 0;
@@ -146,34 +150,28 @@ static uint32_t old_enough(const struct lease_leader *leader, int64_t now_us)
     return end;
 }
 
-static void find_missing(struct lease_leader *leader, struct lease_point *point, uint32_t end, int64_t now_us)
+/* Has the points checked that barriers wait for. The newest barrier comes first: a point that is waited out for it is
+ * waited out for all. False: some are left for the next step. */
+static bool find_missing(struct lease_leader *leader, int64_t now_us)
 {
-    uint64_t known = point->settled > point->blocks ? point->settled : point->blocks;
-    for (uint32_t i = end; i-- > 0 && leader->barriers[i].revision > known;) {
-        if (leader->barriers[i].scanned || !waits(leader, &leader->barriers[i], point))
-            continue;
-        point->blocks = leader->barriers[i].revision;
-        lease_watch(leader, point, now_us);
-        return;
+    struct random_id instance;
+    uint32_t n = 0;
+    for (uint32_t i = old_enough(leader, now_us); i-- > 0;) {
+        struct lease_barrier *barrier = &leader->barriers[i];
+        while (!barrier->scanned &&
+               store_barrier_next_waiting(leader->store, barrier->id, &barrier->place, &instance)) {
+            struct lease_point *point = lease_table_point(leader, &instance, now_us);
+            CHECK(point != NULL);
+            if (barrier->revision > point->settled && barrier->revision > point->blocks) {
+                point->blocks = barrier->revision;
+                lease_watch(leader, point, now_us);
+            }
+            if (++n == POINTS_AT_ONCE)
+                return false;
+        }
+        barrier->scanned = true;
     }
-}
-
-static void scan(struct lease_leader *leader, int64_t now_us)
-{
-    struct lease_point *point;
-    uint32_t end = old_enough(leader, now_us);
-    bool any = false;
-    for (uint32_t i = 0; i < end; i++)
-        any |= !leader->barriers[i].scanned;
-    if (!any)
-        return;
-    if (leader->points.n <= FEW_POINTS || now_us - leader->synced_us >= SYNC_SOON_US)
-        lease_table_sync(leader, now_us);
-    TAILQ_FOREACH(point, &leader->all, all)
-    find_missing(leader, point, end, now_us);
-    /* Points that were registered shortly before may be missing in the table until its next sync. */
-    for (uint32_t i = 0; i < end; i++)
-        leader->barriers[i].scanned = leader->barriers[i].opened_us <= leader->synced_us;
+    return true;
 }
 
 void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
@@ -188,9 +186,9 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
             leader->barriers[kept++] = *at;
     }
     leader->n_barriers = kept;
-    scan(leader, now_us);
+    int64_t pause_us = find_missing(leader, now_us) ? BARRIER_LOOK_US : WATCH_US;
     /* Not oftener than what a walk over all of them is worth. */
-    leader->look_due_us = leader->n_barriers > 0 ? now_us + BARRIER_LOOK_US + leader->n_barriers : INT64_MAX;
+    leader->look_due_us = leader->n_barriers > 0 ? now_us + pause_us + leader->n_barriers : INT64_MAX;
 }
 
 struct lease_barrier *lease_barrier_blocked_by(const struct lease_leader *leader, const struct lease_point *point)
@@ -220,10 +218,13 @@ void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrie
 {
     leader->receipts =
         lease_grow(leader->receipts, leader->n_receipts, &leader->receipts_capacity, sizeof *leader->receipts);
+    if (leader->time_read_us != now_us) /* so the receipts of one report are alike */
+        leader->time_ms = leader->io.time_ms(leader->arg);
+    leader->time_read_us = now_us;
     leader->receipts[leader->n_receipts++] = (struct lease_receipt){.barrier = barrier->id,
                                                                     .instance = point->link.id,
                                                                     .level = level,
-                                                                    .time_ms = leader->io.time_ms(leader->arg),
+                                                                    .time_ms = leader->time_ms,
                                                                     .ready_us = now_us,
                                                                     .reason = reason ? mem_strdup(reason) : NULL};
     if (level == RECEIPT_FAILED)
@@ -281,38 +282,89 @@ void lease_settle_failure(struct lease_leader *leader, struct lease_point *point
     }
 }
 
-/* One command with as many as fit; returns the index behind them. */
-static uint32_t propose_some(struct lease_leader *leader, uint32_t i)
+static bool has_batches(const struct lease_leader *leader)
 {
+    return store_level(leader->store) >= LEVEL_MANY_POINTS;
+}
+
+static bool are_alike(const struct lease_receipt *a, const struct lease_receipt *b)
+{
+    return a->level == RECEIPT_ENFORCED && b->level == RECEIPT_ENFORCED && a->barrier == b->barrier &&
+           a->time_ms == b->time_ms;
+}
+
+static int by_barrier(const void *a, const void *b)
+{
+    const struct lease_receipt *x = a, *y = b;
+    if (x->barrier != y->barrier)
+        return x->barrier < y->barrier ? -1 : 1;
+    if (x->time_ms != y->time_ms)
+        return x->time_ms < y->time_ms ? -1 : 1;
+    return memcmp(&x->instance, &y->instance, sizeof x->instance);
+}
+
+/* A point confirms several barriers at once. This brings receipts that are alike together; none passes one of another
+ * level, since a point's first receipt counts. */
+static void sort_enforced(struct lease_receipt *receipts, uint32_t n)
+{
+    for (uint32_t first = 0, end; first < n; first = end + 1) {
+        for (end = first; end < n && receipts[end].level == RECEIPT_ENFORCED;)
+            end++;
+        qsort(receipts + first, end - first, sizeof *receipts, by_barrier);
+    }
+}
+
+/* One command with as many of the receipts from `i` up to `end` as fit; returns the index behind them. */
+static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t end)
+{
+    struct random_id others[INSTANCES_MAX];
     struct buf bytes;
     buf_init(&bytes, RECEIPTS_BYTES_MAX);
-    uint32_t end = i;
-    for (; end < leader->n_receipts && end - i < LIMIT_RECEIPTS_PER_COMMAND; end++) {
-        const struct lease_receipt *from = &leader->receipts[end];
+    for (uint32_t n = 0;
+         i < end && n < LIMIT_RECEIPTS_PER_COMMAND && bytes.len + RECEIPT_BYTES_MAX <= RECEIPTS_BYTES_MAX; n++) {
+        const struct lease_receipt *from = &leader->receipts[i++];
         struct receipt receipt = {from->barrier, from->instance, from->level, from->time_ms, slice_str(from->reason)};
-        if (bytes.len + LIMIT_RECEIPT_REASON + 128u > RECEIPTS_BYTES_MAX)
-            break;
+        size_t n_others = 0, room = has_batches(leader) ? RECEIPTS_BYTES_MAX - RECEIPT_BYTES_MAX - bytes.len : 0;
+        while (i < end && n_others < room / sizeof others[0] && are_alike(from, &leader->receipts[i]))
+            others[n_others++] = leader->receipts[i++].instance;
+        if (n_others > 0)
+            receipt.others = slice_of(others, n_others * sizeof others[0]);
         lapse_result result = receipts_add(&bytes, &receipt);
         CHECK(lapse_is_ok(result));
     }
     struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
     leader->io.propose(leader->arg, &command);
     buf_free(&bytes);
-    return end;
+    return i;
+}
+
+/* When the receipts that wait are proposed; INT64_MAX: none waits, or the store has to take others first. */
+static int64_t proposal_due_us(const struct lease_leader *leader)
+{
+    uint32_t n = leader->n_receipts - leader->n_proposed;
+    if (n == 0 || leader->n_proposed - leader->first_receipt > RECEIPTS_UNDER_WAY / 2)
+        return INT64_MAX;
+    bool is_full = n >= (has_batches(leader) ? INSTANCES_MAX : LIMIT_RECEIPTS_PER_COMMAND);
+    int64_t at_us = leader->receipts[leader->n_proposed].ready_us;
+    at_us += leader->barrier_complete || is_full ? 0 : RECEIPTS_WAIT_US;
+    return at_us > leader->not_before_us ? at_us : leader->not_before_us;
 }
 
 void lease_receipts_propose(struct lease_leader *leader, int64_t now_us)
 {
     if (leader->first_receipt < leader->n_proposed && now_us - leader->proposed_us >= PROPOSE_AGAIN_US)
         lease_receipts_refused(leader, now_us);
-    uint32_t n = leader->n_receipts - leader->n_proposed;
-    if (n == 0 || now_us < leader->not_before_us ||
-        (!leader->barrier_complete && n < LIMIT_RECEIPTS_PER_COMMAND &&
-         now_us - leader->receipts[leader->n_proposed].ready_us < RECEIPTS_WAIT_US))
+    if (now_us < proposal_due_us(leader))
         return;
-    while (leader->n_proposed < leader->n_receipts)
-        leader->n_proposed = propose_some(leader, leader->n_proposed);
+    uint32_t end = leader->first_receipt + RECEIPTS_UNDER_WAY;
+    end = end < leader->n_receipts ? end : leader->n_receipts;
+    if (leader->n_barriers > 1 && has_batches(leader))
+        sort_enforced(leader->receipts + leader->n_proposed, end - leader->n_proposed);
+    while (leader->n_proposed < end)
+        leader->n_proposed = propose_some(leader, leader->n_proposed, end);
     leader->proposed_us = now_us;
+    if (leader->n_proposed < leader->n_receipts)
+        return;
     if (leader->barrier_complete && leader->n_followers <= PROGRESS_AT_ONCE &&
         leader->progress_due_us > now_us + COMMIT_SOON_US)
         leader->progress_due_us = now_us + COMMIT_SOON_US;
@@ -327,13 +379,8 @@ void lease_receipts_refused(struct lease_leader *leader, int64_t now_us)
 
 int64_t lease_barriers_due_us(const struct lease_leader *leader)
 {
-    int64_t due = leader->look_due_us;
-    if (leader->n_proposed < leader->n_receipts) {
-        int64_t ready_us = leader->receipts[leader->n_proposed].ready_us;
-        int64_t at_us = leader->barrier_complete ? ready_us : ready_us + RECEIPTS_WAIT_US;
-        at_us = at_us > leader->not_before_us ? at_us : leader->not_before_us;
-        due = at_us < due ? at_us : due;
-    }
+    int64_t due = proposal_due_us(leader);
+    due = leader->look_due_us < due ? leader->look_due_us : due;
     if (leader->first_receipt < leader->n_proposed && leader->proposed_us + PROPOSE_AGAIN_US < due)
         due = leader->proposed_us + PROPOSE_AGAIN_US;
     return due;

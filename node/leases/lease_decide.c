@@ -12,30 +12,54 @@
 
 #include "base/check.h"
 
-/* The end of a point makes every node's store look through its open barriers, at 130 ns each. Past this product of ends
- * and barriers the other ends wait for the next tick: 13 ms of the core loop at most. */
+/* Ends that are decided and not applied yet; a node may apply them all in one step, and further ones wait. An end takes
+ * some microseconds, and 130 ns for each open barrier: 13 ms of the core loop at most. */
+#define ENDS_MAX 1024u
 #define ENDS_TIMES_BARRIERS_MAX 100000u
+
+/* --- The checks that are due --- */
+
+static void put_check(struct lease_leader *leader, uint32_t place, struct lease_check check)
+{
+    leader->watch[place] = check;
+    check.point->watched = place;
+}
+
+/* Fills the empty `place` of the heap, or the one above or below it where the check belongs. */
+static void sift(struct lease_leader *leader, uint32_t place, struct lease_check check)
+{
+    const struct lease_check *heap = leader->watch;
+    for (; place > 1 && check.due_us < heap[place / 2].due_us; place /= 2)
+        put_check(leader, place, heap[place / 2]);
+    for (uint32_t child; (child = 2 * place) <= leader->n_watched; place = child) {
+        child += child < leader->n_watched && heap[child + 1].due_us < heap[child].due_us;
+        if (heap[child].due_us >= check.due_us)
+            break;
+        put_check(leader, place, heap[child]);
+    }
+    put_check(leader, place, check);
+}
 
 void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t due_us)
 {
-    if (!point->watched)
-        TAILQ_INSERT_TAIL(&leader->watch, point, watch);
-    point->watched = true;
-    point->due_us = due_us;
-    /* Many words of many points come at once: one walk for all of them. */
-    int64_t next_us = leader->watched_us + leader->watch_pause_us;
-    int64_t at_us = due_us > next_us ? due_us : next_us;
-    if (at_us < leader->watch_due_us)
-        leader->watch_due_us = at_us;
+    if (point->watched == 0) {
+        point->watched = ++leader->n_watched;
+        leader->watch = lease_grow(leader->watch, leader->n_watched, &leader->watch_capacity, sizeof *leader->watch);
+    }
+    sift(leader, point->watched, (struct lease_check){due_us, point});
 }
 
 void lease_unwatch(struct lease_leader *leader, struct lease_point *point)
 {
-    if (!point->watched)
+    if (point->watched == 0)
         return;
-    TAILQ_REMOVE(&leader->watch, point, watch);
-    point->watched = false;
+    const struct lease_check last = leader->watch[leader->n_watched--];
+    if (last.point != point)
+        sift(leader, point->watched, last);
+    point->watched = 0;
 }
+
+/* --- Ends --- */
 
 /* The end of an instance is its receipt for every barrier that still waits for it: a failure that is on its way into
  * the log must be there before, or LEFT would say that all is well. see_it_ended comes back soon. */
@@ -53,7 +77,7 @@ static void propose_end(struct lease_leader *leader, struct lease_point *point, 
 static void decide(struct lease_leader *leader, struct lease_point *point, enum point_end end, int64_t now_us)
 {
     point->decided = end;
-    leader->n_decided++;
+    leader->n_ending++;
     /* No admission of the point that a node may still hold counts after this. */
     for (uint32_t i = 0; i < LIMIT_PEERS && leader->broken != LEASE_BROKEN_ADMISSION; i++)
         if (point->admitted & 1u << i)
@@ -92,14 +116,19 @@ static bool is_behind(const struct lease_point *point)
 /* It is ended as soon as what was proposed is applied. */
 static void see_it_ended(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
-    struct point registered;
-    if (!store_point_get(leader->store, point->link.id, &registered)) {
-        lease_table_remove(leader, point);
-        return;
-    }
-    if (now_us - point->proposed_us >= PROPOSE_AGAIN_US)
+    bool was_refused = leader->refused_us >= point->proposed_us && now_us - leader->refused_us >= REFUSED_US;
+    if (was_refused || now_us - point->proposed_us >= PROPOSE_AGAIN_US)
         propose_end(leader, point, now_us);
-    point->due_us = now_us + WATCH_US;
+    lease_watch(leader, point, now_us + WATCH_US);
+}
+
+/* False: too many ends are under way, and the point is checked again soon. */
+static bool may_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
+{
+    if (leader->n_ending < ENDS_MAX && leader->n_ending * leader->n_barriers < ENDS_TIMES_BARRIERS_MAX)
+        return true;
+    lease_watch(leader, point, now_us + WATCH_US);
+    return false;
 }
 
 /* Its bound has passed: whether that ends it. */
@@ -125,12 +154,17 @@ static bool decide_waited_out(struct lease_leader *leader, struct lease_point *p
 static void evaluate(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
     int64_t due_us = INT64_MAX;
+    if (lease_table_point(leader, &point->link.id, now_us) == NULL) {
+        lease_table_remove(leader, point);
+        return;
+    }
     if (point->decided != 0) {
         see_it_ended(leader, point, now_us);
         return;
     }
     if (point->goodbye) {
-        decide_end(leader, point, point->not_ended ? POINT_END_LEFT_OPEN : POINT_END_LEFT, now_us);
+        if (may_end(leader, point, now_us))
+            decide_end(leader, point, point->not_ended ? POINT_END_LEFT_OPEN : POINT_END_LEFT, now_us);
         return;
     }
     lease_settle(leader, point, point->enforced, RECEIPT_ENFORCED, now_us);
@@ -146,50 +180,37 @@ static void evaluate(struct lease_leader *leader, struct lease_point *point, int
         due_us = point->behind_us + point->lease_us;
     if (point->fenced || is_absent(point, now_us) || point->blocks > point->received) {
         int64_t bound_us = lease_table_bound(leader, point);
-        if (now_us >= bound_us && decide_waited_out(leader, point, now_us))
+        if (now_us >= bound_us && (!may_end(leader, point, now_us) || decide_waited_out(leader, point, now_us)))
             return;
         due_us = bound_us > now_us && bound_us < due_us ? bound_us : due_us;
     }
-    point->due_us = due_us;
-    /* Before a restored cluster is open there is nothing to wait until; but followers hear that the point waits. */
-    if ((due_us == INT64_MAX && point->blocks <= point->received) ||
-        (point->blocks <= point->settled && !point->fenced && !is_absent(point, now_us) &&
-         point->enforced <= point->settled))
+    /* Before a restored cluster is open there is nothing to wait until; but news of the point counts. */
+    bool is_idle = (due_us == INT64_MAX && point->blocks <= point->received) ||
+                   (point->blocks <= point->settled && !point->fenced && !is_absent(point, now_us) &&
+                    point->enforced <= point->settled);
+    if (point->present == 0 && !is_absent(point, now_us)) {
+        int64_t absent_us = point->absent_us + LIMIT_POINT_ABSENT_MS * 1000ll;
+        lease_watch(leader, point, is_idle || absent_us < due_us ? absent_us : due_us);
+    } else if (is_idle) {
         lease_unwatch(leader, point);
+    } else {
+        lease_watch(leader, point, due_us);
+    }
+}
+
+int64_t lease_decide_due_us(const struct lease_leader *leader)
+{
+    if (leader->n_watched == 0)
+        return INT64_MAX;
+    return leader->watch[1].due_us > leader->watch_pause_until_us ? leader->watch[1].due_us
+                                                                  : leader->watch_pause_until_us;
 }
 
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us)
 {
-    struct lease_point *next;
-    int64_t due_us = INT64_MAX;
-    uint64_t before = leader->n_decided;
-    if (!leader->ready || now_us < leader->watch_due_us)
-        return;
-    for (struct lease_point *point = TAILQ_FIRST(&leader->watch);
-         point != NULL && (leader->n_decided - before) * leader->n_barriers < ENDS_TIMES_BARRIERS_MAX; point = next) {
-        next = TAILQ_NEXT(point, watch);
-        if (point->due_us <= now_us)
-            evaluate(leader, point, now_us);
-    }
-    /* Those that are left, and those that were added meanwhile. */
-    struct lease_point *point;
-    uint32_t n = 0;
-    TAILQ_FOREACH(point, &leader->watch, watch)
-    {
-        due_us = point->due_us < due_us ? point->due_us : due_us;
-        n++;
-    }
-    leader->watched_us = now_us;
-    leader->watch_pause_us = WATCH_US * (1 + n / WATCHED_AT_ONCE);
-    leader->watch_due_us = due_us > now_us + leader->watch_pause_us ? due_us : now_us + leader->watch_pause_us;
-}
-
-void lease_decide_refused(struct lease_leader *leader, int64_t now_us)
-{
-    struct lease_point *point;
-    TAILQ_FOREACH(point, &leader->watch, watch)
-    {
-        if (point->decided != 0)
-            point->proposed_us = now_us - PROPOSE_AGAIN_US + REFUSED_US;
+    for (uint32_t n = 1; lease_decide_due_us(leader) <= now_us; n++) {
+        evaluate(leader, leader->watch[1].point, now_us);
+        if (n == POINTS_AT_ONCE)
+            leader->watch_pause_until_us = now_us + WATCH_US;
     }
 }

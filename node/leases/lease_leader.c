@@ -26,7 +26,6 @@ struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us,
                                     .opened_us = NEVER,
                                     .far_since_us = NEVER};
     TAILQ_INIT(&leader->all);
-    TAILQ_INIT(&leader->watch);
     TAILQ_INIT(&leader->followers);
     return leader;
 }
@@ -38,6 +37,9 @@ static void clear(struct lease_leader *leader)
     while (!TAILQ_EMPTY(&leader->all))
         lease_table_remove(leader, TAILQ_FIRST(&leader->all));
     lease_index_free(&leader->points);
+    free(leader->watch);
+    leader->watch = NULL;
+    leader->watch_capacity = 0;
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)
         lease_slot_clear(&leader->slots[i]);
     free(leader->requests);
@@ -72,14 +74,14 @@ void lease_leader_set_members(struct lease_leader *leader, const uint64_t *ids, 
     if (leader->store_replaced)
         leader->removed_us = now_us;
     leader->store_replaced = false;
-    /* Whoever is registered now may have a promise of a node that goes: it must be in the table. */
-    if (leader->leading)
-        lease_table_sync(leader, now_us);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
         if (leader->slots[i].id != 0 && !contains(ids, n, leader->slots[i].id)) {
             leader->removed_us = now_us;
-            if (leader->leading)
+            if (leader->leading) {
+                /* Whoever is registered now may have a promise of the node that goes: it must be in the table. */
+                lease_table_sync(leader, UINT32_MAX, now_us);
                 lease_table_retire(leader, i);
+            }
             leader->slots[i].id = 0;
             lease_slot_clear(&leader->slots[i]);
         }
@@ -103,11 +105,9 @@ void lease_leader_begin(struct lease_leader *leader, uint64_t term, int64_t sinc
     leader->last_session = 0;
     leader->unknown_nodes = leader->store_replaced || since_us < leader->born_us + LONGEST_US ||
                             (leader->removed_us != NEVER && since_us < leader->removed_us + LONGEST_US);
-    leader->watch_due_us = INT64_MAX;
-    leader->watch_pause_us = WATCH_US;
-    leader->watched_us = leader->synced_us = since_us - SYNC_US;
-    leader->sync_due_us = leader->progress_due_us = since_us;
-    leader->synced_revision = 0;
+    leader->watch_pause_until_us = leader->refused_us = NEVER;
+    leader->progress_due_us = since_us;
+    leader->synced_point = leader->synced_change = leader->synced_revision = 0;
 }
 
 void lease_leader_end(struct lease_leader *leader)
@@ -303,7 +303,7 @@ void lease_leader_refused(struct lease_leader *leader, int64_t now_us)
     if (!leader->leading)
         return;
     lease_receipts_refused(leader, now_us);
-    lease_decide_refused(leader, now_us);
+    leader->refused_us = now_us;
 }
 
 /* --- Admissions --- */
@@ -437,8 +437,7 @@ void lease_leader_tick(struct lease_leader *leader, int64_t now_us)
     if (!leader->leading || !leader->ready)
         return;
     lease_barriers_look(leader, now_us);
-    if (now_us >= leader->sync_due_us)
-        lease_table_sync(leader, now_us);
+    lease_table_sync(leader, POINTS_AT_ONCE, now_us);
     lease_barriers_tick(leader, now_us);
     lease_decide_tick(leader, now_us);
     lease_progress_tick(leader, now_us);
@@ -477,9 +476,9 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader)
         if (owes_answer(&leader->slots[i]))
             return 0;
     }
-    int64_t due = sooner(leader->sync_due_us, lease_barriers_due_us(leader));
-    if (!TAILQ_EMPTY(&leader->watch))
-        due = sooner(due, leader->watch_due_us);
+    if (leader->synced_revision != store_revision(leader->store))
+        return 0;
+    int64_t due = sooner(lease_decide_due_us(leader), lease_barriers_due_us(leader));
     return TAILQ_EMPTY(&leader->followers) ? due : sooner(due, leader->progress_due_us);
 }
 

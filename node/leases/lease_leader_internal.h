@@ -18,16 +18,14 @@
 
 /* When a barrier is still open after this long, we look for the points that it waits for; most are done before. */
 #define BARRIER_LOOK_US (20 * 1000ll)
-/* Points that are waited for are checked together, at this interval. The interval grows by the same amount for every
- * WATCHED_AT_ONCE points, or the leader would do little else. */
+/* How soon a point is checked again that waits for the store; and the pause after a step that left work undone. */
 #define WATCH_US (5 * 1000ll)
-#define WATCHED_AT_ONCE 1000u
-/* How often the store's points are compared with the table. */
-#define SYNC_US (1000 * 1000ll)
-/* The shortest such interval, used when a barrier waits for points that the table may not have. */
-#define SYNC_SOON_US (200 * 1000ll)
+/* How many points one step takes from the store, finds missing, or checks: about a millisecond each time. */
+#define POINTS_AT_ONCE 2048u
 /* Receipts of barriers that are not complete wait this long for others. */
 #define RECEIPTS_WAIT_US (20 * 1000ll)
+/* Receipts that are proposed and not applied yet. A node may apply them all in one step. */
+#define RECEIPTS_UNDER_WAY 8192u
 /* A proposal that had no effect is repeated after PROPOSE_AGAIN_US; one that was refused, after REFUSED_US. */
 #define PROPOSE_AGAIN_US (1000 * 1000ll)
 #define REFUSED_US (50 * 1000ll)
@@ -52,14 +50,12 @@ struct leader_failure {
 struct lease_point {
     struct lease_link link;
     TAILQ_ENTRY(lease_point) all;
-    TAILQ_ENTRY(lease_point) watch;
     char id[LIMIT_POINT_ID + 1];
     int64_t lease_us;
     int64_t hold_us; /* what bounds count: lease_hold_us */
     bool fenced;
     /* It stands for points to which only nodes of the previous cluster can have promised anything. */
     bool of_earlier_epochs;
-    bool seen; /* by the sync under way */
 
     /* Masks of nodes: where it has streams; where it is admitted (and not cut); whose complete report, now under way,
      * has not mentioned it yet; and whose request waits for an answer. */
@@ -84,8 +80,12 @@ struct lease_point {
     /* It is over: sticky for the term, since what was proposed may still commit. No admission any more. */
     enum point_end decided;
     int64_t proposed_us; /* END_POINT; NEVER: not yet */
-    bool watched;
+    uint32_t watched;    /* its place in the leader's `watch`; 0: none */
+};
+
+struct lease_check {
     int64_t due_us;
+    struct lease_point *point;
 };
 
 /* A node that is a member. */
@@ -122,7 +122,8 @@ struct lease_barrier {
     uint64_t revision;
     int64_t opened_us;
     uint32_t needed, ready; /* receipts missing when it was seen, and those that are on their way */
-    bool done, scanned;
+    uint32_t place;         /* up to which its places were looked through */
+    bool scanned;           /* all were */
 };
 
 /* A receipt on its way: proposed ones first, in the order of their proposal. */
@@ -166,12 +167,16 @@ struct lease_leader {
 
     struct lease_slot slots[LIMIT_PEERS];
     struct lease_index points;
-    TAILQ_HEAD(point_list, lease_point) all;
-    struct point_list watch;
-    int64_t watch_due_us, watched_us, watch_pause_us;
-    uint64_t n_decided; /* ends of points, by this process */
-    int64_t sync_due_us, synced_us;
-    uint64_t synced_revision;
+    TAILQ_HEAD(, lease_point) all;
+    /* What the table has taken from the store: the points up to a registration, and the journal up to a change. */
+    uint64_t synced_point, synced_change;
+    uint64_t synced_revision; /* the store's, when there was no more to take */
+
+    struct lease_check *watch; /* a heap by due_us, from 1 on */
+    uint32_t n_watched, watch_capacity;
+    int64_t watch_pause_until_us;
+    int64_t refused_us; /* when a proposal last was; NEVER */
+    uint32_t n_ending;  /* points whose end is decided, and not applied yet */
 
     struct admission_request *requests;
     uint32_t n_requests, requests_capacity;
@@ -189,6 +194,7 @@ struct lease_leader {
     uint32_t first_receipt, n_proposed, n_receipts, receipts_capacity;
     int64_t proposed_us, not_before_us;
     bool barrier_complete;
+    int64_t time_ms, time_read_us; /* cluster time, and the `now_us` at which it was read */
 
     TAILQ_HEAD(, lease_follower) followers;
     uint32_t n_followers;
@@ -207,8 +213,8 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot);
 /* Returns a registered instance, adding it to the table if necessary; NULL if the store doesn't have it. */
 struct lease_point *lease_table_point(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point);
-/* Makes the table hold what the store has. */
-void lease_table_sync(struct lease_leader *leader, int64_t now_us);
+/* Takes what has changed in the store; of points that are new to the table, at most `max`. */
+void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us);
 /* When the last promise to the point has surely run out, on our clock. */
 int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_point *point);
 /* Handles a report's item about one point; the frame was received at `now_us`. */
@@ -243,11 +249,11 @@ void lease_receipts_refused(struct lease_leader *leader, int64_t now_us);
 int64_t lease_barriers_due_us(const struct lease_leader *leader);
 
 /* --- lease_decide.c --- */
-/* Schedules a check of the point. */
+/* Schedules the next check of the point, in place of the one that it has. */
 void lease_watch(struct lease_leader *leader, struct lease_point *point, int64_t due_us);
 void lease_unwatch(struct lease_leader *leader, struct lease_point *point);
 void lease_decide_tick(struct lease_leader *leader, int64_t now_us);
-void lease_decide_refused(struct lease_leader *leader, int64_t now_us);
+int64_t lease_decide_due_us(const struct lease_leader *leader);
 
 /* --- lease_progress.c --- */
 void lease_progress_clear(struct lease_leader *leader);

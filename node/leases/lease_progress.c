@@ -9,6 +9,10 @@
 
 /* No list's digest but by chance; an empty one has 0. */
 #define TOLD_NOTHING UINT64_MAX
+/* Each point that was looked at makes the pause longer, so that this takes a small share of the leader's time. Reading
+ * so many places of a barrier counts as one look. */
+#define LOOK_US 2
+#define PLACES_A_LOOK 8u
 
 void lease_progress_follow(struct lease_leader *leader, uint64_t node, uint64_t barrier)
 {
@@ -51,6 +55,7 @@ struct listing {
     struct barrier barrier;
     struct buf *out;
     uint32_t n;
+    uint32_t looked; /* at how many points */
     uint64_t digest;
     int64_t now_us;
 };
@@ -80,21 +85,33 @@ static uint32_t left_ms_of(const struct listing *listing, const struct lease_poi
                                                                 : (uint32_t)((bound_us - listing->now_us + 999) / 1000);
 }
 
-static void list_level(struct listing *listing, uint8_t level)
+static void put_point(struct listing *listing, const struct lease_point *point)
 {
-    const struct lease_point *point;
-    TAILQ_FOREACH(point, &listing->leader->watch, watch)
-    {
-        if (listing->n == LEASE_PROGRESS_MAX)
-            return;
-        if (level_of(listing, point) != level ||
-            !store_barrier_waits_for(listing->leader->store, listing->barrier.id, point->link.id))
-            continue;
-        put(listing, &(struct lease_waiting){.instance = point->link.id,
-                                             .point = slice_str(point->id),
-                                             .level = level,
-                                             .left_ms = left_ms_of(listing, point)});
+    put(listing, &(struct lease_waiting){.instance = point->link.id,
+                                         .point = slice_str(point->id),
+                                         .level = level_of(listing, point),
+                                         .left_ms = left_ms_of(listing, point)});
+}
+
+/* The store says who has no receipt, so none is overlooked. */
+static void list_missing(struct listing *listing)
+{
+    struct lease_leader *leader = listing->leader;
+    const struct lease_point *received[LEASE_PROGRESS_MAX];
+    struct random_id instance;
+    uint32_t place = 0, n_received = 0;
+    while (listing->n < LEASE_PROGRESS_MAX &&
+           store_barrier_next_waiting(leader->store, listing->barrier.id, &place, &instance)) {
+        const struct lease_point *point = lease_index_find(&leader->points, &instance);
+        CHECK(point != NULL); /* since the barrier was looked through */
+        listing->looked++;
+        if (level_of(listing, point) == LEASE_WAITING)
+            put_point(listing, point);
+        else if (level_of(listing, point) == LEASE_RECEIVED && n_received < LEASE_PROGRESS_MAX)
+            received[n_received++] = point;
     }
+    for (uint32_t i = 0; i < n_received && listing->n < LEASE_PROGRESS_MAX; i++)
+        put_point(listing, received[i]);
 }
 
 static void list_receipt(void *arg, const struct receipt *receipt, struct slice point)
@@ -112,13 +129,13 @@ static void list_all(struct listing *listing)
     const struct barrier *barrier = &listing->barrier;
     if (barrier->revision == 0)
         return;
-    list_level(listing, LEASE_WAITING);
-    list_level(listing, LEASE_RECEIVED);
-    if (barrier_receipts(barrier) > barrier->enforced)
+    list_missing(listing);
+    listing->looked += barrier->points / PLACES_A_LOOK;
+    if (listing->n < LEASE_PROGRESS_MAX && barrier_receipts(barrier) > barrier->enforced)
         (void)store_barrier_receipts(listing->leader->store, barrier->id, list_receipt, listing);
 }
 
-/* Until all points were looked through for it, nobody knows whether one that is not on the list waits. */
+/* Until then a point that it waits for may be missing in the table. */
 static bool is_looked_through(const struct lease_leader *leader, uint64_t id)
 {
     for (uint32_t i = 0; i < leader->n_barriers; i++)
@@ -128,7 +145,7 @@ static bool is_looked_through(const struct lease_leader *leader, uint64_t id)
 }
 
 /* Progress is sent again only when it has changed; a change in the time left doesn't count. */
-static bool tell(struct lease_leader *leader, struct lease_follower *follower, int64_t now_us)
+static bool tell(struct lease_leader *leader, struct lease_follower *follower, uint32_t *looked, int64_t now_us)
 {
     struct buf list, out;
     struct listing listing = {.leader = leader, .out = &list, .now_us = now_us};
@@ -141,6 +158,7 @@ static bool tell(struct lease_leader *leader, struct lease_follower *follower, i
     buf_init(&list, LEASE_FRAME_MAX);
     buf_init(&out, LEASE_FRAME_MAX);
     list_all(&listing);
+    *looked += listing.looked;
     if (listing.digest != follower->told) {
         struct lease_frame head = {.kind = LEASE_PROGRESS,
                                    .progress = {.barrier = follower->barrier, .waiting = buf_slice(&list)}};
@@ -160,14 +178,15 @@ void lease_progress_tick(struct lease_leader *leader, int64_t now_us)
     uint32_t n = leader->n_followers < PROGRESS_AT_ONCE ? leader->n_followers : PROGRESS_AT_ONCE;
     if (now_us < leader->progress_due_us || !leader->ready)
         return;
-    for (; n > 0; n--) {
+    uint32_t looked = 0;
+    for (; n > 0 && looked < POINTS_AT_ONCE; n--) {
         struct lease_follower *follower = TAILQ_FIRST(&leader->followers);
-        if (!tell(leader, follower, now_us)) {
+        if (!tell(leader, follower, &looked, now_us)) {
             drop(leader, follower);
             continue;
         }
         TAILQ_REMOVE(&leader->followers, follower, all);
         TAILQ_INSERT_TAIL(&leader->followers, follower, all);
     }
-    leader->progress_due_us = now_us + PROGRESS_US;
+    leader->progress_due_us = now_us + PROGRESS_US + (int64_t)looked * LOOK_US;
 }

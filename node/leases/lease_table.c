@@ -135,6 +135,8 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
     TAILQ_FOREACH(point, &leader->all, all)
     {
         point->floor_us = later(point->floor_us, bound_at(leader, point, slot));
+        if (point->present == 1u << slot)
+            lease_watch(leader, point, leader->removed_us); /* it is absent now */
         point->present &= others;
         point->admitted &= others;
         point->unmentioned &= others;
@@ -148,6 +150,7 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point)
 {
     lease_unwatch(leader, point);
+    leader->n_ending -= point->decided != 0;
     lease_index_remove(&leader->points, &point->link);
     TAILQ_REMOVE(&leader->all, point, all);
     struct leader_failure *failure;
@@ -174,6 +177,7 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
     CHECK(fits);
     lease_index_add(&leader->points, &point->link);
     TAILQ_INSERT_TAIL(&leader->all, point, all);
+    lease_watch(leader, point, now_us + LIMIT_POINT_ABSENT_MS * 1000ll);
     return point;
 }
 
@@ -198,46 +202,42 @@ struct lease_point *lease_table_point(struct lease_leader *leader, const struct 
     return take(leader, &registered, now_us);
 }
 
-static void take_all(struct lease_leader *leader, int64_t now_us)
+void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
 {
-    struct point registered;
-    struct lease_point *next;
-    for (uint32_t i = 0; store_point_at(leader->store, i, &registered); i++)
-        if (registered.gone_ms == 0)
-            take(leader, &registered, now_us)->seen = true;
-    for (struct lease_point *point = TAILQ_FIRST(&leader->all); point != NULL; point = next) {
-        next = TAILQ_NEXT(point, all);
-        if (!point->seen)
+    const struct store *store = leader->store;
+    if (store == NULL || leader->synced_revision == store_revision(store))
+        return;
+    struct random_id instance;
+    for (; store_point_change(store, leader->synced_change, &instance); leader->synced_change++) {
+        struct lease_point *point = lease_index_find(&leader->points, &instance);
+        if (lease_table_point(leader, &instance, now_us) == NULL && point != NULL)
             lease_table_remove(leader, point);
-        else
-            point->seen = false;
     }
-}
-
-void lease_table_sync(struct lease_leader *leader, int64_t now_us)
-{
-    leader->sync_due_us = now_us + SYNC_US;
-    leader->synced_us = now_us;
-    if (leader->store != NULL && leader->synced_revision != store_revision(leader->store)) {
-        leader->synced_revision = store_revision(leader->store);
-        take_all(leader, now_us);
+    /* Changes are forgotten: any point may be fenced. Those that have ended leave at their next check. */
+    if (leader->synced_change != store_point_changes(store))
+        leader->synced_point = 0;
+    leader->synced_change = store_point_changes(store);
+    for (struct point point; store_point_after(store, leader->synced_point, &point); max--) {
+        if (max == 0)
+            return;
+        leader->synced_point = point.revision;
+        if (point.gone_ms == 0)
+            (void)take(leader, &point, now_us);
     }
-    struct lease_point *point;
-    TAILQ_FOREACH(point, &leader->all, all)
-    {
-        if (point->present == 0 && now_us - point->absent_us >= LIMIT_POINT_ABSENT_MS * 1000ll && !point->watched)
-            lease_watch(leader, point, now_us);
-    }
+    leader->synced_revision = store_revision(store);
 }
 
 /* --- Reports --- */
 
-static void set_present(struct lease_point *point, uint32_t slot, bool present, int64_t now_us)
+static void set_present(struct lease_leader *leader, struct lease_point *point, uint32_t slot, bool present,
+                        int64_t now_us)
 {
     uint16_t bit = (uint16_t)(1u << slot), before = point->present;
     point->present = (uint16_t)(present ? before | bit : before & ~bit);
-    if (point->present == 0 && before != 0)
-        point->absent_us = now_us;
+    if (point->present != 0 || before == 0)
+        return;
+    point->absent_us = now_us;
+    lease_watch(leader, point, now_us);
 }
 
 static void set_unadmitted(struct lease_leader *leader, struct lease_point *point, uint32_t slot, uint64_t left_us,
@@ -255,7 +255,7 @@ void lease_table_report(struct lease_leader *leader, struct lease_point *point, 
                         const struct lease_item *item, int64_t now_us)
 {
     point->unmentioned &= (uint16_t) ~(1u << slot);
-    set_present(point, slot, item->state != LEASE_GONE, now_us);
+    set_present(leader, point, slot, item->state != LEASE_GONE, now_us);
     /* Said before our admission of that very request arrived: it may be promising by now. */
     if (item->state == LEASE_REQUESTED && item->request == point->granted[slot])
         return;
@@ -285,7 +285,7 @@ void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t 
             continue;
         point->unmentioned &= (uint16_t) ~(1u << slot);
         point->request[slot] = 0;
-        set_present(point, slot, false, now_us);
+        set_present(leader, point, slot, false, now_us);
         set_unadmitted(leader, point, slot, 0, now_us);
     }
 }

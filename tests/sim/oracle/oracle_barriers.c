@@ -355,7 +355,9 @@ static void check_decision(struct points_model *model, const struct command *com
         check_end(model, command);
     }
     while (command->type == COMMAND_RECEIPTS && receipts_next(&receipts, &receipt)) {
-        check_receipt(model, &receipt);
+        do {
+            check_receipt(model, &receipt);
+        } while (receipt_next_instance(&receipt));
     }
 }
 
@@ -383,11 +385,13 @@ static void note_receipts(struct points_model *model, struct slice receipts)
 {
     struct receipt receipt;
     while (receipts_next(&receipts, &receipt)) {
-        struct known_instance *instance = model_find_instance(model, receipt.instance);
         struct known_barrier *barrier = find_barrier(model, receipt.barrier);
-        if (instance != NULL && barrier != NULL) {
-            model_note_level(model, barrier, instance, receipt.level);
-        }
+        do {
+            struct known_instance *instance = model_find_instance(model, receipt.instance);
+            if (instance != NULL && barrier != NULL) {
+                model_note_level(model, barrier, instance, receipt.level);
+            }
+        } while (receipt_next_instance(&receipt));
     }
 }
 

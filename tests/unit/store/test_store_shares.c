@@ -127,6 +127,24 @@ Test(shares, a_points_id_stays_its_principals_while_it_restarts)
     points_finish(store);
 }
 
+Test(shares, of_too_many_ids_without_an_instance_the_one_registered_longest_ago_is_free)
+{
+    struct store *store = new_store();
+    char id[20];
+    fixture_must(store, points_bind("user:db", ROLE_ENFORCER, SCOPE), T0);
+    fixture_must(store, points_bind("user:web", ROLE_ENFORCER, SCOPE), T0);
+    for (uint64_t n = 1; n <= LIMIT_POINT_OWNERS_PER_PRINCIPAL + 2; n++) {
+        (void)snprintf(id, sizeof id, "agent%u", 5000 - (unsigned)n);
+        fixture_must(store, register_as("user:db", id, n), T0 + (int64_t)n);
+        if (n > 1)
+            fixture_must(store, points_end(n, POINT_END_LEFT), T0 + (int64_t)n);
+    }
+    expect_eq(fixture_apply(store, register_as("user:web", "agent4997", 9000), T0 + 5000).error.code,
+              LAPSE_PERMISSION_DENIED);
+    fixture_must(store, register_as("user:web", "agent4998", 9000), T0 + 5000);
+    points_finish(store);
+}
+
 /* A certificate for a whole fleet of agents is one principal's. */
 Test(shares, a_fleets_ids_stay_its_own_however_many_points_it_has)
 {

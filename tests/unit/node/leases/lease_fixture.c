@@ -142,8 +142,8 @@ static void check_word(struct world *world, const struct world_point *point, uin
 static void check_receipts(struct world *world, const struct command *command)
 {
     struct slice list = command->receipts;
-    struct receipt receipt;
-    while (receipts_next(&list, &receipt)) {
+    struct receipt receipt = {0};
+    while (receipt_next_instance(&receipt) || receipts_next(&list, &receipt)) {
         const struct world_point *point = point_of(world, &receipt.instance);
         world->receipts[receipt.level]++;
         if (receipt.level == RECEIPT_LAPSED)
