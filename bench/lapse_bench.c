@@ -72,7 +72,7 @@ static const struct number_flag numbers[] = {
      "floor: readers of the bare fan-out; agent: of the load; database: at most"},
     {"writes", NUMBER(writes), 1, 10000000, "how many are measured"},
     {"warmup", NUMBER(warmup), 0, 1000000, "how many come before that"},
-    {"points", NUMBER(points), 1, 16000, "enforcement points with leases"},
+    {"points", NUMBER(points), 1, 32000, "enforcement points with leases"},
     {"lease", NUMBER(lease), 1000, LIMIT_LEASE_MS_MAX, "of an enforcement point, in ms; default 3000"},
     {"rounds", NUMBER(rounds), 1, 10000, "how often"},
     {"items", NUMBER(items), 1, 2000000, "grants, keys"},

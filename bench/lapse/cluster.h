@@ -2,7 +2,7 @@
  * and roles of their own; or a running cluster (--endpoints).
  *
  *   DIR/pki/            the authority; operator, writer (requester and operator), dev1 (requester), oncall (approver),
- *                       proxy1 to proxy4 (enforcers), node1 ...
+ *                       proxy1 to proxy8 (enforcers), node1 ...
  *   DIR/node1/ ...      data        DIR/node1.log ...   what the nodes say
  *
  * An item is a grant. A policy makes requests of the writer automatic, so that making one is one call (Request). In a
@@ -30,7 +30,7 @@ struct cluster_user {
     char certificate[PROCESS_PATH_SIZE], key[PROCESS_PATH_SIZE], authorities[PROCESS_PATH_SIZE];
     struct lapse_client_options options; /* points into the rest: don't copy it */
 };
-/* The enforcement points register as proxy1, up to this number; the next ones as proxy2, proxy3 and proxy4. */
+/* The enforcement points register as proxy1, up to this number; the next ones as proxy2 to proxy8. */
 #define CLUSTER_POINTS_EACH 4000u
 void cluster_user(const struct system *system, const char *name, uint32_t node, struct cluster_user *user);
 

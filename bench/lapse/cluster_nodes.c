@@ -25,6 +25,10 @@ static const struct {
              {"proxy2", "workload/proxy2"},
              {"proxy3", "workload/proxy3"},
              {"proxy4", "workload/proxy4"},
+             {"proxy5", "workload/proxy5"},
+             {"proxy6", "workload/proxy6"},
+             {"proxy7", "workload/proxy7"},
+             {"proxy8", "workload/proxy8"},
              {"subject0", "user/lapse-bench-0"}}; /* of item 0: cluster_item_subject */
 
 static void format(char *out, size_t size, const char *text, ...) LAPSE_PRINTF(3, 4);

@@ -64,14 +64,15 @@ static inline uint32_t guard_process(void)
 /* Embedded in what is freed later. */
 struct guard_garbage {
     struct guard_garbage *next;
-    void (*release)(struct guard_garbage *garbage); /* on the reaper's thread */
+    void (*release)(struct guard_garbage *garbage); /* one at a time, on the reaper's thread or in guard_reaper_free */
 };
 
 struct guard_reaper;
 
-/* Starts the thread, which takes no signals; from the first one on, forks are counted. RESOURCE_EXHAUSTED. */
+/* Returns the reaper of this process. Its first user starts the thread, which takes no signals; from then on, forks are
+ * counted. RESOURCE_EXHAUSTED. */
 lapse_result guard_reaper_new(struct guard_reaper **reaper, struct lapse_error *error) LAPSE_MUST_USE;
-/* Releases all that was given, and ends the thread. Nobody reads any more. Accepts NULL. */
+/* Releases all that was given; the last user ends the thread. Not while reading. Accepts NULL. */
 void guard_reaper_free(struct guard_reaper *reaper);
 /* Nobody finds `garbage` any more who begins to read now. Any thread. */
 void guard_reaper_defer(struct guard_reaper *reaper, struct guard_garbage *garbage,

@@ -155,29 +155,19 @@ static void link_free(struct link *link)
     free(link);
 }
 
-static lapse_result identity_read(const struct link *link, struct tls_identity **identity, struct lapse_error *error)
-{
-    struct tls_files files = {link->certificate, link->key, link->authorities, NULL};
-    return tls_identity_load(&files, identity, error);
-}
-
 lapse_result link_check_files(const struct link *link, struct lapse_error *error)
 {
     struct tls_identity *identity = NULL;
-    lapse_result result = identity_read(link, &identity, error);
+    struct tls_files files = {link->certificate, link->key, link->authorities, NULL};
+    lapse_result result = tls_identity_load(&files, &identity, error);
     tls_identity_unref(identity);
     return result;
 }
 
 static lapse_result identity_load(struct link *link, struct lapse_error *error)
 {
-    struct tls_identity *identity;
-    lapse_result result = identity_read(link, &identity, error);
-    if (lapse_is_ok(result)) {
-        tls_identity_unref(link->identity);
-        link->identity = identity;
-    }
-    return result;
+    struct tls_files files = {link->certificate, link->key, link->authorities, NULL};
+    return tls_identity_renew(&files, &link->identity, error);
 }
 
 static lapse_result settings_take(struct link *link, const struct lapse_client_options *options,

@@ -33,6 +33,10 @@ struct tls_files {
 /* UNAUTHENTICATED / INVALID_ARGUMENT with the file's name and what is wrong with it. Any thread. */
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity,
                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Replaces `*identity`, which may be NULL, if the files have changed since it came from here: parsing them costs more
+ * than a handshake. Errors as above; `*identity` is then untouched. */
+lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Reference counting; any thread. Unref accepts NULL. */
 struct tls_identity *tls_identity_ref(struct tls_identity *identity);
 void tls_identity_unref(struct tls_identity *identity);

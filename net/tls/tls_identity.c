@@ -298,6 +298,31 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     return result;
 }
 
+lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity, struct lapse_error *error)
+{
+    const char *const paths[] = {files->certificate, files->key, files->authorities, files->deny_list};
+    uint8_t digests[ARRAY_LEN(paths)][32] = {{0}};
+    _Static_assert(sizeof digests == sizeof(*identity)->files_sha256, "one for each file");
+    lapse_result result = lapse_ok();
+    for (size_t i = 0; i < ARRAY_LEN(paths) && paths[i] != NULL && lapse_is_ok(result); i++) {
+        struct buf bytes;
+        result = pem_file_read(paths[i], false, &bytes, error);
+        CHECK(EVP_Digest(bytes.data, bytes.len, digests[i], NULL, EVP_sha256(), NULL) == 1);
+        buf_wipe(&bytes);
+    }
+    if (!lapse_is_ok(result) || (*identity != NULL && memcmp((*identity)->files_sha256, digests, sizeof digests) == 0))
+        return result;
+    /* A file that is replaced between the two readings is parsed again next time. */
+    struct tls_identity *loaded;
+    result = tls_identity_load(files, &loaded, error);
+    if (!lapse_is_ok(result))
+        return result;
+    memcpy(loaded->files_sha256, digests, sizeof digests);
+    tls_identity_unref(*identity);
+    *identity = loaded;
+    return result;
+}
+
 struct tls_identity *tls_identity_ref(struct tls_identity *identity)
 {
     atomic_fetch_add_explicit(&identity->refs, 1, memory_order_relaxed);

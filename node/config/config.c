@@ -71,7 +71,7 @@ const struct setting settings[] = {
 
     {"limits", "edge-threads", .fallback = "1", NUMBER(0, 64, edge_threads),
      .help = "Threads that serve client connections; 0 serves them on the core's thread"},
-    {"limits", "connections-max", .fallback = "12000", NUMBER(1, 1000000, connections_max), .live = true,
+    {"limits", "connections-max", .fallback = "16000", NUMBER(1, 1000000, connections_max), .live = true,
      .help = "Client connections at once"},
     {"limits", "connections-per-principal", .fallback = "4096", NUMBER(1, 1000000, connections_per_principal),
      .live = true, .help = "Connections at once of one principal"},

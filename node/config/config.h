@@ -40,7 +40,7 @@ struct config {
     uint64_t disk_reserve_bytes;  /* "64MiB": space that only revocations and expiry may use */
     /* [limits] */
     uint32_t edge_threads;              /* 0..64; default 1; 0 puts the edges on the core loop */
-    uint32_t connections_max;           /* 12000 */
+    uint32_t connections_max;           /* 16000 */
     uint32_t connections_per_principal; /* 4096 */
     uint32_t calls_per_principal;       /* in flight: 4096 */
     uint32_t requests_per_second;       /* per principal: 20000 */

@@ -16,7 +16,7 @@
 #define LOOK_AGAIN_MS 30000
 /* One refusal is logged in so long. */
 #define COMPLAINT_MS 1000
-/* In one tick of the edge: a full node of 12,000 in ten seconds. */
+/* In one tick of the edge: a full node of 16,000 in thirteen seconds. */
 #define LOOKS 64u
 
 void edge_complain(struct edge_connection *connection, const struct lapse_error *why)

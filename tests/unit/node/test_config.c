@@ -101,7 +101,7 @@ Test(config, without_any_source_the_defaults_hold)
     expect_eq(config.heartbeat_ms, 10);
     expect_eq(config.segment_bytes, 64u << 20);
     expect_eq(config.edge_threads, 1);
-    expect_eq(config.connections_max, 12000);
+    expect_eq(config.connections_max, 16000);
     expect_eq(config.ring_events, 65536);
     expect_eq(config.log_level, LOG_INFO);
     expect_eq(config.log_format, LOG_TEXT);
