@@ -221,6 +221,18 @@ static lapse_result check_own_certificate(struct tls_identity *identity, const c
                           : "issue a new one, or set this machine's clock, if that is ahead");
 }
 
+/* What is sent along with our certificate is decided once, not in each handshake: its file's chain, or else the
+ * intermediate authorities among those that we trust. Never the root: a peer that trusts it has it, and would spend a
+ * quarter of the handshake on parsing it. */
+static void settle_chain(SSL_CTX *context)
+{
+    STACK_OF(X509) *above = NULL;
+    (void)SSL_CTX_get0_chain_certs(context, &above);
+    if (sk_X509_num(above) <= 0)
+        (void)SSL_CTX_build_cert_chain(context, SSL_BUILD_CHAIN_FLAG_NO_ROOT | SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR);
+    (void)SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
+}
+
 /* The server's side: the one protocol of this port, or no connection. */
 static int select_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len, const unsigned char *in,
                        unsigned in_len, void *arg)
@@ -289,6 +301,8 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
         result = load_authorities(loaded, files->authorities, error);
     if (lapse_is_ok(result))
         result = load_deny_list(loaded, files->deny_list, error);
+    if (lapse_is_ok(result))
+        settle_chain(loaded->context);
     ERR_clear_error();
 
     if (lapse_is_ok(result))
@@ -298,7 +312,8 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     return result;
 }
 
-lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity, struct lapse_error *error)
+lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
+                                struct lapse_error *error)
 {
     const char *const paths[] = {files->certificate, files->key, files->authorities, files->deny_list};
     uint8_t digests[ARRAY_LEN(paths)][32] = {{0}};

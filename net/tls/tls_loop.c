@@ -14,7 +14,10 @@
  * time, for all streams together. When a turn's time is used up, streams with input left are queued. At each CHECK the
  * time starts again, and the queue is served first. There each principal gets one turn, however many connections it
  * has. A connection that ends uses up the rest of the turn: it may end a hundred calls, and all connections of a
- * process end at once. The cluster's own streams are urgent and exempt from this. */
+ * process end at once. The cluster's own streams are urgent and exempt from this.
+ *
+ * Handshakes cost more than messages, and a crowd of them must not cost those who are in their leases. So a turn takes a
+ * few handshake steps, and only one while streams wait in that queue. */
 #include "net/tls/tls_internal.h"
 
 #include <pthread.h>
@@ -60,7 +63,6 @@ static void on_check(uv_check_t *check)
 {
     struct tls_loop *loop = check->data;
     loop->turn++;
-    loop->handshake_steps = LIMIT_HANDSHAKE_STEPS;
     struct tls_listener *listener = TAILQ_FIRST(&loop->listeners), *next = NULL;
     for (loop->accepts = LIMIT_ACCEPTS; listener != NULL && loop->accepts > 0; listener = next) {
         next = TAILQ_NEXT(listener, waiting);
@@ -72,6 +74,7 @@ static void on_check(uv_check_t *check)
     loop->read_ns = 0;
     while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_TURN_NS)
         tls_stream_take_turn(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
+    loop->handshake_steps = fair_queue_is_empty(&loop->queue) ? LIMIT_HANDSHAKE_STEPS : 1;
     serve_marked(loop);
 }
 

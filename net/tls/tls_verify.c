@@ -127,6 +127,15 @@ static void thumbprint(const X509 *certificate, uint8_t digest[32], char text[65
     slice_to_hex(slice_of(digest, len), text);
 }
 
+/* Of the key as the certificate has it: to encode it anew (certificate_key_sha256) costs more than a signature. */
+static void key_print(const X509 *certificate, uint8_t digest[32])
+{
+    unsigned char *der = NULL;
+    int len = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(certificate), &der);
+    CHECK(len > 0 && EVP_Digest(der, (size_t)len, digest, NULL, EVP_sha256(), NULL) == 1);
+    OPENSSL_free(der);
+}
+
 static lapse_result check_denied(const struct tls_identity *identity, const STACK_OF(X509) * chain,
                                  const char *principal, const char *whose, struct lapse_error *error)
 {
@@ -238,7 +247,7 @@ static lapse_result check_chain(const struct tls_identity *identity, const STACK
         return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate of %s was revoked by its authority", whose,
                           peer->principal);
     thumbprint(leaf, peer->certificate_sha256, print);
-    certificate_key_sha256(X509_get0_pubkey(leaf), peer->key_sha256);
+    key_print(leaf, peer->key_sha256);
     peer->validity = certificate_validity(leaf);
     result = check_kind(chain, server, domain, peer, error);
     return lapse_is_ok(result) ? check_denied(identity, chain, peer->principal, whose, error) : result;
