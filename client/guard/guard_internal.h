@@ -109,6 +109,7 @@ struct guard_stream {
     int64_t opened_us, heard_us, promised_us; /* promised: the newest ping that brought a promise, or its admission */
     int64_t pinged_us, ping_due_us;
     uint64_t received, enforced; /* said here */
+    uint64_t awaited;            /* the newest revision that came in another way than in a pong */
     int64_t unconfirmed_us;      /* since then there are events that are not confirmed as enforced; 0: there are none */
     uint32_t reports_left;       /* session reports until the next promise */
     struct lapse_error fault;    /* why this side leaves it; code OK: it doesn't */

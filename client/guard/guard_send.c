@@ -153,9 +153,17 @@ static uint64_t send_failures(struct lapse_guard *guard, int64_t now_us)
     return enforced;
 }
 
+/* All that is not confirmed yet are marks of pongs: the next ping does that. */
+static bool is_quiet(const struct lapse_guard *guard)
+{
+    const struct guard_stream *stream = &guard->stream;
+    return stream->enforced != 0 && stream->enforced == stream->received && stream->enforced >= stream->awaited;
+}
+
 static bool acks_due(const struct lapse_guard *guard)
 {
-    return guard->state.received != guard->stream.received || guard->state.enforced != guard->stream.enforced;
+    return !is_quiet(guard) &&
+           (guard->state.received != guard->stream.received || guard->state.enforced != guard->stream.enforced);
 }
 
 static bool can_speak(const struct lapse_guard *guard)
@@ -180,7 +188,7 @@ void guard_speak_acks(struct lapse_guard *guard, int64_t now_us)
     if (!can_speak(guard) || !can_confirm(guard) || guard->tokens <= 0)
         return;
     uint64_t enforced = send_failures(guard, now_us);
-    if (guard->state.received != guard->stream.received || enforced != guard->stream.enforced)
+    if (!is_quiet(guard) && (guard->state.received != guard->stream.received || enforced != guard->stream.enforced))
         send_ack(guard, guard->state.received, enforced);
 }
 
@@ -194,10 +202,17 @@ static int64_t ping(struct lapse_guard *guard, int64_t now_us)
         due_us = stream->pinged_us + PING_GAP_US;
     if (now_us < due_us)
         return due_us;
+    uint64_t confirmed = can_confirm(guard) ? stream->enforced : 0;
+    if (confirmed != 0 && is_quiet(guard)) {
+        pthread_mutex_lock(&guard->lock);
+        confirmed = confirmable(guard);
+        pthread_mutex_unlock(&guard->lock);
+    }
     struct message message;
     send_begin(&message, MESSAGE_PING);
     int64_t sent_us = guard_now_us(guard);
     wire_put_uint(&message.writer, 1, guard_state_ping(&guard->state, sent_us));
+    wire_put_uint(&message.writer, 2, confirmed);
     send_end(guard, &message);
     stream->pinged_us = sent_us;
     /* A tenth early or late, so that points don't ping in step. */

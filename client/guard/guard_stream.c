@@ -252,20 +252,25 @@ static void take_snapshot_end(struct lapse_guard *guard, const struct guard_mess
 }
 
 /* A mark within a snapshot is a sign of life, no more. */
-static void take_progress(struct lapse_guard *guard, const struct guard_message *message)
+static void take_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
 {
     if (!guard->state.complete || guard->state.resyncing)
         return;
-    if (!guard_state_progress(&guard->state, message->epoch, message->progress.revision))
+    if (!guard_state_progress(&guard->state, message->epoch, revision))
         guard_stream_leave(guard, "a mark below what was seen before, or of another epoch");
-    take_hash(guard, message, message->progress.revision);
+    take_hash(guard, message, revision);
 }
 
 /* ---- Promises, and their end */
 
-static void take_pong(struct lapse_guard *guard, const struct guard_pong *pong)
+static void take_pong(struct lapse_guard *guard, const struct guard_message *message)
 {
+    const struct guard_pong *pong = &message->pong;
     struct guard_stream *stream = &guard->stream;
+    if (pong->revision != 0)
+        take_progress(guard, message, pong->revision);
+    if (stream->fault.code != LAPSE_OK)
+        return;
     /* Cluster time may go on unseen for so long, while this machine is moved: deadlines come early, and never late. */
     int64_t unseen_us = pong->time_us == 0 ? 0 : guard->settings.pause_ms * 1000ll;
     guard_state_pong(&guard->state, pong->sequence, pong->ttl_ms, pong->time_us + unseen_us);
@@ -342,7 +347,7 @@ static void take(struct lapse_guard *guard, const struct guard_message *message)
     else if (message->has_event)
         take_event(guard, message);
     else if (message->has_progress)
-        take_progress(guard, message);
+        take_progress(guard, message, message->progress.revision);
     else if (message->has_resync)
         take_resync(guard, message->resync.reason);
     else if (message->has_snapshot_grant)
@@ -354,9 +359,11 @@ static void take(struct lapse_guard *guard, const struct guard_message *message)
     else if (message->head.len > 0)
         take_head(guard, message->head);
     else if (message->has_pong)
-        take_pong(guard, &message->pong);
+        take_pong(guard, message);
     else if (message->has_use_result && !guard_batches_result(guard, &message->use_result))
         guard_uses_result(guard, &message->use_result);
+    if (message->has_event || message->has_progress || message->has_snapshot_end)
+        guard->stream.awaited = guard->state.revision;
 }
 
 static void on_message(struct grpc_request *request, struct slice bytes)

@@ -50,6 +50,7 @@ struct guard_pong {
     uint64_t sequence;
     uint32_t ttl_ms;
     int64_t time_us;
+    uint64_t revision;
 };
 
 struct guard_use_result {

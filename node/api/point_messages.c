@@ -123,22 +123,12 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
 bool point_tell(struct point_stream *stream, const struct core_point_tell *tell)
 {
     bool said = core_point_tell(stream->core, tell);
-    if (!said)
+    if (said)
+        subscription_scheduler_told(&stream->subscription.edge->scheduler);
+    else
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "this node has too much to do: connect to another one");
     return said;
-}
-
-static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
-                                struct lapse_error *error)
-{
-    const struct core_point_tell tell = {.word = POINT_PING, .sequence = message->kind.ping.sequence};
-    if (!h2_budget_take(&stream->pings, clock_boot_ms()))
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
-                          "more than %u pings in a second: a few in a lease are enough", LIMIT_POINT_PINGS_PER_SECOND);
-    if (stream->served)
-        (void)point_tell(stream, &tell);
-    return lapse_ok();
 }
 
 /* Nobody confirms what this stream has not told, and what no earlier one can have. */
@@ -153,6 +143,40 @@ static lapse_result check_revision(const struct point_stream *stream, uint64_t r
                       revision, stream->subscription.told);
 }
 
+/* Tells the core, if it is news. False: the stream has ended. */
+static bool tell_ack(struct point_stream *stream, uint64_t received, uint64_t enforced)
+{
+    if (received <= stream->received && enforced <= stream->enforced)
+        return true;
+    stream->received = received > stream->received ? received : stream->received;
+    stream->enforced = enforced > stream->enforced ? enforced : stream->enforced;
+    return point_tell(stream, &(struct core_point_tell){
+                                  .word = POINT_ACK, .received = stream->received, .enforced = stream->enforced});
+}
+
+/* While the gate is open no revocation waits for what the ping confirms, and the core needn't hear of it. */
+static lapse_result handle_ping(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
+                                struct lapse_error *error)
+{
+    const lapse_v1_Ping *ping = &message->kind.ping;
+    if (!h2_budget_take(&stream->pings, clock_boot_ms()))
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "more than %u pings in a second: a few in a lease are enough", LIMIT_POINT_PINGS_PER_SECOND);
+    lapse_result result = check_revision(stream, ping->confirmed, error);
+    if (!lapse_is_ok(result) || !stream->served)
+        return result;
+    if (ping->confirmed != 0) {
+        stream->marks_in_pongs = true;
+        stream->subscription.progress_ms = stream->lease_ms;
+    }
+    const struct promise promise = core_point_promise(stream->core);
+    if (promise.ttl_ms > 0)
+        point_answer_ping(stream, ping->sequence, promise);
+    else if (tell_ack(stream, ping->confirmed, ping->confirmed))
+        (void)point_tell(stream, &(struct core_point_tell){.word = POINT_PING, .sequence = ping->sequence});
+    return result;
+}
+
 static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                struct lapse_error *error)
 {
@@ -161,12 +185,8 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
     if (lapse_is_ok(result) && ack->enforced > ack->received)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "enforced %" PRIu64 " is above received %" PRIu64,
                             ack->enforced, ack->received);
-    if (!lapse_is_ok(result) || (ack->received <= stream->received && ack->enforced <= stream->enforced))
-        return result;
-    stream->received = ack->received > stream->received ? ack->received : stream->received;
-    stream->enforced = ack->enforced > stream->enforced ? ack->enforced : stream->enforced;
-    const struct core_point_tell tell = {.word = POINT_ACK, .received = stream->received, .enforced = stream->enforced};
-    (void)point_tell(stream, &tell);
+    if (lapse_is_ok(result))
+        (void)tell_ack(stream, ack->received, ack->enforced);
     return result;
 }
 

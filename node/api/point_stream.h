@@ -40,7 +40,8 @@ struct point_stream {
     bool served;                      /* Registered was sent */
     uint64_t registered_revision, admitted_revision;
 
-    uint64_t received, enforced; /* as acknowledged on this stream */
+    uint64_t received, enforced; /* as the core was told of this stream */
+    bool marks_in_pongs;         /* the point has confirmed in a ping */
     bool in_revocation;          /* the last event was a revocation or what it ended along with it */
     bool owes_mark;              /* events that a barrier may wait for were skipped, not sent to the point */
     bool left, left_open;        /* it has said goodbye; and that something it let in goes on */
@@ -50,8 +51,7 @@ struct point_stream {
     /* While the stream isn't writable, only the answer to the newest ping is kept. */
     bool owes_pong;
     uint64_t pong_sequence;
-    uint32_t pong_ttl_ms;
-    int64_t pong_time_us;
+    struct promise pong;
 
     struct audit_job check;   /* `claim`: the head that the point presented */
     bool claims;              /* the point presented a head */
@@ -79,6 +79,9 @@ void point_complain(const struct point_stream *stream, const char *what, const c
 void point_registered(struct point_stream *stream, uint64_t revision);
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error);
 
+/* Answers a ping, as soon as the stream is writable. */
+void point_answer_ping(struct point_stream *stream, uint64_t sequence, struct promise promise);
+
 /* Sends Registered and the events, if everything that must come first is there. */
 void point_serve_when_ready(struct point_stream *stream);
 
@@ -105,7 +108,6 @@ void point_handle(struct point_stream *stream, struct slice message);
 lapse_result point_parse_registration(struct point_stream *stream, struct slice message, struct point_write *write,
                                       struct lapse_error *error) LAPSE_MUST_USE;
 bool point_tell(struct point_stream *stream, const struct core_point_tell *tell);
-void point_send_pong(struct point_stream *stream);
 
 /* point_writes.c */
 struct point_write *point_write_new(struct point_stream *stream, enum point_write_kind kind);

@@ -22,7 +22,7 @@
 #include "node/api/services.h"
 #include "proto/api/encode.h"
 
-/* How far the history has gone is told as often as a point pings. */
+/* How far the history has gone is told as often as a point pings, if not in its pongs. */
 #define MARKS_A_LEASE 3u
 #define COMPLAINT_MS 1000
 
@@ -175,31 +175,43 @@ static void on_admitted(void *owner, uint64_t revision, bool again)
     serve_when_ready(&stream->subscription);
 }
 
-void point_send_pong(struct point_stream *stream)
+/* The mark in a pong stands behind all that is owed to the point: no revocation waits for its confirmation. */
+static void send_pong(struct point_stream *stream)
 {
     struct subscription *subscription = &stream->subscription;
+    struct point_pong pong = {stream->pong_sequence, stream->pong.ttl_ms, stream->pong.time_us};
+    struct slice hash = {NULL, 0};
+    struct chain_head head;
     struct buf bytes;
     if (!stream->owes_pong || !subscription->writable)
         return;
     stream->owes_pong = false;
+    if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
+        subscription->sent_ms = clock_boot_ms();
+        if (subscription->revision > subscription->told)
+            subscription->told = pong.revision = subscription->revision;
+    }
+    if (pong.revision != 0 && ring_head(core_ring(subscription->edge->core), subscription->epoch, pong.revision, &head))
+        hash = slice_of(head.hash, sizeof head.hash);
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     subscription_send(
         subscription,
-        PROTO_ENCODE(&bytes, subscribe_response, .epoch = subscription->epoch,
-                     .pong = &(struct point_pong){stream->pong_sequence, stream->pong_ttl_ms, stream->pong_time_us}),
-        &bytes);
+        PROTO_ENCODE(&bytes, subscribe_response, .epoch = subscription->epoch, .pong = &pong, .hash = hash), &bytes);
 }
 
-static void on_pong(void *owner, uint64_t sequence, uint32_t ttl_ms, int64_t time_us)
+void point_answer_ping(struct point_stream *stream, uint64_t sequence, struct promise promise)
 {
-    struct point_stream *stream = owner;
     if (stream->subscription.stage == SUBSCRIPTION_ENDED)
         return;
     stream->owes_pong = true;
     stream->pong_sequence = sequence;
-    stream->pong_ttl_ms = ttl_ms;
-    stream->pong_time_us = time_us;
-    point_send_pong(stream);
+    stream->pong = promise;
+    send_pong(stream);
+}
+
+static void on_pong(void *owner, uint64_t sequence, uint32_t ttl_ms, int64_t time_us)
+{
+    point_answer_ping(owner, sequence, (struct promise){ttl_ms, time_us});
 }
 
 _Static_assert((int)LEASE_END_LAPSED == (int)lapse_v1_PointEnded_Cause_LAPSED &&
@@ -380,7 +392,7 @@ static void on_writable(struct grpc_call *grpc)
     struct point_stream *stream = grpc_call_data(grpc);
     stream->subscription.writable = true;
     if (stream->subscription.stage != SUBSCRIPTION_ENDED) {
-        point_send_pong(stream);
+        send_pong(stream);
         point_writes_go_on(stream);
     }
     subscription_pump(&stream->subscription);

@@ -7,6 +7,7 @@
 
 #include "node/core/core.h"
 #include "node/core/core_memory.h"
+#include "node/shared/promise_gate.h"
 #include "node/shared/side_file.h"
 #include "proto/api/encode.h"
 #include "raft/log/disk_thread.h"
@@ -85,7 +86,8 @@ struct core {
     struct {
         struct core_point *first;   /* the points whose streams are open */
         struct core_point *waiting; /* admitted at a revision that is not applied here yet */
-    } points;                       /* core_point.c */
+        struct promise_source promises;
+    } points; /* core_point.c */
 
     struct core_memory memory; /* core_memory.c */
 

@@ -70,6 +70,17 @@ static int64_t io_time_ms(void *arg)
     return core_lease_time_us(arg) / 1000;
 }
 
+static int64_t io_time_us(void *arg)
+{
+    return core_lease_time_us(arg);
+}
+
+static int64_t read_clock(void *arg)
+{
+    (void)arg;
+    return clock_boot_us();
+}
+
 static void io_admitted(void *arg, void *owner, uint64_t revision, bool again)
 {
     (void)arg;
@@ -83,8 +94,11 @@ static void io_ended(void *arg, void *owner, enum lease_end why)
     core_point_on_ended(owner, why);
 }
 
-static const struct lease_node_io node_io = {
-    .send = io_send, .on_admitted = io_admitted, .on_ended = io_ended, .on_progress = core_barriers_progress};
+static const struct lease_node_io node_io = {.send = io_send,
+                                             .on_admitted = io_admitted,
+                                             .on_ended = io_ended,
+                                             .on_progress = core_barriers_progress,
+                                             .time_us = io_time_us};
 static const struct lease_leader_io leader_io = {
     .send = io_send, .propose = io_propose, .evidence_us = io_evidence_us, .time_ms = io_time_ms};
 
@@ -96,6 +110,8 @@ void core_lease_open(struct core *core)
     core->lease = mem_calloc(1, sizeof *core->lease);
     core->lease->held_us = now_us;
     core->lease->node = lease_node_new(core->config.node_id, replica_life(core->replica), NULL, now_us, &node_io, core);
+    promise_source_init(&core->points.promises, read_clock, NULL);
+    lease_node_share(core->lease->node, &core->points.promises);
     core->lease->leader = lease_leader_new(NULL, now_us, LEASE_BROKEN_NOTHING, &leader_io, core);
 }
 

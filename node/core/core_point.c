@@ -12,6 +12,7 @@
  * sends is bounded by the pings that the edge let through, and by changes of the leader. */
 #include "node/core/core_point.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -21,6 +22,8 @@
 struct core_point {
     struct core *core;
     struct random_id instance;
+    struct promise_gate gate;
+    atomic_uint under_way; /* told, and not done yet; a ping until its pong is back */
 
     /* The edge's. */
     struct mailbox *reply_to;
@@ -159,6 +162,7 @@ static void run_open(struct mail *mail)
     if (node == NULL || point->core->closing)
         return;
     point->stream = lease_node_open(node, point->instance, point, clock_boot_us());
+    lease_node_delegate(point->stream, &point->gate);
     struct core_point **first = &point->core->points.first;
     point->next = *first;
     if (point->next != NULL)
@@ -176,6 +180,7 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
                                  .handler = *handler,
                                  .owner = owner,
                                  .open_mail = {.run = run_open}};
+    promise_gate_init(&point->gate, &core->points.promises);
     if (mailbox_post(core_mailbox(core), &point->open_mail))
         return point;
     free(point);
@@ -223,6 +228,7 @@ static void run_pong(struct mail *mail)
 {
     struct told *told = CONTAINER_OF(mail, struct told, mail);
     struct core_point *point = told->point;
+    atomic_fetch_sub(&point->under_way, 1);
     if (!point->closed)
         point->handler.on_pong(point->owner, told->tell.sequence, told->ttl_ms, told->time_us);
     free(told);
@@ -250,7 +256,13 @@ static void run_told(struct mail *mail)
         lease_node_fail(node, stream, tell->revision, slice_str(tell->reason));
     else if (stream != NULL)
         lease_node_deregister(node, stream, tell->not_ended);
+    atomic_fetch_sub(&told->point->under_way, 1);
     free(told);
+}
+
+struct promise core_point_promise(struct core_point *point)
+{
+    return atomic_load(&point->under_way) == 0 ? promise_gate_make(&point->gate) : (struct promise){0};
 }
 
 bool core_point_tell(struct core_point *point, const struct core_point_tell *tell)
@@ -259,8 +271,15 @@ bool core_point_tell(struct core_point *point, const struct core_point_tell *tel
     told->mail.run = run_told;
     told->point = point;
     told->tell = *tell;
-    if (mailbox_post(core_mailbox(point->core), &told->mail))
+    atomic_fetch_add(&point->under_way, 1);
+    if (mailbox_add(core_mailbox(point->core), &told->mail))
         return true;
+    atomic_fetch_sub(&point->under_way, 1);
     free(told);
     return false;
+}
+
+void core_points_wake(struct core *core)
+{
+    mailbox_wake(core_mailbox(core));
 }

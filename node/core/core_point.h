@@ -5,6 +5,7 @@
  *     core_point_open(instance) --------------------->   lease_node_open
  *                       <-------- admitted(revision)     lease_node's on_admitted
  *     snapshot or events from the ring, after `revision`
+ *     core_point_promise: most pings end here            lease_node opens and closes the stream's gate
  *     core_point_tell(ping | ack | failure | goodbye) ->  lease_node_promise, _ack, ...
  *                       <-------- pong(sequence, ttl, cluster time)
  *                       <-------- ended(why)             then only core_point_close is left to do
@@ -30,6 +31,10 @@ struct core_point_handler {
 struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, struct random_id instance,
                                    const struct core_point_handler *handler, void *owner);
 
+/* Answers a ping on the edge (promise_gate.h). No promise: tell the core of the ping. That is also so while anything
+ * that was told is still on its way, since a pong shows the point that all before its ping has been taken. */
+struct promise core_point_promise(struct core_point *point);
+
 enum core_point_word { POINT_PING, POINT_ACK, POINT_FAILURE, POINT_DEREGISTER };
 struct core_point_tell {
     enum core_point_word word;
@@ -39,8 +44,9 @@ struct core_point_tell {
     char reason[LIMIT_RECEIPT_REASON + 1];
     bool not_ended; /* DEREGISTER */
 };
-/* False when the core has too much waiting: end the stream. */
+/* False when the core has too much waiting: end the stream. The core may sleep on until core_points_wake. */
 bool core_point_tell(struct core_point *point, const struct core_point_tell *tell);
+void core_points_wake(struct core *core);
 void core_point_close(struct core_point *point);
 
 #endif

@@ -197,6 +197,8 @@ static void stream(struct subscription *subscription)
     uint32_t n = PUMP_BATCH;
     if (subscription->asked->roles_until_us != 0 && clock_boot_us() >= subscription->asked->roles_until_us)
         subscription->recheck = true;
+    if (subscription->handler->is_point && ring_skip_for_points(ring, subscription->epoch, &subscription->revision))
+        n = 0;
     while (subscription->writable && !subscription->recheck && n == PUMP_BATCH) {
         uint64_t before = subscription->revision;
         if (ring_read(ring, subscription->epoch, &subscription->revision, events, PUMP_BATCH, &n) == RING_RESYNC) {

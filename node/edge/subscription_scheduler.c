@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/thread.h"
+#include "node/core/core_point.h"
 #include "node/edge/subscription.h"
 
 /* What a slice may cost, in bytes' worth: 0.1 to 0.2 ms. To look at a subscription, or to queue a message, costs some
@@ -97,11 +98,14 @@ static void on_slice(uv_check_t *check)
     struct subscription *subscription = NULL;
     struct subscription_progress progress = {.now_ms = clock_boot_ms()};
     uint64_t oldest = 0;
+    if (scheduler->wakes_core)
+        core_points_wake(edge->core);
+    scheduler->wakes_core = false;
     ring_bounds(core_ring(edge->core), &progress.epoch, &oldest, &progress.revision);
     scheduler->left = SLICE_COST;
     while (scheduler->left > 0 && (subscription = first_due(scheduler)) != NULL)
         take_turn(scheduler, subscription, &progress);
-    if (first_due(scheduler) != NULL) {
+    if (first_due(scheduler) != NULL || scheduler->wakes_core) {
         /* Now and then only: whoever computes beside us would cut a short fan-out in pieces. */
         if (uv_hrtime() - scheduler->ran_from_ns >= RUN_NS) {
             thread_let_others();
@@ -139,7 +143,7 @@ void subscription_scheduler_close(struct edge *edge)
 
 static void run_if_due(struct subscription_scheduler *scheduler)
 {
-    if (first_due(scheduler) == NULL)
+    if (first_due(scheduler) == NULL && !scheduler->wakes_core)
         return;
     if (!uv_is_active((uv_handle_t *)&scheduler->slice))
         scheduler->ran_from_ns = uv_hrtime();
@@ -155,6 +159,12 @@ void subscription_scheduler_ring_grew(struct edge *edge)
     if (scheduler->news_for_points != news_for_points)
         scheduler->points.goal = scheduler->places;
     scheduler->news_for_points = news_for_points;
+    run_if_due(scheduler);
+}
+
+void subscription_scheduler_told(struct subscription_scheduler *scheduler)
+{
+    scheduler->wakes_core = true;
     run_if_due(scheduler);
 }
 

@@ -43,6 +43,7 @@ struct subscription_scheduler {
      * sent. */
     struct subscription_queue slots[SUBSCRIPTION_SLOTS];
     uint32_t slot;
+    bool wakes_core;      /* before the next slice */
     size_t left;          /* what this slice may still cost */
     uint64_t ran_from_ns; /* when the current run without a break began */
     uv_check_t slice;     /* active while a subscription is due */
@@ -55,6 +56,8 @@ void subscription_scheduler_close(struct edge *edge);
 
 /* The ring has grown: each subscription has its turn soon, except for enforcement points that need not hurry. */
 void subscription_scheduler_ring_grew(struct edge *edge);
+/* A point has told the core something. The core is woken once for all that this turn of the loop reads. */
+void subscription_scheduler_told(struct subscription_scheduler *scheduler);
 /* Every SUBSCRIPTION_TICK_MS: those whose `due_ms` has come have their turn first. */
 void subscription_scheduler_tick(struct subscription_scheduler *scheduler, int64_t now_ms);
 

@@ -1,21 +1,14 @@
 /* Points that get no promise although they are admitted: points that have not received a barrier which this node has
  * applied (P5), and instances that the store no longer has or has fenced (P1).
  *
- *   barrier applied --> cut --received within CUT_REPORT_US--> promised to again, the leader never hears of it
+ *   barrier applied --> cut --received in time (report_us)--> promised to again, the leader never hears of it
  *                        '--else--> CUT: reported, with the end of the last promise; it needs another admission then
  *
  * The second way is what lets a leader wait the point out: the node's report holds whatever happens next, not only
  * until the point has received this barrier. */
 #include "node/leases/lease_node_internal.h"
 
-#define BARRIERS_AT_ONCE 64u
-
-struct batch {
-    uint32_t n;
-    struct {
-        uint64_t id, revision;
-    } barriers[BARRIERS_AT_ONCE]; /* by revision */
-};
+#include "base/minmax.h"
 
 static bool is_cut(const struct lease_entry *entry)
 {
@@ -28,6 +21,13 @@ static void due_by(struct lease_node *node, int64_t due_us)
         node->cut_due_us = due_us;
 }
 
+/* When the leader hears that the entry is cut. */
+static int64_t report_us(const struct lease_node *node, const struct lease_entry *entry)
+{
+    return entry->cut_us +
+           min_i64(CUT_REPORT_US + (int64_t)node->n_streams * CUT_REPORT_US_A_STREAM, entry->lease_ms * 1000ll / 4);
+}
+
 /* An older barrier than the one that it is cut for adds nothing. */
 static void cut(struct lease_node *node, struct lease_entry *entry, uint64_t barrier, uint64_t revision, int64_t now_us)
 {
@@ -35,44 +35,24 @@ static void cut(struct lease_node *node, struct lease_entry *entry, uint64_t bar
         return;
     if (!is_cut(entry))
         entry->cut_us = now_us;
-    entry->cut = revision;
+    lease_entry_cut(node, entry, entry->received, revision);
     entry->cut_barrier = barrier;
-    due_by(node, entry->cut_us + CUT_REPORT_US);
+    due_by(node, report_us(node, entry));
 }
 
-static void cut_all(struct lease_node *node, struct batch *batch, int64_t now_us)
+static void cut_all(struct lease_node *node, const struct barrier *barrier, int64_t now_us)
 {
-    struct lease_entry *entry;
-    if (batch->n == 0)
-        return; /* as after nearly every command */
-    TAILQ_FOREACH(entry, &node->all, all)
-    {
-        /* The newest one that concerns it says all. */
-        for (uint32_t i = entry->stream == NULL ? 0 : batch->n;
-             i-- > 0 && batch->barriers[i].revision > entry->received;) {
-            if (!store_barrier_waits_for(node->store, batch->barriers[i].id, entry->link.id))
-                continue;
-            cut(node, entry, batch->barriers[i].id, batch->barriers[i].revision, now_us);
-            break;
-        }
+    struct random_id instance;
+    for (uint32_t place = 0;
+         node->n_streams > 0 && store_barrier_next_waiting(node->store, barrier->id, &place, &instance);) {
+        struct lease_entry *entry = lease_index_find(&node->entries, &instance);
+        if (entry != NULL && entry->stream != NULL && barrier->revision > entry->received)
+            cut(node, entry, barrier->id, barrier->revision, now_us);
     }
-    batch->n = 0;
-}
-
-static void add(struct lease_node *node, struct batch *batch, const struct barrier *barrier, int64_t now_us)
-{
-    if (batch->n == BARRIERS_AT_ONCE)
-        cut_all(node, batch, now_us);
-    /* The store lists them by id; a bulk revocation's revision is that of its end. */
-    uint32_t at = batch->n++;
-    for (; at > 0 && batch->barriers[at - 1].revision > barrier->revision; at--)
-        batch->barriers[at] = batch->barriers[at - 1];
-    batch->barriers[at].id = barrier->id;
-    batch->barriers[at].revision = barrier->revision;
 }
 
 /* Those whose bulk revocations have come to their end since. */
-static void add_bulk_revocations(struct lease_node *node, struct batch *batch, int64_t now_us)
+static void cut_for_bulk_revocations(struct lease_node *node, int64_t now_us)
 {
     struct barrier barrier;
     uint32_t kept = 0;
@@ -82,28 +62,42 @@ static void add_bulk_revocations(struct lease_node *node, struct batch *batch, i
         if (barrier.revision == 0)
             node->bulk_revocations[kept++] = node->bulk_revocations[i];
         else
-            add(node, batch, &barrier, now_us);
+            cut_all(node, &barrier, now_us);
     }
     node->n_bulk_revocations = kept;
 }
 
+/* Ends the streams of those that the store has fenced or ended since. */
+static void look_at_registrations(struct lease_node *node)
+{
+    struct lease_entry *entry;
+    struct random_id instance;
+    uint64_t number = node->seen_changes, end = store_point_changes(node->store);
+    node->seen_changes = end;
+    for (; number < end && store_point_change(node->store, number, &instance); number++)
+        if ((entry = lease_index_find(&node->entries, &instance)) != NULL)
+            lease_cut_registration(node, entry);
+    if (number == end)
+        return;
+    TAILQ_FOREACH(entry, &node->all, all)
+    lease_cut_registration(node, entry);
+}
+
 void lease_cut_look(struct lease_node *node, int64_t now_us)
 {
-    struct batch batch = {.n = 0};
     struct barrier barrier;
     if (store_revision(node->store) == node->seen_revision)
         return;
     node->seen_revision = store_revision(node->store);
-    add_bulk_revocations(node, &batch, now_us);
-    cut_all(node, &batch, now_us);
+    look_at_registrations(node);
+    cut_for_bulk_revocations(node, now_us);
     while (store_barrier_next_open(node->store, node->seen_barrier, &barrier)) {
         node->seen_barrier = barrier.id;
         if (barrier.revision > 0)
-            add(node, &batch, &barrier, now_us);
+            cut_all(node, &barrier, now_us);
         else if (node->n_bulk_revocations < LIMIT_BULK_REVOCATIONS)
             node->bulk_revocations[node->n_bulk_revocations++] = barrier.id;
     }
-    cut_all(node, &batch, now_us);
 }
 
 void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t now_us)
@@ -117,7 +111,7 @@ void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t
             id = barrier.id;
         }
     }
-    entry->cut = 0;
+    lease_entry_cut(node, entry, entry->received, 0);
     if (newest > 0)
         cut(node, entry, id, newest, now_us);
 }
@@ -127,17 +121,15 @@ void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int6
     if (!is_cut(entry))
         return;
     entry->cut_us = now_us;
-    due_by(node, now_us + CUT_REPORT_US);
+    due_by(node, report_us(node, entry));
 }
 
 void lease_cut_lift(struct lease_node *node, int64_t now_us)
 {
-    struct lease_entry *entry;
-    if (node->n_in[LEASE_CUT] == 0)
-        return;
-    TAILQ_FOREACH(entry, &node->all, all)
-    {
-        if (entry->state != LEASE_CUT || store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
+    struct lease_entry *next;
+    for (struct lease_entry *entry = TAILQ_FIRST(&node->in_state[LEASE_CUT]); entry != NULL; entry = next) {
+        next = TAILQ_NEXT(entry, in_state);
+        if (store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
             continue;
         lease_cut_entry(node, entry, now_us);
         if (!is_cut(entry))
@@ -153,8 +145,8 @@ static void report_or_lift(struct lease_node *node, struct lease_entry *entry, i
     if (!is_cut(entry))
         return;
     entry->cut_us = since_us;
-    if (now_us < since_us + CUT_REPORT_US) {
-        due_by(node, since_us + CUT_REPORT_US);
+    if (now_us < report_us(node, entry)) {
+        due_by(node, report_us(node, entry));
         return;
     }
     lease_entry_set(node, entry, LEASE_CUT);
@@ -167,6 +159,8 @@ void lease_cut_report(struct lease_node *node, int64_t now_us)
     if (now_us < node->cut_due_us)
         return;
     node->cut_due_us = INT64_MAX;
+    if (node->n_cut == 0)
+        return;
     TAILQ_FOREACH(entry, &node->all, all)
     {
         if (entry->state == LEASE_ADMITTED && is_cut(entry))
@@ -213,20 +207,13 @@ static enum lease_end why_unregistered(const struct lease_node *node, const stru
                                                                                         : LEASE_END_LAPSED;
 }
 
-void lease_cut_registrations(struct lease_node *node)
+void lease_cut_registration(struct lease_node *node, struct lease_entry *entry)
 {
-    struct lease_entry *entry;
     struct point point;
-    if (node->checked_revision == store_revision(node->store))
+    if (entry->stream == NULL)
         return;
-    node->checked_revision = store_revision(node->store);
-    TAILQ_FOREACH(entry, &node->all, all)
-    {
-        if (entry->stream == NULL)
-            continue;
-        if (!store_point_get(node->store, entry->link.id, &point))
-            lease_entry_end(node, entry, why_unregistered(node, entry));
-        else if (point.fenced)
-            lease_entry_end(node, entry, LEASE_END_FENCED);
-    }
+    if (!store_point_get(node->store, entry->link.id, &point))
+        lease_entry_end(node, entry, why_unregistered(node, entry));
+    else if (point.fenced)
+        lease_entry_end(node, entry, LEASE_END_FENCED);
 }

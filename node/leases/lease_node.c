@@ -7,12 +7,16 @@
  *
  * Every state but ADMITTED is a commitment of this node to its leader: "no promise from me, until you admit the request
  * that I have told you since". A promise needs ADMITTED, the lease of this term, and everything received
- * (lease_cut.c). */
+ * (lease_cut.c).
+ *
+ * A stream's gate is opened where all that has just been checked, and closed wherever one of these may stop to hold.
+ * An entry that is not ADMITTED has a closed gate, so its `promise_until_us` is the whole truth. */
 #include "node/leases/lease_node_internal.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 struct lease_node *lease_node_new(uint64_t node_id, uint64_t life, const struct store *store, int64_t now_us,
                                   const struct lease_node_io *io, void *arg)
@@ -31,10 +35,20 @@ struct lease_node *lease_node_new(uint64_t node_id, uint64_t life, const struct 
                                 .ping_pause_us = LEASE_PING_US};
     TAILQ_INIT(&node->all);
     TAILQ_INIT(&node->news);
+    for (size_t i = 0; i < ARRAY_LEN(node->in_state); i++)
+        TAILQ_INIT(&node->in_state[i]);
     TAILQ_INIT(&node->noted);
     TAILQ_INIT(&node->follows);
     STAILQ_INIT(&node->follow_news);
     return node;
+}
+
+static void close_gate(struct lease_entry *entry)
+{
+    if (entry->stream == NULL || !entry->stream->is_open)
+        return;
+    entry->stream->is_open = false;
+    entry->promise_until_us = max_i64(entry->promise_until_us, promise_gate_close(entry->stream->gate));
 }
 
 void lease_node_free(struct lease_node *node)
@@ -50,6 +64,7 @@ void lease_node_free(struct lease_node *node)
     }
     while (!TAILQ_EMPTY(&node->all)) {
         struct lease_entry *entry = TAILQ_FIRST(&node->all);
+        close_gate(entry);
         free(entry->stream);
         lease_entry_free(node, entry);
     }
@@ -66,11 +81,25 @@ void lease_node_free(struct lease_node *node)
 
 void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum lease_state state)
 {
+    if (state == entry->state)
+        return;
+    close_gate(entry);
     node->n_in[entry->state]--;
     node->n_in[state]++;
+    TAILQ_REMOVE(&node->in_state[entry->state], entry, in_state);
+    TAILQ_INSERT_TAIL(&node->in_state[state], entry, in_state);
     entry->state = state;
-    if (state != LEASE_REQUESTED)
-        entry->request = 0;
+    entry->request = 0;
+}
+
+void lease_entry_cut(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t cut)
+{
+    node->n_cut -= entry->received < entry->cut;
+    node->n_cut += received < cut;
+    entry->received = received;
+    entry->cut = cut;
+    if (received < cut)
+        close_gate(entry);
 }
 
 void lease_entry_news(struct lease_node *node, struct lease_entry *entry, bool urgent)
@@ -104,6 +133,7 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
     node->n_in[entry->state]--;
     lease_index_remove(&node->entries, &entry->link);
     TAILQ_REMOVE(&node->all, entry, all);
+    TAILQ_REMOVE(&node->in_state[entry->state], entry, in_state);
     if (entry->dirty)
         TAILQ_REMOVE(&node->news, entry, news);
     lease_entry_free_failures(entry);
@@ -123,6 +153,7 @@ static struct lease_entry *entry_of(struct lease_node *node, struct random_id in
     node->n_in[LEASE_GONE]++;
     lease_index_add(&node->entries, &entry->link);
     TAILQ_INSERT_TAIL(&node->all, entry, all);
+    TAILQ_INSERT_TAIL(&node->in_state[LEASE_GONE], entry, in_state);
     return entry;
 }
 
@@ -145,10 +176,11 @@ void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, b
 static void unseat(struct lease_node *node, struct lease_stream *stream)
 {
     struct lease_entry *entry = stream->entry;
+    lease_entry_set(node, entry, LEASE_GONE);
+    lease_entry_cut(node, entry, entry->received, 0);
     stream->entry = NULL;
     entry->stream = NULL;
     node->n_streams--;
-    lease_entry_set(node, entry, LEASE_GONE);
     lease_entry_news(node, entry, true);
 }
 
@@ -169,7 +201,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
     entry->lease_ms = LIMIT_LEASE_MS_MAX;
     entry->hold_us = LEASE_POINT_US_MAX;
     if (!store_point_get(node->store, entry->link.id, &point))
-        return; /* ended in the meantime: lease_cut_registrations sees to it */
+        return; /* ended in the meantime: lease_cut_registration sees to it */
     entry->lease_ms = point.lease_ms;
     entry->hold_us = lease_hold_us(&point);
     entry->registered = point.revision;
@@ -179,6 +211,7 @@ static void read_registration(struct lease_node *node, struct lease_entry *entry
 
 struct lease_stream *lease_node_open(struct lease_node *node, struct random_id instance, void *owner, int64_t now_us)
 {
+    lease_cut_look(node, now_us);
     struct lease_entry *entry = entry_of(node, instance);
     struct lease_stream *stream = mem_calloc(1, sizeof *stream);
     if (entry->stream != NULL)
@@ -188,10 +221,9 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
     entry->served = false;
     read_registration(node, entry);
     node->n_streams++;
-    node->checked_revision = 0;
-    lease_cut_look(node, now_us);
     lease_cut_entry(node, entry, now_us);
     lease_entry_request(node, entry);
+    lease_cut_registration(node, entry);
     return stream;
 }
 
@@ -205,14 +237,44 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
     free(stream);
 }
 
+/* --- Promises --- */
+
+static void publish(struct lease_node *node, int64_t now_us)
+{
+    if (node->source != NULL)
+        promise_source_set(node->source, node->lease_until_us, node->io.time_us(node->arg), now_us);
+}
+
+void lease_node_share(struct lease_node *node, struct promise_source *source)
+{
+    node->source = source;
+}
+
+void lease_node_delegate(struct lease_stream *stream, struct promise_gate *gate)
+{
+    stream->gate = gate;
+}
+
+/* Whether the entry may have promises while the node has a lease. If so its gate is open from now on. */
+static bool let_pass(struct lease_node *node, struct lease_entry *entry)
+{
+    struct point point;
+    if (entry->state != LEASE_ADMITTED || entry->goodbye || entry->received < entry->cut ||
+        store_revision(node->store) < entry->revision || !store_point_get(node->store, entry->link.id, &point) ||
+        point.fenced)
+        return false;
+    if (entry->stream->gate != NULL && !entry->stream->is_open) {
+        entry->stream->is_open = true;
+        promise_gate_open(entry->stream->gate, entry->lease_ms, lease_wait_us(entry->hold_us));
+    }
+    return true;
+}
+
 uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now_us)
 {
-    struct lease_entry *entry = stream->entry;
-    struct point point;
     lease_cut_look(node, now_us);
-    if (entry == NULL || entry->state != LEASE_ADMITTED || entry->goodbye || now_us >= node->lease_until_us ||
-        entry->received < entry->cut || store_revision(node->store) < entry->revision ||
-        !store_point_get(node->store, entry->link.id, &point) || point.fenced) {
+    struct lease_entry *entry = stream->entry;
+    if (entry == NULL || !let_pass(node, entry) || now_us >= node->lease_until_us) {
         node->refused_promises++;
         return 0;
     }
@@ -231,13 +293,17 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     struct lease_entry *entry = stream->entry;
     if (entry == NULL || (received <= entry->received && enforced <= entry->enforced))
         return;
-    entry->received = received > entry->received ? received : entry->received;
     entry->enforced = enforced > entry->enforced ? enforced : entry->enforced;
     /* To enforce is to have received. */
-    entry->received = entry->enforced > entry->received ? entry->enforced : entry->received;
-    lease_entry_news(node, entry, store_barriers_open(node->store) > 0);
+    received = received > entry->enforced ? received : entry->enforced;
+    lease_entry_cut(node, entry, received > entry->received ? received : entry->received, entry->cut);
+    bool is_awaited = store_barriers_open(node->store) > 0;
+    node->collects |= is_awaited;
+    lease_entry_news(node, entry, is_awaited && node->n_cut < COLLECT_FROM);
     if (entry->state == LEASE_CUT && entry->received >= entry->cut)
         lease_entry_request(node, entry);
+    else if (!stream->is_open)
+        (void)let_pass(node, entry);
 }
 
 void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, struct slice reason)
@@ -273,6 +339,7 @@ void lease_node_deregister(struct lease_node *node, struct lease_stream *stream,
 {
     if (stream->entry == NULL)
         return;
+    close_gate(stream->entry);
     stream->entry->goodbye = true;
     stream->entry->not_ended = not_ended;
     lease_entry_news(node, stream->entry, true);
@@ -323,6 +390,8 @@ void lease_node_set_term(struct lease_node *node, uint64_t term, uint64_t leader
     if (!same) {
         node->term = term;
         node->lease_until_us = INT64_MIN;
+        if (node->source != NULL)
+            promise_source_set(node->source, INT64_MIN, 0, now_us);
         lease_report_restart(node, 0);
     }
     if (leader != 0)
@@ -332,7 +401,8 @@ void lease_node_set_term(struct lease_node *node, uint64_t term, uint64_t leader
 void lease_node_set_store(struct lease_node *node, const struct store *store, int64_t now_us)
 {
     node->store = store;
-    node->seen_revision = node->seen_barrier = node->checked_revision = 0;
+    node->seen_revision = node->seen_barrier = 0;
+    node->seen_changes = UINT64_MAX;
     node->n_bulk_revocations = 0;
     lease_cut_look(node, now_us);
 }
@@ -397,11 +467,9 @@ static bool tell_one_done(struct lease_node *node)
 static void forget_gone(struct lease_node *node, int64_t now_us)
 {
     struct lease_entry *next;
-    if (node->n_in[LEASE_GONE] == 0)
-        return;
-    for (struct lease_entry *entry = TAILQ_FIRST(&node->all); entry != NULL; entry = next) {
-        next = TAILQ_NEXT(entry, all);
-        if (entry->state == LEASE_GONE && (!entry->dirty || node->session == 0) && entry->promise_until_us <= now_us)
+    for (struct lease_entry *entry = TAILQ_FIRST(&node->in_state[LEASE_GONE]); entry != NULL; entry = next) {
+        next = TAILQ_NEXT(entry, in_state);
+        if ((!entry->dirty || node->session == 0) && entry->promise_until_us <= now_us)
             lease_entry_free(node, entry);
     }
 }
@@ -409,12 +477,12 @@ static void forget_gone(struct lease_node *node, int64_t now_us)
 static void ask_again(struct lease_node *node, int64_t now_us)
 {
     struct lease_entry *entry;
-    if (node->n_in[LEASE_REQUESTED] == 0 || node->leader == 0)
+    if (node->leader == 0)
         return;
     /* Under a new number: an answer that is still on its way belongs to the earlier one. */
-    TAILQ_FOREACH(entry, &node->all, all)
+    TAILQ_FOREACH(entry, &node->in_state[LEASE_REQUESTED], in_state)
     {
-        if (entry->state == LEASE_REQUESTED && !entry->dirty && now_us - entry->asked_us >= REQUEST_AGAIN_US)
+        if (!entry->dirty && now_us - entry->asked_us >= REQUEST_AGAIN_US)
             lease_entry_request(node, entry);
     }
 }
@@ -429,10 +497,9 @@ void lease_node_tick(struct lease_node *node, int64_t now_us)
 {
     lease_cut_look(node, now_us);
     lease_cut_report(node, now_us);
-    /* What needs a walk over all streams: at most every REGISTRATIONS_US. */
+    /* What needs a walk over many streams: at most every CHECK_US. */
     if (now_us >= node->check_due_us) {
-        node->check_due_us = now_us + REGISTRATIONS_US;
-        lease_cut_registrations(node);
+        node->check_due_us = now_us + CHECK_US;
         lease_cut_lift(node, now_us);
         forget_gone(node, now_us);
         ask_again(node, now_us);
@@ -445,28 +512,31 @@ void lease_node_tick(struct lease_node *node, int64_t now_us)
     deliver(node);
 }
 
+static int64_t report_due_us(const struct lease_node *node)
+{
+    if (node->leader == 0)
+        return INT64_MAX;
+    if (node->urgent || node->complete_due)
+        return 0;
+    return node->collects ? min_i64(node->sent_us + COLLECT_US, node->ping_due_us) : node->ping_due_us;
+}
+
 void lease_node_flush(struct lease_node *node, int64_t now_us)
 {
     lease_node_tick(node, now_us);
-    if (node->leader != 0 && (node->urgent || node->complete_due || now_us >= node->ping_due_us))
+    publish(node, now_us);
+    if (now_us >= report_due_us(node))
         lease_report_send(node, now_us);
-}
-
-static int64_t sooner(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
 }
 
 int64_t lease_node_next_due_us(const struct lease_node *node)
 {
-    int64_t due = node->cut_due_us;
+    int64_t due = min_i64(node->cut_due_us, report_due_us(node));
     if (!TAILQ_EMPTY(&node->noted))
         return 0;
-    if (node->leader != 0)
-        due = sooner(due, node->urgent || node->complete_due ? 0 : node->ping_due_us);
     if (!TAILQ_EMPTY(&node->all))
-        due = sooner(due, node->check_due_us);
-    return TAILQ_EMPTY(&node->follows) ? due : sooner(due, node->look_due_us);
+        due = min_i64(due, node->check_due_us);
+    return TAILQ_EMPTY(&node->follows) ? due : min_i64(due, node->look_due_us);
 }
 
 static enum lease_lack why_no_lease(const struct lease_node *node, int64_t now_us)
@@ -482,6 +552,7 @@ void lease_node_get_status(const struct lease_node *node, int64_t now_us, struct
                                          .lack = why_no_lease(node, now_us),
                                          .streams = node->n_streams,
                                          .admitted = node->n_in[LEASE_ADMITTED],
-                                         .promises = node->promises,
+                                         .promises = node->promises +
+                                                     (node->source != NULL ? promise_source_made(node->source) : 0),
                                          .refused_promises = node->refused_promises};
 }

@@ -18,6 +18,7 @@
 #define LAPSE_NODE_LEASES_LEASE_NODE_H
 
 #include "node/leases/lease.h"
+#include "node/shared/promise_gate.h"
 #include "store/store.h"
 
 struct lease_node;
@@ -59,6 +60,8 @@ struct lease_node_io {
     void (*on_ended)(void *arg, void *owner, enum lease_end why);
     /* Progress of a barrier that lease_node_follow asked for. Borrowed. */
     void (*on_progress)(void *arg, const struct lease_progress *progress);
+    /* Only with lease_node_share: what cluster time has not passed now, in microseconds; 0: not known. */
+    int64_t (*time_us)(void *arg);
 };
 
 /* `life`: of this process, the replica's (replica_life); `now_us` is taken as the beginning of the process, and must
@@ -82,6 +85,11 @@ void lease_node_close(struct lease_node *node, struct lease_stream *stream, int6
 /* Answers a ping that has arrived. Returns how long the point may decide, counted from when it sent the ping; 0: no
  * promise. The promise counts as made. `now_us` was read from the clock after the ping had been taken. */
 uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream, int64_t now_us);
+/* Lets other threads make promises, too (promise_gate.h). The node keeps `source` up to date; it outlives the node. */
+void lease_node_share(struct lease_node *node, struct promise_source *source);
+/* The node opens `gate` when the stream may have promises, and closes it before it says that it gets none. The gate is
+ * borrowed until the stream is closed or has ended, or the node is freed. */
+void lease_node_delegate(struct lease_stream *stream, struct promise_gate *gate);
 /* Watermarks never go back; smaller ones are ignored. The caller has checked that they are not above what was sent. */
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced);
 void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, struct slice reason);

@@ -9,20 +9,28 @@
 #include "node/leases/lease_index.h"
 #include "node/leases/lease_node.h"
 
-/* A point that confirms as fast as most do is not reported as cut. */
+/* A point that confirms as fast as most do is not reported as cut. That takes the longer, the more streams have to be
+ * told; but a report that comes within a quarter of the point's lease delays no revocation. */
 #define CUT_REPORT_US (20 * 1000ll)
+#define CUT_REPORT_US_A_STREAM 200
+/* While so many points have yet to confirm, what they say is collected for this long. Nobody waits for any but the
+ * last. */
+#define COLLECT_FROM 32u
+#define COLLECT_US (5 * 1000ll)
 /* A request that was not answered by then is lost, or the leader can't admit yet. */
 #define REQUEST_AGAIN_US (1000 * 1000ll)
 /* A leader that has not answered for this long counts as not answering. */
 #define ANSWERED_US (2000 * 1000ll)
-/* How often followed barriers are looked up, and streams compared with the store. */
+/* How often followed barriers are looked up, and entries that are not admitted. */
 #define LOOK_US (20 * 1000ll)
-#define REGISTRATIONS_US (100 * 1000ll)
+#define CHECK_US (100 * 1000ll)
 
 /* A stream as its owner holds it. Once it has ended it is without an entry, and waits for its callback. */
 struct lease_stream {
     struct lease_entry *entry;
     void *owner;
+    struct promise_gate *gate; /* NULL: promises are made here alone */
+    bool is_open;              /* the gate */
     bool admitted_note, again; /* on_admitted is due */
     enum lease_end ended;      /* not 0: on_ended is due */
     TAILQ_ENTRY(lease_stream) noted;
@@ -58,8 +66,7 @@ struct lease_entry {
     uint64_t registered;
     uint32_t lease_ms;
     int64_t hold_us; /* lease_hold_us */
-    TAILQ_ENTRY(lease_entry) all;
-    TAILQ_ENTRY(lease_entry) news;
+    TAILQ_ENTRY(lease_entry) all, in_state, news;
 };
 
 struct follow {
@@ -82,6 +89,7 @@ struct lease_node {
     struct lease_node_io io;
     void *arg;
     int64_t born_us;
+    struct promise_source *source; /* NULL: not shared */
 
     uint64_t term, leader;
     int64_t lease_until_us; /* of this term; INT64_MIN: none */
@@ -91,20 +99,23 @@ struct lease_node {
     uint64_t sequence;      /* of the last frame sent in it */
     bool complete_due;      /* the session begins with the next frame */
     bool urgent;            /* something must not wait for the next ping */
-    int64_t ping_due_us, ping_pause_us;
+    bool collects;          /* something must not wait for longer than COLLECT_US after the last frame */
+    int64_t sent_us, ping_due_us, ping_pause_us;
     uint64_t last_request;
 
     uint64_t seen_revision;                            /* of the store, when barriers were last looked for */
     uint64_t seen_barrier;                             /* the newest one's id */
     uint64_t bulk_revocations[LIMIT_BULK_REVOCATIONS]; /* open barriers without a revision */
     uint32_t n_bulk_revocations;
-    int64_t cut_due_us;        /* when to report the points that are still cut */
-    uint64_t checked_revision; /* of the store, when registrations were last compared */
+    int64_t cut_due_us;    /* when to report the points that are still cut */
+    uint64_t seen_changes; /* store_point_changes; UINT64_MAX: the store is another one */
     int64_t check_due_us, look_due_us;
 
     struct lease_index entries;
     TAILQ_HEAD(entry_list, lease_entry) all;
     struct entry_list news;
+    struct entry_list in_state[LEASE_GONE + 1];
+    uint32_t n_cut; /* entries with a stream that have not received their `cut` */
     TAILQ_HEAD(, lease_stream) noted;
     TAILQ_HEAD(, follow) follows;
     STAILQ_HEAD(, follow_news) follow_news;
@@ -115,6 +126,8 @@ struct lease_node {
 /* --- lease_node.c --- */
 /* The only place where an entry's state changes; keeps the counts. */
 void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum lease_state state);
+/* The only place where `received` and `cut` change; closes the gate if the entry is cut from now on. */
+void lease_entry_cut(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t cut);
 void lease_entry_request(struct lease_node *node, struct lease_entry *entry);
 void lease_entry_news(struct lease_node *node, struct lease_entry *entry, bool urgent);
 void lease_entry_free_failures(struct lease_entry *entry);
@@ -124,7 +137,7 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry);
 void lease_note_admitted(struct lease_node *node, struct lease_stream *stream, bool again);
 
 /* --- lease_cut.c --- */
-/* Cuts the points in scope of barriers that are new in the store. */
+/* Cuts the points in scope of barriers that are new in the store, and ends those that it has fenced or ended. */
 void lease_cut_look(struct lease_node *node, int64_t now_us);
 /* The same for one entry that was not there when they came. */
 void lease_cut_entry(struct lease_node *node, struct lease_entry *entry, int64_t now_us);
@@ -134,8 +147,8 @@ void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int6
 void lease_cut_lift(struct lease_node *node, int64_t now_us);
 /* Withdraws the admission of the points that have been cut for a while. */
 void lease_cut_report(struct lease_node *node, int64_t now_us);
-/* Ends the streams of instances that are no longer registered, or fenced. */
-void lease_cut_registrations(struct lease_node *node);
+/* Ends the entry's stream if its instance is no longer registered, or fenced. */
+void lease_cut_registration(struct lease_node *node, struct lease_entry *entry);
 
 /* --- lease_report.c --- */
 void lease_report_send(struct lease_node *node, int64_t now_us);

@@ -143,7 +143,8 @@ void lease_report_send(struct lease_node *node, int64_t now_us)
     do
         send_frame(node, &out, now_us);
     while (node->session > 0 && has_news(node));
-    node->urgent = false;
+    node->urgent = node->collects = false;
+    node->sent_us = now_us;
     node->ping_due_us = now_us + node->ping_pause_us;
     buf_free(&out);
 }

@@ -14,6 +14,7 @@ static void take_all(struct mailbox *mailbox)
     mailbox->tail = &mailbox->head;
     metric_add(mailbox->gauge, -(int64_t)mailbox->waiting);
     mailbox->waiting = 0;
+    mailbox->is_woken = false;
     CHECK(pthread_mutex_unlock(&mailbox->lock) == 0);
 }
 
@@ -46,16 +47,18 @@ void mailbox_init(struct mailbox *mailbox, uv_loop_t *loop, uint32_t max, enum m
     mailbox->tail = &mailbox->head;
     mailbox->waiting = 0;
     mailbox->max = max;
+    mailbox->is_woken = false;
     mailbox->gauge = gauge;
     mailbox->taken = NULL;
 }
 
-static bool post(struct mailbox *mailbox, struct mail *mail, bool bounded)
+static bool post(struct mailbox *mailbox, struct mail *mail, bool bounded, bool wakes)
 {
     mail->next = NULL;
     CHECK(pthread_mutex_lock(&mailbox->lock) == 0);
     bool taken = !bounded || mailbox->waiting < mailbox->max;
-    bool first = mailbox->head == NULL;
+    wakes = wakes && taken && !mailbox->is_woken;
+    mailbox->is_woken |= wakes;
     if (taken) {
         *mailbox->tail = mail;
         mailbox->tail = &mail->next;
@@ -63,19 +66,29 @@ static bool post(struct mailbox *mailbox, struct mail *mail, bool bounded)
         metric_add(mailbox->gauge, 1);
     }
     CHECK(pthread_mutex_unlock(&mailbox->lock) == 0);
-    if (taken && first)
+    if (wakes)
         async_notify_send(&mailbox->wake);
     return taken;
 }
 
 bool mailbox_post(struct mailbox *mailbox, struct mail *mail)
 {
-    return post(mailbox, mail, true);
+    return post(mailbox, mail, true, true);
+}
+
+bool mailbox_add(struct mailbox *mailbox, struct mail *mail)
+{
+    return post(mailbox, mail, true, false);
+}
+
+void mailbox_wake(struct mailbox *mailbox)
+{
+    async_notify_send(&mailbox->wake);
 }
 
 void mailbox_answer(struct mailbox *mailbox, struct mail *mail)
 {
-    CHECK(post(mailbox, mail, false));
+    CHECK(post(mailbox, mail, false, true));
 }
 
 static void on_closed(struct async_notify *notify)

@@ -20,6 +20,7 @@ struct ring {
     bool has_base_head;
     uint64_t newest;
     uint64_t news_for_points;
+    uint64_t news_revision; /* of the newest of those */
 };
 
 static struct slice keep_text(uint8_t **at, struct slice text)
@@ -128,6 +129,7 @@ void ring_reset(struct ring *ring, uint64_t epoch, uint64_t revision, const stru
     ring->epoch = epoch;
     ring->base = ring->newest = revision;
     ring->news_for_points++;
+    ring->news_revision = revision;
     ring->has_base_head = head != NULL;
     if (head != NULL)
         ring->base_head = *head;
@@ -148,9 +150,12 @@ void ring_append(struct ring *ring, struct ring_event *event)
     if (ring->newest - ring->base == ring->capacity)
         drop_oldest(ring);
     ring->newest = event->revision;
-    ring->news_for_points += event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_RECEIPTS &&
-                             event->type != STORE_EVENT_ENFORCED && event->type != STORE_EVENT_SESSION_BEGAN &&
-                             event->type != STORE_EVENT_SESSION_ENDED && event->type != STORE_EVENT_USE_RECORDED;
+    if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_RECEIPTS &&
+        event->type != STORE_EVENT_ENFORCED && event->type != STORE_EVENT_SESSION_BEGAN &&
+        event->type != STORE_EVENT_SESSION_ENDED && event->type != STORE_EVENT_USE_RECORDED) {
+        ring->news_for_points++;
+        ring->news_revision = event->revision;
+    }
     *slot_of(ring, event->revision) = event;
     ring->bytes += event_bytes(event);
     /* The newest event always stays, whatever its size: messages are bounded elsewhere. */
@@ -196,6 +201,16 @@ uint64_t ring_news_for_points(struct ring *ring)
     uint64_t news = ring->news_for_points;
     CHECK(pthread_mutex_unlock(&ring->lock) == 0);
     return news;
+}
+
+bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision)
+{
+    CHECK(pthread_mutex_lock(&ring->lock) == 0);
+    bool skips = epoch == ring->epoch && ring->news_revision <= *revision && *revision <= ring->newest;
+    if (skips)
+        *revision = ring->newest;
+    CHECK(pthread_mutex_unlock(&ring->lock) == 0);
+    return skips;
 }
 
 void ring_bounds(struct ring *ring, uint64_t *epoch, uint64_t *oldest, uint64_t *newest)

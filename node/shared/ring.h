@@ -66,6 +66,9 @@ bool ring_head(struct ring *ring, uint64_t epoch, uint64_t revision, struct chai
  * was reset. The other events come from the points themselves: if each of thousands were woken for what the others do,
  * the cost would grow with the square of their number. */
 uint64_t ring_news_for_points(struct ring *ring);
+/* Moves a point's cursor to the newest event if none of those behind it counts there: else each of n points would read
+ * the registrations and receipts of all n. False: the cursor stays, read on with ring_read. */
+bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision);
 
 /* The epoch, the earliest cursor that connects, and the newest revision. */
 void ring_bounds(struct ring *ring, uint64_t *epoch, uint64_t *oldest, uint64_t *newest);

@@ -46,6 +46,7 @@ sim_breaks = {
   'lease-term': 'points-chaos',
   'lease-life': 'points',
   'admission': 'points-chaos',
+  'gate': 'points',
   'ack': 'points',
   'cache-back': 'points',
   'chain': 'calm',

@@ -313,6 +313,7 @@ void node_handle_gone(struct sim_node *node, uint64_t id)
 void node_pause(struct sim_node *node)
 {
     node->paused = true;
+    node->edge_runs = node->sim->profile->points > 0 && sim_chance(node->sim, 500000);
     sim_trace(node->sim, node->id, "pause", 0, 0, 0);
 }
 

@@ -58,7 +58,8 @@ struct sim_node {
     uint64_t incarnation;
     struct chain_head head; /* after its latest event */
     bool up, paused, fatal;
-    bool ending; /* inside replica_free: to clients, what happens now is a lost connection */
+    bool edge_runs; /* while it is paused: only its core is held up */
+    bool ending;    /* inside replica_free: to clients, what happens now is a lost connection */
     struct log *log;
     struct replica *replica;
     struct ring *ring;

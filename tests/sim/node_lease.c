@@ -8,10 +8,14 @@
 #include "tests/sim/oracle/oracle_points.h"
 
 #define LOOK_US (20 * SIM_MILLISECOND)
+#define EDGE_HELD_PPM 100000
+#define EDGE_HELD_US (400 * SIM_MILLISECOND)
 
 struct mail_item {
     struct point_link *link;
     struct point_message message;
+    struct promise_gate seen; /* --break gate: when the ping came */
+    bool is_counted;          /* in its stream's `under_way` */
     struct mail_item *next;
 };
 
@@ -23,6 +27,7 @@ struct proposal {
 struct node_lease {
     struct sim_node *node;
     struct lease_node *promises;
+    struct promise_source source;
     struct lease_leader *leader;
     bool leading;
     uint64_t term;
@@ -122,6 +127,16 @@ static int64_t on_time(void *arg)
     struct replica_status status;
     replica_get_status(lease->node->replica, &status);
     return status.time_ms;
+}
+
+static int64_t on_time_us(void *arg)
+{
+    return on_time(arg) * 1000;
+}
+
+static int64_t on_clock(void *arg)
+{
+    return now_us(arg);
 }
 
 /* --- From the replica --- */
@@ -255,6 +270,9 @@ static void read_mail(struct sim_node *node, void *arg, uint64_t tag)
         lease->mail_tail = &lease->mail;
     }
     struct node_stream *stream = link_stream(item->link);
+    if (stream != NULL && item->is_counted) {
+        stream->under_way--;
+    }
     if (item->message.kind == MESSAGE_CLOSED && stream != NULL) {
         unlink_stream(lease, stream);
         stream_close(stream, false);
@@ -268,16 +286,72 @@ static void read_mail(struct sim_node *node, void *arg, uint64_t tag)
     mail_free(item);
 }
 
-void node_lease_mail(struct sim_node *node, struct point_link *link, const struct point_message *message)
+static void mail_to_core(struct sim_node *node, struct mail_item *item)
 {
     struct node_lease *lease = node->lease;
-    struct mail_item *item = mem_calloc(1, sizeof(*item));
-    *item = (struct mail_item){link, *message, NULL};
-    link_ref(link);
+    struct node_stream *stream = link_stream(item->link);
+    item->is_counted = stream != NULL;
+    if (stream != NULL) {
+        stream->under_way++;
+    }
     *lease->mail_tail = item;
     lease->mail_tail = &item->next;
     bool taken = node_call(node, read_mail, NULL, 0);
     CHECK(taken);
+}
+
+static void drop_ping(void *arg, uint64_t tag)
+{
+    (void)tag;
+    mail_free(arg);
+}
+
+/* As handle_ping in node/api/point_messages.c. */
+static void edge_ping(void *arg, uint64_t tag)
+{
+    struct mail_item *item = arg;
+    struct sim_node *node = link_node(item->link);
+    struct node_stream *stream = link_stream(item->link);
+    struct promise promise = {0};
+    if (stream == NULL || node->fatal) {
+        drop_ping(item, tag);
+        return;
+    }
+    if (stream->under_way == 0 && (!node->paused || node->edge_runs)) {
+        promise = promise_gate_make(node->sim->broken == BREAK_GATE ? &item->seen : &stream->gate);
+    }
+    if (promise.ttl_ms == 0) {
+        mail_to_core(node, item);
+        return;
+    }
+    if (item->seen.until_us > stream->gate.until_us) {
+        stream->gate.until_us = item->seen.until_us;
+    }
+    stream_pong(stream, &item->message, promise);
+    mail_free(item);
+}
+
+void node_lease_mail(struct sim_node *node, struct point_link *link, const struct point_message *message)
+{
+    struct sim *sim = node->sim;
+    struct mail_item *item = mem_calloc(1, sizeof(*item));
+    const struct node_stream *stream = link_stream(link);
+    *item = (struct mail_item){.link = link, .message = *message};
+    link_ref(link);
+    if (message->kind != MESSAGE_PING || stream == NULL || stream->promises == NULL) {
+        mail_to_core(node, item);
+        return;
+    }
+    item->seen = stream->gate;
+    if (sim->profile->weights[FAULT_POINT_PAUSE] > 0 && !sim->healed &&
+        sim_chance(sim, sim->broken == BREAK_GATE ? 9 * EDGE_HELD_PPM : EDGE_HELD_PPM)) {
+        events_add(&sim->events, (struct event){.at_us = sim->now_us + sim_between(sim, 1, EDGE_HELD_US),
+                                                .run = edge_ping,
+                                                .drop = drop_ping,
+                                                .arg = item});
+    } else {
+        edge_ping(item, 0);
+    }
 }
 
 static void pump_streams(struct node_lease *lease)
@@ -355,13 +429,15 @@ static enum lease_broken broken_of(const struct sim *sim)
 
 struct node_lease *node_lease_new(struct sim_node *node)
 {
-    static const struct lease_node_io node_io = {on_send, on_admitted, on_ended, on_progress};
+    static const struct lease_node_io node_io = {on_send, on_admitted, on_ended, on_progress, on_time_us};
     static const struct lease_leader_io leader_io = {on_send, on_propose, on_evidence, on_time};
     struct node_lease *lease = mem_calloc(1, sizeof(*lease));
     const struct store *store = replica_store(node->replica);
     lease->node = node;
     lease->mail_tail = &lease->mail;
     lease->promises = lease_node_new(node->id, replica_life(node->replica), store, now_us(lease), &node_io, lease);
+    promise_source_init(&lease->source, on_clock, lease);
+    lease_node_share(lease->promises, &lease->source);
     lease->leader = lease_leader_new(store, now_us(lease), broken_of(node->sim), &leader_io, lease);
     return lease;
 }
@@ -393,6 +469,11 @@ void node_lease_free(struct node_lease *lease)
 struct lease_node *node_lease_node(struct node_lease *lease)
 {
     return lease->promises;
+}
+
+struct promise_source *node_lease_source(struct node_lease *lease)
+{
+    return &lease->source;
 }
 
 struct sim_node *node_lease_owner(struct node_lease *lease)

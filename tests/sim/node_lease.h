@@ -29,7 +29,8 @@ void node_lease_tick(struct node_lease *lease);
 void node_lease_flush(struct node_lease *lease);
 int64_t node_lease_next_due_us(const struct node_lease *lease);
 
-/* A message of a point has arrived at the machine. */
+/* A message of a point has arrived at the machine. Pings go to the edge first, which is an actor of its own: it runs
+ * between the core's iterations and while the core is held up, and may be held up itself. */
 void node_lease_mail(struct sim_node *node, struct point_link *link, const struct point_message *message);
 
 /* Waits until a barrier is enforced (or received, at `level`). Calls back when it is, or when it can't be any more
@@ -51,6 +52,7 @@ void node_lease_cancel(struct node_lease *lease, struct node_wait *wait);
 
 /* For node_stream.c. */
 struct lease_node *node_lease_node(struct node_lease *lease);
+struct promise_source *node_lease_source(struct node_lease *lease);
 struct sim_node *node_lease_owner(struct node_lease *lease);
 
 /* --- node_stream.c --- */
@@ -72,6 +74,8 @@ struct node_stream {
     bool scans_locks;                /* in_snapshot: the grants are sent, and locks follow */
     char after_lock[LOCK_NAME_SIZE]; /* the name of the last lock that was sent */
     struct lease_stream *promises;
+    struct promise_gate gate;
+    uint32_t under_way; /* messages from the edge to the core */
     bool writing;
     struct replica_write write;
     int64_t heard_us, marked_us; /* boot time */
@@ -80,6 +84,7 @@ struct node_stream {
 
 struct node_stream *stream_open(struct node_lease *lease, struct point_link *link, const struct point_message *message);
 void stream_take(struct node_stream *stream, const struct point_message *message);
+void stream_pong(struct node_stream *stream, const struct point_message *ping, struct promise promise);
 /* Sends what is ready. False: the stream is over and must be closed. */
 bool stream_pump(struct node_stream *stream);
 /* Doesn't remove the stream from its list: the owner does. */

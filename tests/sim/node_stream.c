@@ -68,6 +68,8 @@ static void on_registered(struct replica_write *write, const struct store_outcom
     }
     stream->registered = point.revision;
     stream->promises = lease_node_open(node_lease_node(stream->lease), stream->instance, stream, node_boot_us(node));
+    promise_gate_init(&stream->gate, node_lease_source(stream->lease));
+    lease_node_delegate(stream->promises, &stream->gate);
 }
 
 /* The instance determines the key, so registering again is the same request. */
@@ -122,6 +124,21 @@ void stream_close(struct node_stream *stream, bool told)
 
 /* --- What the point says --- */
 
+void stream_pong(struct node_stream *stream, const struct point_message *ping, struct promise promise)
+{
+    struct sim_node *node = node_of(stream);
+    struct replica_status status;
+    replica_get_status(node->replica, &status);
+    stream->heard_us = stream->heard_us == INT64_MIN ? INT64_MIN : node_boot_us(node);
+    sim_trace(node->sim, node->id, "promise", link_point(stream->link)->number, promise.ttl_ms, ping->sequence);
+    if (promise.ttl_ms > 0) {
+        points_model_promised(node->sim->points_oracle, stream->instance, status.term, ping->sent_us, promise.ttl_ms);
+    }
+    say(stream,
+        (struct point_message){
+            .kind = MESSAGE_PONG, .sequence = ping->sequence, .ttl_ms = promise.ttl_ms, .time_us = promise.time_us});
+}
+
 static void answer_ping(struct node_stream *stream, const struct point_message *ping)
 {
     struct sim_node *node = node_of(stream);
@@ -130,19 +147,13 @@ static void answer_ping(struct node_stream *stream, const struct point_message *
     if (stream->promises != NULL) {
         ttl_ms = lease_node_promise(node_lease_node(stream->lease), stream->promises, node_boot_us(node));
     }
-    replica_get_status(node->replica, &status);
-    sim_trace(node->sim, node->id, "promise", link_point(stream->link)->number, ttl_ms, ping->sequence);
     if (ttl_ms == 0 && stream->promises != NULL) {
         struct lease_node_status lease;
         lease_node_get_status(node_lease_node(stream->lease), node_boot_us(node), &lease);
         sim_trace(node->sim, node->id, "no-promise", link_point(stream->link)->number, lease.holds_lease, lease.lack);
     }
-    if (ttl_ms > 0) {
-        points_model_promised(node->sim->points_oracle, stream->instance, status.term, ping->sent_us, ttl_ms);
-    }
-    say(stream,
-        (struct point_message){
-            .kind = MESSAGE_PONG, .sequence = ping->sequence, .ttl_ms = ttl_ms, .time_us = status.time_ms * 1000});
+    replica_get_status(node->replica, &status);
+    stream_pong(stream, ping, (struct promise){ttl_ms, status.time_ms * 1000});
 }
 
 static void take_ack(struct node_stream *stream, const struct point_message *message)

@@ -42,11 +42,11 @@
 const char *sim_break_name(enum sim_break broken)
 {
     static const char *const names[BREAK_COUNT] = {
-        "nothing",    "durable",     "vote",       "order",     "ring",  "expiry",      "read",      "lease-point",
-        "lease-node", "lease-term",  "lease-life", "admission", "ack",   "cache-back",  "chain",     "ends",
-        "grace",      "goodbye",     "lock",       "refusal",   "level", "unset-clock", "put-back",  "restore",
-        "key",        "key-session", "logout",     "groups",    "epoch", "account",     "strangers", "claims",
-        "unread",     "far",         "budget",     "task-end",  "held",  "read-vote"};
+        "nothing",    "durable",    "vote",        "order",     "ring",     "expiry", "read",        "lease-point",
+        "lease-node", "lease-term", "lease-life",  "admission", "gate",     "ack",    "cache-back",  "chain",
+        "ends",       "grace",      "goodbye",     "lock",      "refusal",  "level",  "unset-clock", "put-back",
+        "restore",    "key",        "key-session", "logout",    "groups",   "epoch",  "account",     "strangers",
+        "claims",     "unread",     "far",         "budget",    "task-end", "held",   "read-vote"};
     return names[broken];
 }
 

@@ -43,6 +43,7 @@ enum sim_break {
     BREAK_LEASE_TERM,
     BREAK_LEASE_LIFE,
     BREAK_ADMISSION,
+    BREAK_GATE,        /* an edge promises by what it read when the ping came, without the gate's lock */
     BREAK_ACK,         /* a point confirms the end of a grant before its cache denies it */
     BREAK_CACHE_BACK,  /* a point goes back to what its cache held earlier */
     BREAK_CHAIN,       /* a node leaves an event out of its audit chain, or hashes another byte */

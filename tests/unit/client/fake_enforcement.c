@@ -209,6 +209,11 @@ static void send_numbers(struct fake_edge *edge, struct grpc_call *call, uint32_
     wire_put_uint(&writer, 1, one);
     wire_put_uint(&writer, 2, two);
     wire_put_uint(&writer, 3, three);
+    if (kind == lapse_v1_SubscribeResponse_pong_tag && edge->pong_mark != 0) {
+        wire_put_uint(&writer, lapse_v1_Pong_revision_tag, edge->pong_mark);
+        ((struct fake_stream *)grpc_call_data(call))->told = edge->revision = edge->pong_mark;
+        edge->pong_mark = 0;
+    }
     wire_end(&writer, mark);
     send_buf(call, &bytes);
 }
@@ -396,6 +401,7 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
         on_registration(node, call, &request->kind.registration);
         break;
     case lapse_v1_SubscribeRequest_ping_tag:
+        messages->confirmed = request->kind.ping.confirmed;
         on_ping(node, call, request->kind.ping.sequence);
         break;
     case lapse_v1_SubscribeRequest_ack_tag:

@@ -51,6 +51,7 @@ struct fake_messages {
     uint32_t n_registrations;
     uint32_t n_pings, n_acks, n_goodbyes, n_uses;
     uint64_t received, enforced; /* of the last ack of any stream */
+    uint64_t confirmed;          /* in the last ping */
     uint64_t enforced_at_failure;
     char failure[257];
     uint64_t failure_revision;
@@ -83,6 +84,7 @@ struct fake_edge {
     struct fake_messages messages;
 
     uint32_t ttl_ms;              /* of pongs */
+    uint64_t pong_mark;           /* in the next one */
     bool mute;                    /* no pongs */
     bool no_time;                 /* pongs don't know the time */
     bool holds_registrations;     /* takes them and says nothing */

@@ -136,6 +136,21 @@ Test(guard, marks_are_confirmed_too)
     end(&f);
 }
 
+Test(guard, a_mark_in_a_pong_is_confirmed_by_the_next_ping_and_an_event_at_once)
+{
+    struct fixture f;
+    begin(&f);
+    fake_edge_progress(f.edge, 4000);
+    WAIT_FOR(f.edge, f.edge->messages.enforced == 4000);
+    pthread_mutex_lock(&f.edge->lock);
+    f.edge->pong_mark = 5000;
+    pthread_mutex_unlock(&f.edge->lock);
+    WAIT_FOR(f.edge, f.edge->messages.confirmed == 5000 && f.edge->messages.received == 4000);
+    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+    end(&f);
+}
+
 Test(guard, what_is_below_an_ended_grant_is_denied_with_it)
 {
     struct fixture f;

@@ -16,6 +16,6 @@ unit_programs += {
   'core-barrier': [files('test_core_barrier.c', '../../../node/core/core_barrier.c', '../../../node/core/core_barrier_answer.c',
       '../../../node/core/core_question.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c', '../../../node/shared/metrics.c') + store_fixture,
     [proto_dep, raft_room_dep, threads_dep], '-DLAPSE_VERSION="test"'],
-  'core-point': [files('test_core_point.c', '../../../node/core/core_point.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c',
+  'core-point': [files('test_core_point.c', '../../../node/core/core_point.c', '../../../node/shared/promise_gate.c', '../../../node/shared/call_metrics.c', '../../../node/shared/mailbox.c',
       '../../../node/shared/metrics.c'), [proto_dep, raft_room_dep, threads_dep], '-DLAPSE_VERSION="test"'],
 }

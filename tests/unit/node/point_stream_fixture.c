@@ -248,6 +248,19 @@ bool core_point_tell(struct core_point *point, const struct core_point_tell *tel
     return !f.is_busy;
 }
 
+struct promise core_point_promise(struct core_point *point)
+{
+    expect_eq((void *)point, (void *)&f);
+    return f.promise;
+}
+
+void core_points_wake(struct core *core)
+{
+    (void)core;
+    f.n_woken++;
+    f.n_told_when_woken = f.n_told;
+}
+
 void core_point_close(struct core_point *point)
 {
     expect_eq((void *)point, (void *)&f);
@@ -391,7 +404,7 @@ static void summarize(const lapse_v1_SubscribeResponse *message, struct seen *se
 {
     const char *text = "";
     char key[65];
-    *seen = (struct seen){.kind = message->which_kind, .epoch = message->epoch};
+    *seen = (struct seen){.kind = message->which_kind, .epoch = message->epoch, .has_hash = message->hash.size > 0};
     switch (message->which_kind) {
     case lapse_v1_SubscribeResponse_event_tag:
         seen->revision = message->kind.event.revision;
@@ -428,6 +441,7 @@ static void summarize(const lapse_v1_SubscribeResponse *message, struct seen *se
         seen->revision = message->kind.pong.sequence;
         seen->number = message->kind.pong.ttl_ms;
         seen->time_us = message->kind.pong.time_us;
+        seen->mark = message->kind.pong.revision;
         break;
     case lapse_v1_SubscribeResponse_use_result_tag:
         seen->number = message->kind.use_result.code;

@@ -20,6 +20,8 @@ struct seen {
     uint64_t epoch, revision; /* of events, marks, registered; a pong's sequence */
     uint32_t number;          /* event type, ttl, code, cause, lease */
     int64_t time_us;
+    uint64_t mark; /* in a pong */
+    bool has_hash;
     char text[513]; /* grant id, request_id, reason */
 };
 
@@ -65,6 +67,8 @@ struct fixture {
     uint32_t n_opened, n_closed;
     struct core_point_tell told[TOLD_MAX];
     uint32_t n_told;
+    uint32_t n_woken, n_told_when_woken;
+    struct promise promise; /* what the stream's gate says */
 };
 extern struct fixture f;
 

@@ -81,6 +81,14 @@ struct lease_stream *lease_node_open(struct lease_node *node, struct random_id i
     return (struct lease_stream *)&a_stream;
 }
 
+static struct promise_gate *gate;
+
+void lease_node_delegate(struct lease_stream *stream, struct promise_gate *its)
+{
+    (void)stream;
+    gate = its;
+}
+
 void lease_node_close(struct lease_node *node, struct lease_stream *stream, int64_t now)
 {
     (void)node;
@@ -153,8 +161,15 @@ static void on_ended(void *owner, enum lease_end why)
 
 static const struct core_point_handler handler = {on_admitted, on_pong, on_ended};
 
+static int64_t read_clock(void *arg)
+{
+    (void)arg;
+    return now_us;
+}
+
 static void begin(void)
 {
+    promise_source_init(&core.points.promises, read_clock, NULL);
     CHECK(uv_loop_init(&loop) == 0);
     mailbox_init(&core.mailbox, &loop, CORE_MAILBOX_MAX, METRIC_EDGE_MAIL);
     mailbox_init(&edge, &loop, 1, METRIC_EDGE_MAIL);
@@ -173,6 +188,7 @@ TestSuite(core_point, .init = begin, .fini = finish);
 /* All mail that is under way. */
 static void deliver(void)
 {
+    core_points_wake(&core);
     for (int i = 0; i < 5; i++)
         CHECK(uv_run(&loop, UV_RUN_NOWAIT) != 0);
 }
@@ -272,6 +288,25 @@ Test(core_point, what_a_point_says_arrives_in_order)
     core_point_close(point);
     deliver();
     said_is("received 5; enforced 4; fail 5; goodbye 0; close 0; ");
+}
+
+Test(core_point, the_edge_promises_only_while_nothing_is_on_its_way_to_the_core)
+{
+    struct core_point *point = opened();
+    promise_source_set(&core.points.promises, now_us + 500000, 42000, now_us);
+    expect_eq(core_point_promise(point).ttl_ms, 0, "the gate is closed");
+    promise_gate_open(gate, 3000, 3100000);
+    expect_eq(core_point_promise(point).ttl_ms, 3000);
+    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_FAILURE, .revision = 5, .reason = "stuck"}));
+    expect_eq(core_point_promise(point).ttl_ms, 0);
+    deliver();
+    expect_eq(core_point_promise(point).ttl_ms, 3000);
+    expect(ping(point, 1));
+    expect_eq(core_point_promise(point).ttl_ms, 0, "no pong overtakes another");
+    deliver();
+    heard_is("pong 1; ttl 3000; ");
+    expect_eq(core_point_promise(point).ttl_ms, 3000);
+    closed(point);
 }
 
 Test(core_point, after_its_close_a_stream_hears_nothing)

@@ -562,6 +562,57 @@ Test(point_stream, P3_a_ping_is_answered_as_the_leases_say)
     expect_eq(last_seen(KIND(pong))->time_us, 123456789);
 }
 
+static void ping_confirming(uint64_t sequence, uint64_t confirmed)
+{
+    say(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(ping), .kind.ping = {sequence, confirmed}});
+}
+
+Test(point_stream, a_point_at_rest_costs_the_core_nothing_and_gets_its_marks_in_pongs)
+{
+    be_served();
+    f.promise = (struct promise){3000, 5};
+    for (uint64_t i = 1, confirmed = newest(); i <= 5; i++) {
+        ping_confirming(i, confirmed);
+        expect_eq(last_seen(KIND(pong))->number, 3000);
+        expect_eq(last_seen(KIND(pong))->mark, i == 1 ? 0 : newest());
+        expect_eq(last_seen(KIND(pong))->has_hash, i > 1);
+        confirmed = newest();
+        (void)append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a");
+        f.now_ms += 1100;
+        fixture_tick();
+        fixture_run();
+    }
+    expect(f.n_told == 0 && f.n_woken == 0 && count_seen(KIND(progress)) == 0);
+    /* A revocation may wait for just that. */
+    f.promise.ttl_ms = 0;
+    ping_confirming(6, newest() - 1);
+    expect(f.n_told == 2 && f.told[0].word == POINT_ACK && f.told[1].word == POINT_PING);
+    expect_eq(f.told[0].enforced, newest() - 1);
+    expect(f.n_woken == 1 && f.n_told_when_woken == 2);
+}
+
+Test(point_stream, G5_a_ping_confirms_nothing_that_was_not_sent)
+{
+    be_served();
+    f.promise = (struct promise){3000, 5};
+    ping_confirming(1, newest() + 1);
+    assert_ended(LAPSE_INVALID_ARGUMENT, "was not sent");
+    expect_eq(count_seen(KIND(pong)), 0);
+}
+
+Test(point_stream, a_point_need_not_read_what_other_points_do)
+{
+    be_served();
+    for (int i = 0; i < 200; i++) /* more than the ring holds */
+        (void)append(&(struct store_event){.type = STORE_EVENT_POINT_REGISTERED});
+    fixture_tick();
+    expect_eq(first_subscription()->revision, newest());
+    (void)append_event(STORE_EVENT_ACTIVATED, GRANT_ACTIVE, "db/prod/a");
+    (void)append(&(struct store_event){.type = STORE_EVENT_POINT_REGISTERED});
+    fixture_run();
+    expect(count_seen(KIND(event)) == 1 && count_seen(KIND(resync)) == 0);
+}
+
 Test(point_stream, P2_no_ping_gets_through_before_the_point_is_admitted)
 {
     const lapse_v1_SubscribeRequest first = registration();

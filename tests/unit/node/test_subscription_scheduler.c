@@ -9,6 +9,7 @@
 #include "net/stream_pair.h"
 #include "node/api/services.h"
 #include "node/core/core_internal.h"
+#include "node/core/core_point.h"
 #include "node/edge/subscription.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
@@ -56,6 +57,11 @@ void edge_log_call(const struct core_call *call, const struct lapse_error *error
 struct core_call *edge_ask_as(enum core_op op, struct grpc_call *call, int64_t timeout_ms)
 {
     return core_call_new(op, grpc_connection_peer(grpc_call_connection(call))->principal, timeout_ms);
+}
+
+void core_points_wake(struct core *core)
+{
+    (void)core;
 }
 
 struct ring *core_ring(struct core *core)

@@ -1,6 +1,9 @@
 /* One node against a leader that says what the test wants: late, twice, of other lives and terms. */
+#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "node/leases/lease_frame.h"
 #include "node/leases/lease_node.h"
 #include "tests/unit/store/store_fixture.h"
@@ -9,6 +12,7 @@
 #define LIFE 77u
 #define LEADER 2u
 #define START_US 5000000ll
+#define TIME_US 9000000000ll
 
 struct desk {
     struct store *store;
@@ -18,6 +22,9 @@ struct desk {
     struct lease_item item;  /* its first */
     uint64_t failed_first, failed_last;
     uint32_t frames, admitted, ended;
+    struct promise_source source;
+    struct promise_gate gate;
+    _Atomic int64_t edge_us; /* the clock, as the edge reads it */
 };
 
 static void note_failures(struct desk *desk, const struct lease_item *item)
@@ -59,7 +66,18 @@ static void on_progress(void *arg, const struct lease_progress *progress)
     (void)arg, (void)progress;
 }
 
-static const struct lease_node_io io = {on_send, on_admitted, on_ended, on_progress};
+static int64_t on_time(void *arg)
+{
+    (void)arg;
+    return TIME_US;
+}
+
+static int64_t on_clock(void *arg)
+{
+    return ((struct desk *)arg)->edge_us;
+}
+
+static const struct lease_node_io io = {on_send, on_admitted, on_ended, on_progress, on_time};
 
 /* A node with one stream in session 1 of term 3, that has asked for its admission at START_US. */
 static struct desk *desk_new(void)
@@ -69,6 +87,10 @@ static struct desk *desk_new(void)
     fixture_must(desk->store, fixture_register("p1", 1, "*"), T0);
     desk->node = lease_node_new(1, LIFE, desk->store, START_US - 1000000, &io, desk);
     desk->stream = lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
+    promise_source_init(&desk->source, on_clock, desk);
+    promise_gate_init(&desk->gate, &desk->source);
+    lease_node_share(desk->node, &desk->source);
+    lease_node_delegate(desk->stream, &desk->gate);
     lease_node_set_term(desk->node, 3, LEADER, START_US);
     return desk;
 }
@@ -272,5 +294,147 @@ Test(lease_node, more_failures_than_fit_are_never_forgotten)
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->item.n_failures, LEASE_FAILURES_MAX);
     expect(desk->failed_first == 1 && desk->failed_last >= store_revision(desk->store));
+    desk_free(desk);
+}
+
+/* --- Promises on the edge --- */
+
+static struct promise on_edge(struct desk *desk, int64_t now_us)
+{
+    desk->edge_us = now_us;
+    return promise_gate_make(&desk->gate);
+}
+
+static struct desk *with_open_gate(void)
+{
+    struct desk *desk = in_session();
+    say(desk, good(desk), START_US);
+    lease_node_flush(desk->node, START_US);
+    expect_eq(on_edge(desk, START_US).ttl_ms, 0, "the first ping is the core's");
+    expect_eq(promise(desk, START_US), 3000);
+    expect_eq(on_edge(desk, START_US).ttl_ms, 3000);
+    return desk;
+}
+
+static void revoke_a_grant(struct desk *desk, int64_t now_us)
+{
+    fixture_must(desk->store, fixture_request(1), T0);
+    fixture_must(desk->store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
+    fixture_must(desk->store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    lease_node_applied(desk->node, now_us);
+}
+
+Test(lease_node, G6_the_edge_promises_no_longer_than_the_node_lease_lasts_and_tells_a_later_time)
+{
+    struct desk *desk = with_open_gate();
+    struct promise last = on_edge(desk, START_US + LEASE_NODE_US - 1);
+    expect_eq(last.ttl_ms, 3000);
+    expect_eq(last.time_us, TIME_US + lease_wait_us(LEASE_NODE_US - 1));
+    expect_eq(on_edge(desk, START_US + LEASE_NODE_US).ttl_ms, 0);
+    desk_free(desk);
+}
+
+Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_edges_last_promise)
+{
+    struct desk *desk = with_open_gate();
+    expect_eq(on_edge(desk, START_US + 100000).ttl_ms, 3000);
+    revoke_a_grant(desk, START_US + 200000);
+    expect_eq(on_edge(desk, START_US + 200000).ttl_ms, 0);
+    lease_node_flush(desk->node, START_US + 300000);
+    expect_eq(desk->item.state, LEASE_CUT);
+    expect_eq((int64_t)desk->item.left_us, lease_wait_us(3000000) - 200000);
+    lease_node_ack(desk->node, desk->stream, store_revision(desk->store), 0);
+    expect_eq(on_edge(desk, START_US + 300000).ttl_ms, 0, "not before it is admitted anew");
+    desk_free(desk);
+}
+
+Test(lease_node, an_acknowledgement_in_time_opens_the_gate_again)
+{
+    struct desk *desk = with_open_gate();
+    revoke_a_grant(desk, START_US);
+    lease_node_ack(desk->node, desk->stream, store_revision(desk->store) - 1, 0);
+    expect_eq(on_edge(desk, START_US).ttl_ms, 0);
+    lease_node_ack(desk->node, desk->stream, store_revision(desk->store), 0);
+    expect_eq(on_edge(desk, START_US).ttl_ms, 3000);
+    desk_free(desk);
+}
+
+Test(lease_node, G5_whatever_ends_an_admission_closes_the_gate)
+{
+    for (int way = 0; way < 6; way++) {
+        struct desk *desk = with_open_gate();
+        if (way == 0)
+            lease_node_set_term(desk->node, 4, LEADER, START_US);
+        else if (way == 1)
+            say(desk, (struct answer){LIFE, 3, 2, 0, 1, false, START_US}, START_US);
+        else if (way == 2)
+            lease_node_deregister(desk->node, desk->stream, false);
+        else if (way == 3)
+            lease_node_close(desk->node, desk->stream, START_US);
+        else if (way == 4)
+            (void)lease_node_open(desk->node, fixture_random_id(1), desk, START_US);
+        else
+            fixture_must(desk->store, fixture_register("p1", 2, "*"), T0); /* fences it */
+        lease_node_applied(desk->node, START_US);
+        promise_source_set(&desk->source, INT64_MAX, TIME_US, START_US);
+        expect_eq(on_edge(desk, START_US).ttl_ms, 0, "way %d", way);
+        desk_free(desk);
+    }
+}
+
+/* Returns the moment of its last promise. */
+static void *ping_until_refused(void *arg)
+{
+    struct desk *desk = arg;
+    int64_t *last_us = mem_calloc(1, sizeof *last_us);
+    for (; promise_gate_make(&desk->gate).ttl_ms > 0; desk->edge_us++)
+        *last_us = desk->edge_us;
+    return last_us;
+}
+
+Test(lease_node, G5_a_report_covers_every_promise_of_an_edge_that_runs_beside_it)
+{
+    for (int round = 0; round < 20; round++) {
+        struct desk *desk = with_open_gate();
+        pthread_t edge;
+        int64_t *last_us;
+        promise_source_set(&desk->source, INT64_MAX, TIME_US, START_US);
+        expect_eq(pthread_create(&edge, NULL, ping_until_refused, desk), 0);
+        while (desk->edge_us == START_US)
+            sched_yield();
+        lease_node_close(desk->node, desk->stream, START_US);
+        lease_node_flush(desk->node, START_US);
+        expect_eq(pthread_join(edge, (void **)&last_us), 0);
+        expect_eq(START_US + (int64_t)desk->item.left_us, *last_us + lease_wait_us(3000000));
+        free(last_us);
+        desk_free(desk);
+    }
+}
+
+Test(lease_node, while_many_points_confirm_their_words_share_frames_and_none_is_reported_as_cut)
+{
+    struct desk *desk = with_open_gate();
+    struct lease_stream *streams[200];
+    for (uint32_t i = 0; i < ARRAY_LEN(streams); i++) {
+        char id[16];
+        (void)snprintf(id, sizeof id, "q%u", i);
+        fixture_must(desk->store, fixture_register(id, 10 + i, "*"), T0);
+        streams[i] = lease_node_open(desk->node, fixture_random_id(10 + i), desk, START_US);
+    }
+    revoke_a_grant(desk, START_US);
+    lease_node_flush(desk->node, START_US);
+    uint32_t frames = desk->frames;
+    int64_t now_us = START_US;
+    for (uint32_t i = 0; i < 150; i++, now_us += 200) {
+        lease_node_ack(desk->node, streams[i], store_revision(desk->store), store_revision(desk->store));
+        lease_node_flush(desk->node, now_us);
+    }
+    expect_eq(desk->frames - frames, 5, "30 ms");
+    struct lease_node_status status;
+    lease_node_get_status(desk->node, now_us, &status);
+    expect_eq(status.admitted, 1, "still not reported as cut");
+    for (uint32_t i = 150; i < ARRAY_LEN(streams); i++)
+        lease_node_ack(desk->node, streams[i], store_revision(desk->store), store_revision(desk->store));
+    expect_leq(lease_node_next_due_us(desk->node), now_us, "the last ones don't wait");
     desk_free(desk);
 }
