@@ -121,7 +121,8 @@ void audit_publish(struct audit *audit)
         shown.n_gaps--;
     CHECK(pthread_mutex_lock(&audit->lock) == 0);
     audit->published = shown;
-    CHECK(pthread_cond_broadcast(&audit->asked) == 0);
+    if (audit->jobs != NULL)
+        CHECK(pthread_cond_broadcast(&audit->asked) == 0);
     CHECK(pthread_mutex_unlock(&audit->lock) == 0);
     atomic_store(&audit->whole, audit_gaps_whole(tracker));
     atomic_store(&audit->newest, tracker->newest);

@@ -142,7 +142,7 @@ static void take_entries(struct consensus *core, const struct raft_update *updat
     tail_truncate(&core->tail, update->entries.index);
     CHECK(update->entries.index == tail_last(&core->tail) + 1);
     for (unsigned i = 0; i < update->entries.n; i++) {
-        struct log_entry entry = {core->raft.barrier.term, RAFT_BARRIER, NULL};
+        struct log_entry entry = {.term = core->raft.barrier.term, .type = RAFT_BARRIER};
         if (!barrier) {
             size_t at = (size_t)(update->entries.batch - core->step_entries) + i;
             entry = core->step_content[at];
@@ -413,6 +413,7 @@ lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_
         if (tail_term(&core->tail, index + i) != entries[i].term)
             break;
         persisted = index + i;
+        tail_place(&core->tail, index + i, &entries[i]);
     }
     /* Replaced meanwhile, or behind a snapshot that is being installed: no longer news. */
     if (consensus_installing(core) || persisted <= core->raft.last_stored)
@@ -422,6 +423,17 @@ lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_
     struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries.index = persisted};
     struct raft_update update;
     return consensus_run(core, now_ms, &event, &update, "persisted entries", error);
+}
+
+void consensus_unload(struct consensus *core, uint64_t upto, uint64_t keep_bytes)
+{
+    CHECK(upto <= core->commit);
+    tail_unload(&core->tail, upto, keep_bytes);
+}
+
+void consensus_reload(struct consensus *core, uint64_t index, const struct log_entry *entries, uint32_t n)
+{
+    tail_reload(&core->tail, index, entries, n);
 }
 
 /* --- The leader's own entries --- */

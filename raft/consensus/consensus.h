@@ -90,6 +90,10 @@ lapse_result consensus_receive(struct consensus *core, int64_t now_ms, uint64_t 
 lapse_result consensus_persisted(struct consensus *core, int64_t now_ms, uint64_t index,
                                  const struct log_entry *entries, uint32_t n, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* tail_unload, for entries that are applied, and tail_reload. */
+void consensus_unload(struct consensus *core, uint64_t upto, uint64_t keep_bytes);
+void consensus_reload(struct consensus *core, uint64_t index, const struct log_entry *entries, uint32_t n);
+
 /* Appends entries as the leader (consensus_can_submit); takes over their references, also on failure. Their term is set
  * here. A RAFT_CHANGE stands alone: FAILED_PRECONDITION while another is under way. */
 lapse_result consensus_submit(struct consensus *core, int64_t now_ms, struct log_entry *entries, uint32_t n,

@@ -220,7 +220,8 @@ static void decode_entries(const struct message *message, struct raft_entry *ent
     struct slice rest = message->append.entries;
     struct message_entry entry;
     for (uint32_t i = 0; message_entry_next(&rest, &entry); i++) {
-        content[i] = (struct log_entry){entry.term, entry.type, entry.data.len == 0 ? NULL : blob_new(entry.data)};
+        content[i] = (struct log_entry){
+            .term = entry.term, .type = entry.type, .data = entry.data.len == 0 ? NULL : blob_new(entry.data)};
         entries[i] = (struct raft_entry){.term = entry.term, .type = entry.type};
         if (content[i].data != NULL)
             entries[i].buf = (struct raft_buffer){content[i].data->data, content[i].data->len};

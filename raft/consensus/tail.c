@@ -1,5 +1,6 @@
 #include "raft/consensus/tail.h"
 
+#include <raft.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -118,6 +119,55 @@ void tail_reset(struct tail *tail, uint64_t index, uint64_t term)
 {
     tail_free(tail);
     *tail = (struct tail){.first = index + 1, .snapshot_index = index, .snapshot_term = term};
+}
+
+void tail_place(struct tail *tail, uint64_t index, const struct log_entry *written)
+{
+    struct tail_slot *slot = slot_at(tail, index);
+    if (slot != NULL && slot->entry.data == written->data)
+        slot->entry.offset = written->offset;
+}
+
+static void unload(struct tail_slot *slot)
+{
+    if (slot == NULL || slot->entry.type != RAFT_COMMAND)
+        return;
+    blob_unref(slot->entry.data);
+    slot->entry.data = NULL;
+}
+
+void tail_unload(struct tail *tail, uint64_t upto, uint64_t keep_bytes)
+{
+    for (; tail->reloaded < tail->reloaded_end && tail->reloaded <= tail->unloaded; tail->reloaded++)
+        unload(slot_at(tail, tail->reloaded));
+    tail->reloaded_end = 0;
+    for (uint64_t index = tail->unloaded < tail->first ? tail->first : tail->unloaded + 1; index <= upto; index++) {
+        struct tail_slot *slot = slot_at(tail, index);
+        if (slot == NULL || slot->entry.offset == 0 || tail_bytes(tail, index, upto) <= keep_bytes)
+            return;
+        unload(slot);
+        tail->unloaded = index;
+    }
+}
+
+bool tail_is_unloaded(const struct tail *tail, uint64_t index)
+{
+    const struct tail_slot *slot = slot_at(tail, index);
+    return slot != NULL && slot->entry.data == NULL && tail_bytes(tail, index, index) > 0;
+}
+
+void tail_reload(struct tail *tail, uint64_t index, const struct log_entry *entries, uint32_t n)
+{
+    CHECK(tail->reloaded_end == 0);
+    tail->reloaded = index;
+    tail->reloaded_end = index + n;
+    for (uint32_t i = 0; i < n; i++) {
+        if (!tail_is_unloaded(tail, index + i))
+            continue;
+        struct log_entry *entry = &slot_at(tail, index + i)->entry;
+        CHECK(entries[i].term == entry->term && entries[i].data != NULL); /* committed entries never change */
+        entry->data = blob_ref(entries[i].data);
+    }
 }
 
 struct log_entry *tail_copy(const struct tail *tail, uint64_t index, uint32_t n)

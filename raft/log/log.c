@@ -134,8 +134,10 @@ static lapse_result format_files(struct log *log, const struct log_entry *first,
         result = unsynced_watermark_create(log, error);
     if (lapse_is_ok(result))
         result = segment_start(log, &empty, 0, error);
-    if (lapse_is_ok(result))
-        result = log_append(log, 1, first, n_first, error);
+    for (uint32_t i = 0; i < n_first && lapse_is_ok(result); i++) {
+        struct log_entry entry = first[i];
+        result = log_append(log, i + 1, &entry, 1, error);
+    }
     if (lapse_is_ok(result))
         result = log_sync(log, error);
     if (lapse_is_ok(result)) {

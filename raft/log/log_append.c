@@ -241,7 +241,7 @@ static size_t record_encode(struct log *log, const struct log_entry *entry, uint
     return tail->pending.len - mark;
 }
 
-static lapse_result entry_write(struct log *log, const struct log_entry *entry, struct lapse_error *error)
+static lapse_result entry_write(struct log *log, struct log_entry *entry, struct lapse_error *error)
 {
     struct log_tail *tail = &log->tail;
     uint32_t checksum;
@@ -261,12 +261,14 @@ static lapse_result entry_write(struct log *log, const struct log_entry *entry, 
         size = record_encode(log, entry, &checksum);
         CHECK(tail->offset + size <= tail->size);
     }
+    CHECK(tail->offset <= UINT32_MAX);
+    entry->offset = (uint32_t)tail->offset;
     tail->offset += size;
     tail->at = (struct log_position){tail->at.index + 1, entry->term, checksum};
     return tail->pending.len >= LOG_WRITE_BYTES ? tail_flush(log, error) : lapse_ok();
 }
 
-lapse_result log_append(struct log *log, uint64_t index, const struct log_entry *entries, uint32_t n,
+lapse_result log_append(struct log *log, uint64_t index, struct log_entry *entries, uint32_t n,
                         struct lapse_error *error)
 {
     uint64_t last = log->tail.at.index;

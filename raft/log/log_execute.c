@@ -18,6 +18,7 @@ enum storage_queue storage_job_queue(const struct storage_job *job)
     case STORAGE_APPEND:
     case STORAGE_SNAPSHOT_COMMIT:
     case STORAGE_SNAPSHOT_INSTALL:
+    case STORAGE_LOAD:
         return STORAGE_QUEUE_LOG;
     case STORAGE_SAVE:
     case STORAGE_READ:
@@ -149,6 +150,23 @@ static lapse_result execute_install(struct log *log, const struct storage_job *j
     return result;
 }
 
+/* From one segment only. A COMMIT or INSTALL before it in the queue may have dropped the entries. */
+static lapse_result execute_load(struct log *log, struct storage_job *job, struct lapse_error *error)
+{
+    char name[LOG_NAME_SIZE];
+    uint64_t upto = job->upto;
+    size_t i = log->n_segments;
+    for (; i > 0 && log->segments[i - 1] > job->index; i--)
+        upto = log->segments[i - 1] <= upto ? log->segments[i - 1] - 1 : upto;
+    if (i == 0)
+        return lapse_ok();
+    CHECK(upto >= job->index && upto - job->index < UINT32_MAX);
+    uint32_t n = (uint32_t)(upto - job->index + 1);
+    job->entries = mem_calloc(n, sizeof *job->entries);
+    segment_name(log->segments[i - 1], name);
+    return segment_read(log->disk, name, job->offset, job->index, n, job->entries, &job->n_entries, error);
+}
+
 static lapse_result execute_run(struct log *log, struct storage_job *job, struct storage_job *last,
                                 struct lapse_error *error)
 {
@@ -166,6 +184,8 @@ static lapse_result execute_run(struct log *log, struct storage_job *job, struct
         return execute_commit(log, job, error);
     case STORAGE_SNAPSHOT_INSTALL:
         return execute_install(log, job, error);
+    case STORAGE_LOAD:
+        return execute_load(log, job, error);
     default:
         CHECK(false);
         return lapse_failed(LAPSE_INTERNAL);

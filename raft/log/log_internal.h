@@ -115,8 +115,8 @@ lapse_result segment_start(struct log *log, const struct log_position *after, ui
 /* Opens an existing segment as the tail, its good bytes ending where `scan` says. */
 lapse_result segment_resume(struct log *log, const struct segment_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
 /* Writes entries at `index` (1 .. last + 1), first removing durably the entries that are there. Durable only after
- * log_sync. */
-lapse_result log_append(struct log *log, uint64_t index, const struct log_entry *entries, uint32_t n,
+ * log_sync. Sets their offsets. */
+lapse_result log_append(struct log *log, uint64_t index, struct log_entry *entries, uint32_t n,
                         struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result log_sync(struct log *log, struct lapse_error *error) LAPSE_MUST_USE;
 /* Removes the segments that hold only entries below `keep_from`, but never the tail. */

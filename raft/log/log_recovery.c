@@ -193,14 +193,9 @@ static void collect_entry(void *arg, uint64_t offset, const struct entry_record 
 {
     struct collector *collector = arg;
     struct log_state *state = collector->state;
-    (void)offset;
     CHECK(state->n_entries < UINT32_MAX);
     state->entries = grow(state->entries, state->n_entries, &collector->capacity, sizeof *state->entries);
-    state->entries[state->n_entries++] = (struct log_entry){
-        .term = record->term,
-        .type = (uint8_t)record->type,
-        .data = record->data.len == 0 ? NULL : blob_new(record->data),
-    };
+    state->entries[state->n_entries++] = segment_entry(offset, record);
 }
 
 /* The first segment must reach back to the snapshot. */

@@ -136,3 +136,37 @@ lapse_result segment_scan(struct disk *disk, const char *name, uint64_t stop_at,
     free(reader.bytes);
     return reader.result;
 }
+
+struct log_entry segment_entry(uint64_t offset, const struct entry_record *record)
+{
+    return (struct log_entry){.term = record->term,
+                              .type = (uint8_t)record->type,
+                              .offset = offset <= UINT32_MAX ? (uint32_t)offset : 0,
+                              .data = record->data.len == 0 ? NULL : blob_new(record->data)};
+}
+
+lapse_result segment_read(struct disk *disk, const char *name, uint64_t offset, uint64_t index, uint32_t n,
+                          struct log_entry *entries, uint32_t *n_read, struct lapse_error *error)
+{
+    struct reader reader = {.disk = disk, .error = error};
+    *n_read = 0;
+    lapse_result result = disk->ops->open(disk, name, false, &reader.file, error);
+    if (!lapse_is_ok(result))
+        return result;
+    reader.result = disk->ops->size(disk, reader.file, &reader.size, error);
+    for (uint32_t chain = 0; *n_read < n; ++*n_read) {
+        struct frame frame;
+        struct entry_record record;
+        if (!parse_at(&reader, offset, FRAME_ENTRY, &frame) || !BODY_DECODE(frame.body, disk_entry_record, &record) ||
+            record.index != index + *n_read || (*n_read > 0 && frame.previous != chain))
+            break;
+        entries[*n_read] = segment_entry(offset, &record);
+        chain = frame.checksum;
+        offset += frame.size;
+    }
+    disk->ops->close(disk, reader.file);
+    free(reader.bytes);
+    if (lapse_is_ok(reader.result) && *n_read < n)
+        return log_corrupt(error, name, offset, "a record that was written does not verify");
+    return reader.result;
+}

@@ -10,6 +10,7 @@
 
 #include "raft/log/disk.h"
 #include "raft/log/log_format.h"
+#include "raft/log/storage.h"
 
 /* The log's position after some record: the next record must follow it. */
 struct log_position {
@@ -37,5 +38,12 @@ typedef void (*segment_visit_cb)(void *arg, uint64_t offset, const struct entry_
  * Fails only if the file can't be read: faults in its bytes are reported in `scan`. */
 lapse_result segment_scan(struct disk *disk, const char *name, uint64_t stop_at, segment_visit_cb visit, void *arg,
                           struct segment_scan *scan, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Reads `n` entries that were synced, from `index` on, whose record is at `offset`. The caller drops their references,
+ * also after a failure: `*n_read` says how many there are. DATA_LOSS: a record does not verify. */
+lapse_result segment_read(struct disk *disk, const char *name, uint64_t offset, uint64_t index, uint32_t n,
+                          struct log_entry *entries, uint32_t *n_read, struct lapse_error *error) LAPSE_MUST_USE;
+/* The entry of the record at `offset`, with a copy of its data. */
+struct log_entry segment_entry(uint64_t offset, const struct entry_record *record);
 
 #endif

@@ -4,8 +4,8 @@
  * replica_storage_done() when it is done. In `lapsed` the driver is a pair of threads (raft/log/disk_thread.h); in the
  * simulator it runs the very same storage_execute() over a virtual disk when virtual time says so.
  *
- *   queue LOG       VOTE, APPEND, SNAPSHOT_COMMIT, SNAPSHOT_INSTALL    strictly in order; one sync for a run of appends
- *   queue SNAPSHOT  SAVE, READ, RECEIVE, RESTORE, BACKUP_...           strictly in order; may take seconds
+ *   queue LOG       VOTE, APPEND, SNAPSHOT_COMMIT, SNAPSHOT_INSTALL, LOAD    in order; one sync for a run of appends
+ *   queue SNAPSHOT  SAVE, READ, RECEIVE, RESTORE, BACKUP_...                 in order; may take seconds
  *
  * The disk queues touch different files, so one thread each is safe. Any result other than OK from the LOG queue ends
  * the node: the disk's state is then unknown. A job is owned by whoever holds it; the submitter frees it. */
@@ -22,6 +22,7 @@ struct store_options;
 struct log_entry {
     uint64_t term;
     uint8_t type;
+    uint32_t offset;   /* of its record in its segment file; 0: not written here yet */
     struct blob *data; /* shared and immutable; NULL when empty */
 };
 
@@ -42,6 +43,7 @@ enum storage_job_type {
     STORAGE_APPEND,           /* make entries from `index` on durable, replacing the old ones */
     STORAGE_SNAPSHOT_COMMIT,  /* the saved file becomes the snapshot; entries before `keep_from` may be dropped */
     STORAGE_SNAPSHOT_INSTALL, /* the received file becomes the snapshot; the log restarts empty after meta.index */
+    STORAGE_LOAD,             /* read the entries from `index` to `upto` again, or some first ones; none if dropped */
     STORAGE_SAVE,             /* write `view` with `meta` to the file that COMMIT renames */
     STORAGE_READ,             /* read up to LIMIT_SNAPSHOT_CHUNK bytes of the snapshot at `offset` into `chunk` */
     STORAGE_RECEIVE,          /* write `chunk` at `offset` of the file for INSTALL (0: a new one); `last`: verify it */
@@ -56,8 +58,9 @@ struct storage_job {
     /* VOTE */
     uint64_t term;
     uint64_t voted_for;
-    /* APPEND: `entries` holds one blob reference each, owned by the job */
-    uint64_t index;
+    /* APPEND: `entries` holds one blob reference each, owned by the job. Their offsets are set.
+     * LOAD: `offset` is that of entry `index`; `entries` comes out. */
+    uint64_t index, upto;
     struct log_entry *entries;
     uint32_t n_entries;
     /* snapshots */

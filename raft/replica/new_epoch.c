@@ -201,8 +201,8 @@ static lapse_result append(struct epoch_base *base, const struct members *alone,
     append->index = state->first_index + state->n_entries;
     append->entries = mem_calloc(2, sizeof append->entries[0]);
     append->n_entries = 2;
-    append->entries[0] = (struct log_entry){vote->term, RAFT_CHANGE, members_encode(alone)};
-    append->entries[1] = (struct log_entry){vote->term, RAFT_COMMAND, command};
+    append->entries[0] = (struct log_entry){.term = vote->term, .type = RAFT_CHANGE, .data = members_encode(alone)};
+    append->entries[1] = (struct log_entry){.term = vote->term, .type = RAFT_COMMAND, .data = command};
     lapse_result result = execute(base->log, vote, error);
     if (lapse_is_ok(result))
         return execute(base->log, append, error);

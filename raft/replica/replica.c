@@ -17,6 +17,8 @@
 #define DEFAULT_SNAPSHOT_BYTES (64ull * 1024 * 1024)
 #define DEFAULT_SNAPSHOT_ENTRIES 500000ull
 #define DEFAULT_TRAILING_ENTRIES 8192ull
+/* Two seconds of writes at full load: a follower that hesitates costs no read. */
+#define DEFAULT_LOADED_BYTES (8ull * 1024 * 1024)
 #define DEFAULT_CLOCK_SKEW_MS 500u
 #define DEFAULT_WAITING 65536u
 /* Between far nodes a lost frame holds up all behind it for a round trip, leases too: fewer of them get lost. */
@@ -49,6 +51,7 @@ static struct replica_options with_defaults(const struct replica_options *given)
     options.snapshot_bytes = given->snapshot_bytes ? given->snapshot_bytes : DEFAULT_SNAPSHOT_BYTES;
     options.snapshot_entries = given->snapshot_entries ? given->snapshot_entries : DEFAULT_SNAPSHOT_ENTRIES;
     options.trailing_entries = given->trailing_entries ? given->trailing_entries : DEFAULT_TRAILING_ENTRIES;
+    options.loaded_bytes = given->loaded_bytes ? given->loaded_bytes : DEFAULT_LOADED_BYTES;
     options.clock_skew_ms_max = given->clock_skew_ms_max ? given->clock_skew_ms_max : DEFAULT_CLOCK_SKEW_MS;
     options.disk_hangs_ms = given->disk_hangs_ms ? given->disk_hangs_ms : DEFAULT_DISK_HANGS_MS;
     options.waiting_max = given->waiting_max ? given->waiting_max : DEFAULT_WAITING;
@@ -439,6 +442,7 @@ void replica_storage_done(struct replica *replica, struct storage_job *job)
     case STORAGE_APPEND:
     case STORAGE_SNAPSHOT_COMMIT:
     case STORAGE_SNAPSHOT_INSTALL:
+    case STORAGE_LOAD:
         replica_log_done(replica, job);
         break;
     case STORAGE_SAVE:
@@ -505,6 +509,7 @@ void replica_flush(struct replica *replica)
     replica_announce_commit(replica);
     replica_backup_flush(replica);
     replica_snapshot_maybe_take(replica);
+    replica_unload(replica);
     if (!replica->stopped)
         outbox_drain(&replica->outbox, send_frame, replica);
 }

@@ -84,6 +84,7 @@ struct replica_options {
     uint64_t snapshot_bytes;          /* log bytes after which a snapshot is taken, more for a large state; 0: 64 MiB */
     uint64_t snapshot_entries;        /* or entries; 0: 500,000 */
     uint64_t trailing_entries;        /* kept behind a snapshot for slow followers; 0: 8,192 */
+    uint64_t loaded_bytes;            /* of applied entries stay in memory, older ones only on disk; 0: 8 MiB */
     uint32_t clock_skew_ms_max;       /* wall clocks that differ by more are a fault (on_warning); 0: 500 */
     uint32_t waiting_max;             /* writes and reads that may wait; past it RESOURCE_EXHAUSTED; 0: 65,536 */
     uint32_t disk_hangs_ms;           /* the log's disk counts as hung if it finishes nothing for this long; 0: 5,000 */

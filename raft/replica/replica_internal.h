@@ -43,15 +43,17 @@ struct peer {
     uint64_t id;
     uint64_t life, stamp; /* the newest heard from it */
     int64_t heard_us;
-    int64_t warned_us;      /* about its wall clock; INT64_MIN: never */
-    int64_t trips_us[2];    /* the shortest round trip of this window, and of the one before; 0: none */
-    int64_t window_us;      /* when this one began */
-    uint64_t asked;         /* the stamp of an unanswered frame that it answers at once; 0: none is in flight */
-    int64_t full_us;        /* when it last reported a full disk; 0: never */
-    enum message_turn turn; /* what it last said about its snapshot, */
-    int64_t turn_us;        /* and when */
-    uint64_t fit_life;      /* its life at the last look (replica_prefer.c) */
-    uint32_t fit_looks;     /* how many looks in a row found it fit to lead */
+    int64_t warned_us;          /* about its wall clock; INT64_MIN: never */
+    int64_t trips_us[2];        /* the shortest round trip of this window, and of the one before; 0: none */
+    int64_t window_us;          /* when this one began */
+    uint64_t asked;             /* the stamp of an unanswered frame that it answers at once; 0: none is in flight */
+    int64_t full_us;            /* when it last reported a full disk; 0: never */
+    uint64_t acked, acked_term; /* our last acknowledgement to it; term 0: none, or a refusal */
+    int64_t repeated_us;        /* when we last sent it one that said the same as the one before */
+    enum message_turn turn;     /* what it last said about its snapshot, */
+    int64_t turn_us;            /* and when */
+    uint64_t fit_life;          /* its life at the last look (replica_prefer.c) */
+    uint32_t fit_looks;         /* how many looks in a row found it fit to lead */
 };
 
 /* Commands that end access never wait behind commands that grant it: on their way into the log they have their own
@@ -196,6 +198,7 @@ struct replica {
     struct cluster_clock clock;
     struct evidence evidence;
     struct sender sender;
+    bool loading; /* a LOAD is under way: one at a time, since the log's syncs wait behind it */
     struct outbox outbox;
     struct peer peers[PEERS_MAX];
     uint32_t n_peers;
@@ -279,6 +282,8 @@ uint64_t replica_next_stamp(struct replica *replica);
 int64_t replica_echo_us(const struct replica *replica, const struct message_envelope *envelope);
 void replica_observe(struct replica *replica, uint64_t from, const struct message *message);
 void replica_pump(struct replica *replica, uint64_t to);
+/* Sends a follower the entries that were read from disk for it. */
+void replica_loaded(struct replica *replica, const struct storage_job *job);
 void replica_announce_commit(struct replica *replica);
 /* A round trip to `id`, in microseconds: the shortest recent one, at most a second; 0: not known. */
 int64_t replica_round_trip_us(const struct replica *replica, uint64_t id);
@@ -292,6 +297,8 @@ struct storage_job *replica_job(enum storage_job_type type);
 /* A copy with references of its own. */
 struct snapshot_meta replica_meta_copy(const struct snapshot_meta *meta);
 void replica_meta_free(struct snapshot_meta *meta);
+/* Leaves applied entries to the disk, except for the newest. */
+void replica_unload(struct replica *replica);
 void replica_log_done(struct replica *replica, struct storage_job *job);
 
 /* --- replica_disk.c --- */

@@ -10,6 +10,8 @@
 #define MEASURE_EVERY_US (1000ll * 1000)
 /* An answer may have waited for a disk, or behind what was lost: of all that come in that time the shortest counts. */
 #define WINDOW_US (10 * MEASURE_EVERY_US)
+/* An acknowledgement is repeated at most so often: half the usual heartbeat. */
+#define REPEAT_US (5ll * 1000)
 /* Nobody is further away: half around the world, by way of a satellite. */
 #define ROUND_TRIP_US_MAX (1000ll * 1000)
 
@@ -194,6 +196,7 @@ static void send_piece(struct replica *replica, uint64_t to, const struct sender
     struct buf entries;
     buf_init(&entries, LIMIT_PEER_FRAME);
     for (uint32_t i = 1; i <= piece->n; i++) {
+        CHECK(!tail_is_unloaded(tail, piece->index + i));
         lapse_result result = message_append_add(&entries, tail_at(tail, piece->index + i));
         CHECK(lapse_is_ok(result));
     }
@@ -214,6 +217,28 @@ void replica_pump(struct replica *replica, uint64_t to)
     while (sender_next(&replica->sender, consensus_tail(replica->core), to, consensus_match(replica->core, to),
                        consensus_commit(replica->core), replica->now.boot_us, &piece))
         send_piece(replica, to, &piece);
+    uint64_t index, upto;
+    if (replica->loading || !sender_waits_for(&replica->sender, to, &index, &upto))
+        return; /* if another follower's entries are being read, the next heartbeat asks again */
+    int64_t heard_us = peer_of(replica, to)->heard_us;
+    if (heard_us == 0 || replica->now.boot_us - heard_us > ROUND_TRIP_US_MAX)
+        return; /* it is down: the same entries would be read again and again */
+    struct storage_job *job = replica_job(STORAGE_LOAD);
+    job->index = index;
+    job->upto = upto;
+    job->offset = tail_at(consensus_tail(replica->core), index)->offset;
+    job->tag = to;
+    replica->loading = true;
+    replica->io.storage(replica->arg, job);
+}
+
+void replica_loaded(struct replica *replica, const struct storage_job *job)
+{
+    replica->loading = false;
+    consensus_reload(replica->core, job->index, job->entries, job->n_entries);
+    if (job->n_entries > 0)
+        replica_pump(replica, job->tag);
+    replica_unload(replica);
 }
 
 void replica_announce_commit(struct replica *replica)
@@ -242,9 +267,31 @@ static void on_replicate(void *arg, uint64_t to, uint64_t index, uint64_t index_
     replica_pump(replica, to);
 }
 
+/* libraft also answers the empty APPEND that announces each commit. Such an answer shows only that we are there, and
+ * costs both nodes as much as any other frame: one now and then is enough. While the disk writes, all are sent: its
+ * acknowledgement would pass for the answer, and spoil the leader's measure of round trips. */
+static bool is_needless(struct replica *replica, uint64_t to, const struct message *message)
+{
+    if (message->type != MESSAGE_APPEND_RESULT)
+        return false;
+    struct peer *peer = peer_of(replica, to);
+    uint64_t term = consensus_term(replica->core);
+    if (message->append_result.rejected > 0 || term != peer->acked_term ||
+        message->append_result.index != peer->acked) {
+        peer->acked_term = message->append_result.rejected > 0 ? 0 : term;
+        peer->acked = message->append_result.index;
+        return false;
+    }
+    if (replica->disk.unfinished == 0 && replica->now.boot_us - peer->repeated_us < REPEAT_US)
+        return true;
+    peer->repeated_us = replica->now.boot_us;
+    return false;
+}
+
 static void on_send(void *arg, uint64_t to, struct message *message)
 {
-    replica_send(arg, to, message);
+    if (!is_needless(arg, to, message))
+        replica_send(arg, to, message);
 }
 
 const struct consensus_effects replica_effects = {.vote = replica_persist_vote,

@@ -70,6 +70,11 @@ void replica_persist_entries(void *arg, uint64_t index)
     submit(replica, job);
 }
 
+void replica_unload(struct replica *replica)
+{
+    consensus_unload(replica->core, replica->applied, replica->options.loaded_bytes);
+}
+
 void replica_log_done(struct replica *replica, struct storage_job *job)
 {
     struct lapse_error error;
@@ -94,6 +99,9 @@ void replica_log_done(struct replica *replica, struct storage_job *job)
         break;
     case STORAGE_SNAPSHOT_INSTALL:
         replica_receiving_installed(replica, job);
+        break;
+    case STORAGE_LOAD:
+        replica_loaded(replica, job);
         break;
     default:
         CHECK(false);

@@ -88,9 +88,15 @@ static bool next_entries(struct sender_peer *peer, const struct tail *tail, uint
         return false;
     }
     uint32_t n = 0;
+    bool must_load = tail_is_unloaded(tail, peer->next);
     while (peer->next + n <= last && n < PIECE_ENTRIES &&
+           (must_load ? peer->next + n <= tail->unloaded : !tail_is_unloaded(tail, peer->next + n)) &&
            (n == 0 || tail_bytes(tail, peer->next, peer->next + n) <= PIECE_BYTES))
         n++;
+    if (must_load) {
+        peer->load = peer->next + n - 1;
+        return false;
+    }
     peer->next += n;
     fill(peer, piece, index, term, n, commit);
     return true;
@@ -106,6 +112,7 @@ bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, ui
         peer->match = match;
         peer->progress_us = now_us;
     }
+    peer->load = 0;
     if (peer->next != 0 && peer->next <= peer->match)
         peer->next = peer->match + 1;
     if (peer->next != 0 && next_entries(peer, tail, commit, piece))
@@ -119,6 +126,16 @@ bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, ui
         fill(peer, piece, peer->next - 1, term, 0, commit);
     else
         fill(peer, piece, peer->anchor, peer->anchor_term, 0, commit);
+    return true;
+}
+
+bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *upto)
+{
+    const struct sender_peer *peer = find(sender, to);
+    if (peer == NULL || peer->load == 0)
+        return false;
+    *index = peer->next;
+    *upto = peer->load;
     return true;
 }
 

@@ -9,6 +9,7 @@
  *
  *   - pieces of at most a megabyte, each a valid AppendEntries by itself;
  *   - what is in flight is not sent twice, unless nothing was acknowledged for RESEND_US, or the follower refused;
+ *   - entries that are unloaded (raft/consensus/tail.h) are not sent: the caller is told to read them first;
  *   - a follower is told of a commit at once, by an empty AppendEntries after what it has acknowledged, and not with
  *     the next heartbeat.
  *
@@ -24,6 +25,7 @@ struct sender_peer {
     uint64_t id;
     uint64_t next;  /* first entry not sent yet; 0: not known, the next hint says */
     uint64_t want;  /* last entry to send */
+    uint64_t load;  /* if not 0: the next piece ends here, and its first entry is unloaded */
     uint64_t told;  /* commit index that it was told */
     uint64_t match; /* as of the last progress */
     int64_t progress_us;
@@ -53,6 +55,8 @@ void sender_rejected(struct sender *sender, uint64_t from, uint64_t rejected, ui
 /* Gets the next piece for `to`; call it until it returns false. `match`: what `to` has acknowledged. */
 bool sender_next(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                  int64_t now_us, struct sender_piece *piece);
+/* After sender_next has returned false: whether `to` waits for the unloaded entries from `*index` to `*upto`. */
+bool sender_waits_for(struct sender *sender, uint64_t to, uint64_t *index, uint64_t *upto);
 /* Gets an empty piece that tells `to` the commit index, if `to` could know a higher one than it was told. */
 bool sender_announce(struct sender *sender, const struct tail *tail, uint64_t to, uint64_t match, uint64_t commit,
                      struct sender_piece *piece);

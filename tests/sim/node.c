@@ -458,6 +458,8 @@ static void process_new(struct sim_node *node)
                                       .election_timeout_ms = nodes_election_timeout_ms(sim),
                                       .snapshot_entries = sim->profile->snapshot_entries,
                                       .trailing_entries = sim->profile->trailing_entries,
+                                      /* Two of three read from their disk for followers that are behind. */
+                                      .loaded_bytes = (uint64_t[]){0, 1, 2000}[node->id % 3],
                                       .disk_hangs_ms = DISK_HANGS_MS,
                                       .seed = prng_next(&sim->prng),
                                       .clock = node->has_clock ? &node->clock : NULL};

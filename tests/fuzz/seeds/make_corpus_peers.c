@@ -89,7 +89,9 @@ static struct message message_of(enum message_type type, bool leading)
 static struct message append_of(struct buf *list)
 {
     static const enum command_type types[] = {COMMAND_SET_ROLES, COMMAND_REQUEST};
-    struct log_entry entries[] = {{2, 2, NULL}, {2, 1, batch(types, ARRAY_LEN(types))}, {2, 3, members_blob()}};
+    struct log_entry entries[] = {{.term = 2, .type = 2, .data = NULL},
+                                  {.term = 2, .type = 1, .data = batch(types, ARRAY_LEN(types))},
+                                  {.term = 2, .type = 3, .data = members_blob()}};
     struct message message = message_of(MESSAGE_APPEND, true);
     message.append.index = 2, message.append.index_term = 1, message.append.commit = 5;
     for (size_t i = 0; i < ARRAY_LEN(entries); i++) {

@@ -409,9 +409,9 @@ static void append_three(struct node *node, uint64_t index, uint64_t term)
     struct storage_job *job = mem_calloc(1, sizeof *job);
     *job = (struct storage_job){.type = STORAGE_APPEND, .index = index, .n_entries = 3};
     job->entries = mem_calloc(3, sizeof *job->entries);
-    job->entries[0] = (struct log_entry){term, 1, command_entry()};
-    job->entries[1] = (struct log_entry){term, 2, NULL};
-    job->entries[2] = (struct log_entry){term, 3, members_blob()};
+    job->entries[0] = (struct log_entry){.term = term, .type = 1, .data = command_entry()};
+    job->entries[1] = (struct log_entry){.term = term, .type = 2, .data = NULL};
+    job->entries[2] = (struct log_entry){.term = term, .type = 3, .data = members_blob()};
     lapse_result result = node_do(node, job);
     CHECK(lapse_is_ok(result));
 }

@@ -22,6 +22,7 @@ static void on_storage(void *arg, struct storage_job *job)
 {
     struct fixture_node *node = arg;
     job->next = NULL;
+    node->loads += job->type == STORAGE_LOAD;
     if (node->hold_save && job->type == STORAGE_SAVE) {
         node->save = job;
         return;
@@ -38,6 +39,7 @@ static void on_send(void *arg, uint64_t to, struct slice bytes)
     fixture->frames_sent++;
     CHECK(lapse_is_ok(frame_decode(bytes, &message, NULL)));
     fixture->turn_frames_sent += message.type == MESSAGE_SNAPSHOT_TURN;
+    node->acknowledgements += message.type == MESSAGE_APPEND_RESULT;
     node->early_times += message.envelope.leading && message.envelope.time_us > 0 && fixture_status(node).time_ms == 0;
     struct fixture_frame *frame = mem_calloc(1, sizeof *frame);
     frame->from = node->id;
@@ -178,7 +180,8 @@ static void join(struct fixture_node *node)
 
 void fixture_start(struct fixture_node *node)
 {
-    struct log_options options = {.store = &node->fixture->options.store};
+    struct log_options options = {.store = &node->fixture->options.store,
+                                  .segment_bytes = node->fixture->segment_bytes};
     struct replica_options replica = node->fixture->options;
     struct log_state state = {0};
     struct lapse_error error;

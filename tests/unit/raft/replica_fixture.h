@@ -39,6 +39,8 @@ struct fixture_node {
     uint32_t leases;      /* lease frames */
     uint64_t lease_from, lease_life, lease_term;
     char lease[32];
+    uint32_t loads;            /* of entries from disk */
+    uint32_t acknowledgements; /* sent */
     uint32_t round_trips;
     int64_t round_trip_us_max;
 };
@@ -49,6 +51,7 @@ struct fixture {
     int64_t now_us;
     int64_t way_us; /* that a frame takes, from any node to any other */
     struct replica_options options;
+    uint64_t segment_bytes; /* 0: the usual size */
     struct fixture_frame *frames, **frames_end;
     uint64_t frames_sent, turn_frames_sent;
 };

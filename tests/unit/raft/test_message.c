@@ -51,7 +51,7 @@ static struct message full(enum message_type type, struct buf *list)
 {
     struct message message = sample(type);
     struct blob *data = blob_new(slice_str("content"));
-    struct log_entry entry = {5, 1, data}, barrier = {6, 2, NULL};
+    struct log_entry entry = {.term = 5, .type = 1, .data = data}, barrier = {.term = 6, .type = 2, .data = NULL};
     lapse_result result = lapse_ok();
     switch (type) {
     case MESSAGE_VOTE_REQUEST:

@@ -507,6 +507,22 @@ Test(replica, a_cancelled_write_is_not_called_back)
 
 /* --- Reads --- */
 
+Test(replica, followers_learn_of_each_commit_at_once_and_answer_that_only_now_and_then)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
+    uint32_t before = follower->acknowledgements;
+    for (uint32_t i = 0; i < 50; i++) {
+        struct fixture_write write;
+        fixture_write(leader, &write, 1 + i, 0, 1000);
+        fixture_run(fixture, 1);
+        expect(write.done == 1 && fixture_status(follower).applied_index == write.applied);
+    }
+    uint32_t repeated = follower->acknowledgements - before - 50;
+    expect(repeated >= 5 && repeated <= 11, "%u", repeated);
+    fixture_free(fixture);
+}
+
 Test(replica, a_read_on_any_node_sees_what_was_acknowledged)
 {
     struct fixture *fixture = three();

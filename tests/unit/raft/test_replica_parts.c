@@ -375,7 +375,7 @@ static void append(struct tail *tail, uint64_t term, size_t bytes)
 {
     static const uint8_t zeros[1 << 20];
     struct blob *data = bytes == 0 ? NULL : blob_new(slice_of(zeros, bytes));
-    tail_append(tail, (struct log_entry){term, 1, data});
+    tail_append(tail, (struct log_entry){.term = term, .type = 1, .data = data});
 }
 
 Test(tail, it_knows_terms_and_sums_through_appends_truncations_and_snapshots)

@@ -28,12 +28,13 @@ static enum lapse_code lead_with(struct fixture_node *node, uint64_t from, uint6
     static uint64_t stamp;
     struct buf entries, frame;
     struct lapse_error error;
-    struct log_entry entry = {term, 1, entry_of(&(struct command){.type = COMMAND_ADVANCE, .count = 1}, 1)};
+    struct log_entry entry = {
+        .term = term, .type = 1, .data = entry_of(&(struct command){.type = COMMAND_ADVANCE, .count = 1}, 1)};
     buf_init(&entries, 4096);
     buf_init(&frame, 8192);
     for (uint32_t i = 1; i <= n; i++)
-        expect(lapse_is_ok(
-            message_append_add(&entries, i < n || data == NULL ? &entry : &(struct log_entry){term, 1, data})));
+        expect(lapse_is_ok(message_append_add(
+            &entries, i < n || data == NULL ? &entry : &(struct log_entry){.term = term, .type = 1, .data = data})));
     struct message message = {.type = MESSAGE_APPEND,
                               .envelope = {.term = term, .leading = true, .life = from, .stamp = ++stamp},
                               .append = {.index = index, .index_term = index_term, .entries = buf_slice(&entries)}};
