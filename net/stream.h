@@ -41,7 +41,8 @@ struct stream_handler {
     /* The bytes waiting to be sent fell below LIMIT_STREAM_LOW_WATER after having been at or above it. */
     void (*on_drain)(struct stream *stream);
     /* The last callback, exactly once, also after stream_close: `why` says what happened (OK: this side closed it;
-     * UNAVAILABLE: the other side or the network; UNAUTHENTICATED: the handshake; DEADLINE_EXCEEDED: a stalled peer).
+     * UNAVAILABLE: the other side or the network; UNAUTHENTICATED: the handshake; DEADLINE_EXCEEDED: a stalled peer;
+     * CANCELLED: a client connected, sent nothing, and left).
      * The stream is freed when this returns. */
     void (*on_close)(struct stream *stream, const struct lapse_error *why);
 };

@@ -107,6 +107,7 @@ struct guard_stream {
     bool takes_refusals, takes_use;
     bool has_batch;                           /* of use: sent here, and not answered */
     int64_t opened_us, heard_us, promised_us; /* promised: the newest ping that brought a promise, or its admission */
+    int64_t promise_by_us; /* after a move to a nearer node: its first promise is due; 0: it has come, or no move */
     int64_t pinged_us, ping_due_us;
     uint64_t received, enforced; /* said here */
     uint64_t awaited;            /* the newest revision that came in another way than in a pong */
@@ -136,6 +137,7 @@ struct lapse_guard {
     struct guard_settings settings;
     uint32_t lease_ms; /* as the cluster has it: what was asked for, or less */
     struct guard_patience patience;
+    int64_t move_until_us; /* between two streams: the next one's `promise_by_us` */
     struct lapse_guard_callbacks callbacks;
     void *arg;
     uint32_t process; /* that opened it */
@@ -277,6 +279,8 @@ extern const struct pending_ops guard_pending_ops;
 void guard_stream_leave(struct lapse_guard *guard, const char *why);
 /* When a stream that brings nothing is to be left; leaves it if that is now. INT64_MAX without one. */
 int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us);
+/* lapse_client.on_nearer: leaves the stream, if enough of the lease is left to begin another. */
+bool guard_stream_on_nearer(void *guard, int64_t trip_us);
 
 /* ---- guard_send.c: the guard's thread */
 

@@ -15,6 +15,8 @@
 
 #define SUBSCRIBE_PATH "/lapse.v1.Enforcement/Subscribe"
 #define FAILED_PAUSE_MS 5000
+#define MOVE_TRIPS 6         /* to the far node: a move is given half of the lease that is left, and must fit in */
+#define FULL_REFUSALS 8      /* in a row, within some seconds: the node is not just busy for a moment */
 #define PING_AGAIN_US 100000 /* after an answer without a promise */
 #define REPORTS_AT_ONCE 256u /* a node holds 1024 that wait for the log; a promise shows that it moves on */
 
@@ -277,6 +279,7 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
     if (pong->ttl_ms > 0) {
         if (stream->promised_us < guard->state.heard_us)
             stream->promised_us = guard->state.heard_us;
+        stream->promise_by_us = 0;
         stream->reports_left = REPORTS_AT_ONCE;
     } else if (stream->ping_due_us > guard_now_us(guard) + PING_AGAIN_US) {
         stream->ping_due_us = guard_now_us(guard) + PING_AGAIN_US;
@@ -451,7 +454,8 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     guard->reconnects += was_admitted;
     pthread_mutex_unlock(&guard->lock);
     /* A node that refuses this guard because of its own state can't serve it; another one may. */
-    link_call_ended(connection, (code != LAPSE_UNAVAILABLE && code != LAPSE_DATA_LOSS &&
+    bool is_full = code == LAPSE_RESOURCE_EXHAUSTED && guard->pending.attempts % FULL_REFUSALS == FULL_REFUSALS - 1;
+    link_call_ended(connection, (code != LAPSE_UNAVAILABLE && code != LAPSE_DATA_LOSS && !is_full &&
                                  (was_admitted || code != LAPSE_FAILED_PRECONDITION)) &&
                                     !left);
     if (guard->closing)
@@ -473,7 +477,8 @@ static void start(struct pending *pending)
     struct buf registration;
     buf_init(&registration, LIMIT_MESSAGE_IN);
     guard_registration(guard, &registration);
-    *stream = (struct guard_stream){0};
+    *stream = (struct guard_stream){.promise_by_us = guard->move_until_us};
+    guard->move_until_us = 0;
     lapse_result result = link_stream(guard->client->link, SUBSCRIBE_PATH, buf_slice(&registration), &request_handler,
                                       guard, &stream->request, &stream->connection);
     buf_free(&registration);
@@ -506,11 +511,31 @@ static void give_up(struct pending *pending, const struct lapse_error *why)
 
 const struct pending_ops guard_pending_ops = {start, give_up, on_failure};
 
+/* ---- Moving to a nearer node */
+
+bool guard_stream_on_nearer(void *arg, int64_t trip_us)
+{
+    struct lapse_guard *guard = arg;
+    int64_t now_us = guard_now_us(guard), left_us = 1000 * guard_state_valid_for_ms(&guard->state, now_us);
+    /* Without a promise there is nothing to lose. */
+    if (guard->closing || guard->state.resyncing || guard->staging != NULL ||
+        (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
+        return false;
+    guard->move_until_us = left_us > 0 ? now_us + left_us / 2 : 0;
+    guard_stream_leave(guard, "a nearer node serves");
+    return true;
+}
+
 /* ---- Doubt */
 
 static int64_t doubt_at(const struct lapse_guard *guard, const char **why)
 {
     const struct guard_stream *stream = &guard->stream;
+    /* The other half is for the way back. */
+    if (stream->promise_by_us != 0) {
+        *why = "it is nearer, but made no promise in time";
+        return stream->promise_by_us;
+    }
     if (!stream->admitted) {
         *why = "it did not register this point in time";
         return stream->opened_us + guard_patience_admission_us(&guard->patience, lease_us(guard));

@@ -59,7 +59,7 @@ struct lapse_client;
 
 struct lapse_client_options {
     /* "host:port", several separated by commas; IPv6 as "[::1]:7400". 1 to 16 of them. All must be nodes of one
-     * cluster. */
+     * cluster. The client takes the nearest that serves, and returns to it; the order doesn't matter. */
     const char *endpoints;
     /* PEM files: this client's certificate (leaf first) with one URI SAN, its key, and the authorities it trusts. */
     const char *certificate;
@@ -72,7 +72,7 @@ struct lapse_client_options {
     uint32_t keepalive_ms;         /* a ping when nothing was heard for so long during a call; 0: 2000 */
     uint32_t keepalive_timeout_ms; /* without its answer for so long the connection counts as lost; 0: 2000 */
     uint32_t backoff_min_ms;       /* the first pause after all endpoints failed; it doubles each time; 0: 20 */
-    uint32_t backoff_max_ms;       /* at least backoff_min_ms; 0: 1000 */
+    uint32_t backoff_max_ms;       /* at least backoff_min_ms; 0: 1000. After ten of these it looks for a nearer node */
     /* Calls that only read are answered by one node, the first that answers, from what it has, also when it has
      * no quorum: what the others have decided since is missing. Checks, watches and changes are not answered so. */
     bool stale;

@@ -199,6 +199,15 @@ static void on_link_failure(void *arg, const struct lapse_error *why, bool hopel
     }
 }
 
+static bool on_link_nearer(void *arg, int64_t trip_us)
+{
+    struct lapse_client *client = arg;
+    if (watch_has_snapshot(client) || (client->on_nearer != NULL && !client->on_nearer(client->on_nearer_arg, trip_us)))
+        return false;
+    watch_leave_all(client, "a nearer node serves");
+    return true;
+}
+
 static void run_tasks(struct lapse_client *client, bool *stop)
 {
     struct client_task *task;
@@ -216,7 +225,8 @@ static void on_link_closed(void *arg)
     async_notify_close(&client->wake, NULL);
 }
 
-static const struct link_handler link_handler = {on_link_ready, on_link_failure, on_link_asks, on_link_closed};
+static const struct link_handler link_handler = {on_link_ready, on_link_failure, on_link_asks, on_link_nearer,
+                                                 on_link_closed};
 
 /* ---- Life */
 

@@ -68,6 +68,8 @@ struct lapse_client {
 
     lapse_call_end_cb on_call_end; /* NULL: nobody wants to know */
     void *on_call_end_arg;
+    bool (*on_nearer)(void *arg, int64_t trip_us); /* as in link_handler, for a guard's stream; NULL: there is none */
+    void *on_nearer_arg;
     _Atomic uint32_t calls_open;
     uint32_t calls_max;
 };
@@ -91,6 +93,10 @@ void client_look(struct lapse_client *client);
 /* call.c and watch.c: the client ends. They end what runs; what waits is given up by the client. */
 void call_end_all(struct lapse_client *client);
 void watch_end_all(struct lapse_client *client);
+/* watch.c: whether a watch is in the middle of a snapshot, which another node would begin anew. */
+bool watch_has_snapshot(const struct lapse_client *client);
+/* All watches end their streams, and resume on the link's current connection. */
+void watch_leave_all(struct lapse_client *client, const char *why);
 
 /* Whether a failed attempt may be repeated elsewhere. */
 bool client_is_transient(enum lapse_code code);

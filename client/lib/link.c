@@ -1,57 +1,16 @@
 /* One connection at a time, and where to go when it breaks. See link.h for the states. */
-#include "client/lib/link.h"
+#include "client/lib/link_internal.h"
 
 #include <openssl/rand.h>
 #include <stdlib.h>
-#include <sys/queue.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "client/include/lapse.h"
 #include "proto/api/metadata.h"
 
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define SHARE_MS_MIN 500
-
-struct endpoint {
-    char text[LINK_ENDPOINT_SIZE];
-    char host[LINK_ENDPOINT_SIZE];
-    uint16_t port;
-};
-
-struct link_connection {
-    TAILQ_ENTRY(link_connection) entry;
-    struct link *link;
-    const struct endpoint *endpoint;
-    struct grpc_channel *channel;
-    uint32_t calls;
-    bool retired; /* no new calls; closes with its last */
-    bool closing;
-};
-
-struct link {
-    uv_loop_t *loop;
-    struct link_handler handler;
-    void *arg;
-
-    struct endpoint endpoints[LINK_ENDPOINTS_MAX];
-    uint32_t n_endpoints;
-    uint32_t next; /* endpoint to try next */
-
-    char *certificate, *key, *authorities, *server;
-    struct tls_identity *identity;
-    bool stale;
-    const struct endpoint *only; /* the node that has answered, for a client whose answers may be stale */
-    uint32_t connect_timeout_ms, keepalive_ms, keepalive_timeout_ms, backoff_min_ms, backoff_max_ms;
-
-    TAILQ_HEAD(, link_connection) connections;
-    struct link_connection *current; /* connecting or ready; NULL: idle or pausing */
-    uint32_t failures;               /* attempts in a row that came to nothing */
-    uint32_t hopeless;               /* of these, those refused for the certificate */
-    uv_timer_t pause;
-    bool pausing;
-    bool closing;
-    bool timer_closed;
-};
 
 static void dial(struct link *link);
 
@@ -131,7 +90,7 @@ static lapse_result endpoints_parse(struct link *link, const char *list, struct 
 
 /* ---- Life */
 
-static uint32_t random_below(uint32_t bound)
+uint32_t link_random_below(uint32_t bound)
 {
     uint32_t value = 0;
     CHECK(RAND_bytes((unsigned char *)&value, sizeof value) == 1);
@@ -205,10 +164,18 @@ lapse_result link_new(uv_loop_t *loop, const struct lapse_client_options *option
     link->loop = loop;
     link->handler = *handler;
     link->arg = arg;
-    link->next = random_below(link->n_endpoints);
+    /* So clients spread over equal nodes, at the start and when their node dies. */
+    for (uint32_t i = 1; i < link->n_endpoints; i++) {
+        struct endpoint *other = &link->endpoints[link_random_below(i + 1)], was = *other;
+        *other = link->endpoints[i];
+        link->endpoints[i] = was;
+    }
+    link->survey_ms = 10 * (link->backoff_max_ms < 60000 ? link->backoff_max_ms : 60000);
     TAILQ_INIT(&link->connections);
     CHECK(uv_timer_init(loop, &link->pause) == 0);
-    link->pause.data = link;
+    CHECK(uv_timer_init(loop, &link->near) == 0);
+    link->pause.data = link->near.data = link;
+    link->timers_open = 2;
     *out = link;
     return result;
 }
@@ -223,7 +190,7 @@ static void connection_close(struct link_connection *connection)
 
 static void maybe_closed(struct link *link)
 {
-    if (!link->closing || !link->timer_closed || !TAILQ_EMPTY(&link->connections))
+    if (!link->closing || link->timers_open > 0 || !TAILQ_EMPTY(&link->connections))
         return;
     link->handler.on_closed(link->arg);
     link_free(link);
@@ -232,7 +199,7 @@ static void maybe_closed(struct link *link)
 static void on_timer_closed(uv_handle_t *handle)
 {
     struct link *link = handle->data;
-    link->timer_closed = true;
+    link->timers_open--;
     maybe_closed(link);
 }
 
@@ -245,6 +212,7 @@ void link_close(struct link *link)
     for (connection = TAILQ_FIRST(&link->connections); connection != NULL; connection = TAILQ_NEXT(connection, entry))
         connection_close(connection);
     uv_close((uv_handle_t *)&link->pause, on_timer_closed);
+    uv_close((uv_handle_t *)&link->near, on_timer_closed);
 }
 
 /* ---- Failing and trying again */
@@ -266,14 +234,25 @@ static uint32_t pause_after(const struct link *link)
     uint64_t delay = link->backoff_max_ms;
     if (round <= 16 && (uint64_t)link->backoff_min_ms << (round - 1) < delay)
         delay = (uint64_t)link->backoff_min_ms << (round - 1);
-    return (uint32_t)(delay / 2) + random_below((uint32_t)(delay / 2) + 1);
+    return (uint32_t)(delay / 2) + link_random_below((uint32_t)(delay / 2) + 1);
 }
 
-static void note_failure(struct link *link, enum lapse_code code)
+static void begin_round(struct link *link)
+{
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        link->endpoints[i].has_failed = false;
+}
+
+static void note_failure(struct link *link, struct endpoint *endpoint, enum lapse_code code)
 {
     if (link->failures == UINT32_MAX - LINK_ENDPOINTS_MAX)
-        link->failures = 0;
+        link->failures %= link->n_endpoints;
     link->failures++;
+    link->failed_ms = clock_boot_ms();
+    endpoint->has_failed = true;
+    link->next = (uint32_t)(endpoint - link->endpoints + 1) % link->n_endpoints;
+    if (link->failures % link->n_endpoints == 0)
+        begin_round(link);
     link->hopeless = (code == LAPSE_UNAUTHENTICATED || code == LAPSE_INVALID_ARGUMENT) ? link->hopeless + 1 : 0;
     /* The next attempt always comes from the timer, so that no failure recurses into the next one. */
     link->pausing = true;
@@ -285,12 +264,14 @@ void link_succeeded(struct link *link)
 {
     if (link->stale && link->only == NULL && link->current != NULL)
         link->only = link->current->endpoint;
+    if (link->failures > 0)
+        begin_round(link);
     link->failures = link->hopeless = 0;
 }
 
 /* ---- Connections */
 
-static void connection_retire(struct link_connection *connection)
+void link_retire(struct link_connection *connection)
 {
     struct link *link = connection->link;
     if (link->current == connection)
@@ -303,13 +284,22 @@ static void connection_retire(struct link_connection *connection)
 void link_renew(struct link *link)
 {
     if (!link->closing && link->current != NULL)
-        connection_retire(link->current);
+        link_retire(link->current);
+}
+
+static void leave_current(struct link *link)
+{
+    struct link_connection *connection = link->current;
+    link_near_failed(connection);
+    link_retire(connection);
+    note_failure(link, connection->endpoint, LAPSE_UNAVAILABLE);
 }
 
 static void on_channel_open(struct grpc_channel *channel, const struct stream_peer *peer)
 {
     (void)peer;
     struct link_connection *connection = grpc_channel_owner(channel);
+    link_near_opened(connection);
     if (connection == connection->link->current)
         connection->link->handler.on_ready(connection->link->arg);
 }
@@ -318,11 +308,10 @@ static void on_channel_goaway(struct grpc_channel *channel)
 {
     struct link_connection *connection = grpc_channel_owner(channel);
     struct link *link = connection->link;
-    if (link->closing || connection->retired)
-        return;
-    connection_retire(connection);
-    if (link->current == NULL)
-        note_failure(link, LAPSE_UNAVAILABLE);
+    if (connection == link->current)
+        leave_current(link);
+    else
+        link_retire(connection);
 }
 
 static void on_channel_close(struct grpc_channel *channel, const struct lapse_error *why)
@@ -335,8 +324,9 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
     TAILQ_REMOVE(&link->connections, connection, entry);
     if (was_current) {
         struct lapse_error error;
+        link_near_failed(connection);
         link->current = NULL;
-        note_failure(link, why->code);
+        note_failure(link, connection->endpoint, why->code);
         (void)lapse_fail(&error, why->code == LAPSE_OK ? LAPSE_UNAVAILABLE : why->code, "%s: %s",
                          connection->endpoint->text, why->message);
         link->handler.on_failure(link->arg, &error, link->hopeless >= link->n_endpoints);
@@ -362,42 +352,59 @@ static uint32_t share(const struct link *link, uint32_t part, uint32_t usual_ms)
     return ms > least_ms ? (uint32_t)ms : least_ms;
 }
 
-static lapse_result connect_to(struct link *link, const struct endpoint *endpoint, struct lapse_error *error)
+void link_refresh(struct link *link)
 {
+    /* Files that can't be read just now (being replaced) are no reason to stop: the ones read before may still do. */
+    lapse_result reload = identity_load(link, NULL);
+    (void)reload;
+}
+
+lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct link_connection **out,
+                          struct lapse_error *error)
+{
+    struct link_connection *connection = mem_calloc(1, sizeof *connection);
     struct tls_options tls = {.alpn = "h2",
                               .connect_timeout_ms = share(link, 2, link->connect_timeout_ms),
-                              .handshake_timeout_ms = share(link, 2, HANDSHAKE_TIMEOUT_MS)};
+                              .handshake_timeout_ms = share(link, 2, HANDSHAKE_TIMEOUT_MS),
+                              .on_connected = link_near_connected,
+                              .arg = connection};
     struct grpc_channel_options options = {.authority = endpoint->text,
                                            .flag = link->stale ? METADATA_STALE : NULL,
                                            .keepalive_ms = share(link, 4, link->keepalive_ms),
                                            .keepalive_timeout_ms = share(link, 4, link->keepalive_timeout_ms)};
     struct stream *stream;
 
-    /* Files that can't be read just now (being replaced) are no reason to stop: the ones read before may still do. */
-    lapse_result reload = identity_load(link, NULL);
-    (void)reload;
     lapse_result result = tls_connect(link->loop, endpoint->host, endpoint->port, link->server, link->identity, &tls,
                                       (struct stream_handler){0}, NULL, &stream, error);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(result)) {
+        free(connection);
         return result;
-    struct link_connection *connection = mem_calloc(1, sizeof *connection);
+    }
     connection->link = link;
     connection->endpoint = endpoint;
     connection->channel = grpc_channel_new(link->loop, stream, &options, &channel_handler, connection);
     TAILQ_INSERT_TAIL(&link->connections, connection, entry);
-    link->current = connection;
+    *out = connection;
     return result;
 }
 
 static void dial(struct link *link)
 {
-    const struct endpoint *endpoint = link->only != NULL ? link->only : &link->endpoints[link->next];
     struct lapse_error error, named;
+    /* Nobody has waited since: the nearest node may only have closed a connection that was idle. */
+    if (clock_boot_ms() - link->failed_ms > 2 * (int64_t)link->backoff_max_ms + SHARE_MS_MIN)
+        begin_round(link);
+    /* A round ends when all have failed, so there is one. */
+    while (link->endpoints[link->next].has_failed)
+        link->next = (link->next + 1) % link->n_endpoints;
+    struct endpoint *endpoint = link->only != NULL ? link->only : &link->endpoints[link->next];
 
-    link->next = (link->next + 1) % link->n_endpoints;
-    if (lapse_is_ok(connect_to(link, endpoint, &error)))
+    link_refresh(link);
+    if (lapse_is_ok(link_connect(link, endpoint, &link->current, &error))) {
+        link_near_dialled(link);
         return;
-    note_failure(link, error.code);
+    }
+    note_failure(link, endpoint, error.code);
     (void)lapse_fail(&named, error.code, "%s: %s", endpoint->text, error.message);
     link->handler.on_failure(link->arg, &named, link->hopeless >= link->n_endpoints);
 }
@@ -455,8 +462,7 @@ void link_call_ended(struct link_connection *connection, bool can_serve)
         return;
     if (!can_serve && connection == link->current && link_has_others(link) &&
         grpc_channel_is_ready(connection->channel)) {
-        connection_retire(connection);
-        note_failure(link, LAPSE_UNAVAILABLE);
+        leave_current(link);
     } else if (connection->retired && connection->calls == 0) {
         connection_close(connection);
     }

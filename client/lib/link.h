@@ -1,4 +1,4 @@
-/* The client's connection to the cluster: one at a time, to one of several endpoints.
+/* The client's connection to the cluster: one at a time, to the nearest of several endpoints that serves (link_near.c).
  *
  *   IDLE --wanted--> CONNECTING --open--> READY --lost, GOAWAY, can't serve--> CONNECTING (the next endpoint)
  *                        |  ^
@@ -33,6 +33,9 @@ struct link_handler {
     void (*on_failure)(void *arg, const struct lapse_error *why, bool hopeless);
     /* How long those who wait for a connection have left, the most urgent of them; 0: nobody waits. */
     int64_t (*wanted_ms)(void *arg);
+    /* A node is ready that is much nearer than the current one, which is `trip_us` away. True: calls without an end
+     * have been cancelled, and new ones go to that node. False: not now; the link asks again later. */
+    bool (*on_nearer)(void *arg, int64_t trip_us);
     /* After link_close: the last callback. The link is freed when this returns. */
     void (*on_closed)(void *arg);
 };
@@ -48,6 +51,9 @@ void link_close(struct link *link);
 lapse_result link_check_files(const struct link *link, struct lapse_error *error) LAPSE_MUST_USE;
 /* They were renewed: what is started from now on goes over a new connection. Calls under way go on over the old one. */
 void link_renew(struct link *link);
+
+/* Lengthens the first pause before the link looks for a nearer node: at least `ms`. */
+void link_survey_after(struct link *link, uint32_t ms);
 
 bool link_is_ready(const struct link *link);
 /* Whether there is another endpoint to go on to. */

@@ -365,6 +365,23 @@ void watch_end_all(struct lapse_client *client)
             grpc_request_cancel(watch->running);
 }
 
+bool watch_has_snapshot(const struct lapse_client *client)
+{
+    const struct lapse_watch *watch;
+    TAILQ_FOREACH(watch, &client->watches, entry)
+    if (watch->running != NULL && watch->in_snapshot)
+        return true;
+    return false;
+}
+
+void watch_leave_all(struct lapse_client *client, const char *why)
+{
+    struct lapse_watch *watch;
+    TAILQ_FOREACH(watch, &client->watches, entry)
+    if (watch->running != NULL)
+        leave(watch, why);
+}
+
 static lapse_result options_check(const struct lapse_watch_options *options, struct lapse_error *error)
 {
     struct buf encoded;

@@ -295,6 +295,11 @@ lapse_result grpc_channel_call(struct grpc_channel *channel, const char *path, c
     return lapse_ok();
 }
 
+struct stream *grpc_channel_stream(const struct grpc_channel *channel)
+{
+    return channel->h2.stream;
+}
+
 void *grpc_channel_owner(const struct grpc_channel *channel)
 {
     return channel->owner;

@@ -40,6 +40,7 @@ struct grpc_channel *grpc_channel_new(uv_loop_t *loop, struct stream *stream,
                                       const struct grpc_channel_options *options,
                                       const struct grpc_channel_handler *handler, void *owner);
 void *grpc_channel_owner(const struct grpc_channel *channel);
+struct stream *grpc_channel_stream(const struct grpc_channel *channel); /* NULL: it is closed */
 bool grpc_channel_is_ready(const struct grpc_channel *channel); /* open, no GOAWAY, below the server's stream limit */
 void grpc_channel_close(struct grpc_channel *channel);
 

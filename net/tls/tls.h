@@ -91,6 +91,10 @@ struct tls_options {
     /* Input is read at once. The other streams of a loop share LIMIT_TURN_NS in each of its iterations, and take turns
      * when they have more input. Urgent streams are few and busy, and keep their buffers. */
     bool urgent;
+    /* Dialling only; may be NULL. Called from the loop when TCP has connected, before anything is sent. False closes the
+     * stream (on_close follows, with OK), at no cost for the server. */
+    bool (*on_connected)(void *arg);
+    void *arg;
 };
 
 /* Called on the loop right after accept, before the handshake, so that the owner can set a handler and count the

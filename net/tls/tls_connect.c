@@ -20,6 +20,8 @@ struct tls_dial {
     unsigned refused;
     bool timed_out;
     uv_connect_t connect;
+    bool (*on_connected)(void *arg); /* may be NULL */
+    void *arg;
     char *expect; /* may be NULL */
     char *target; /* "host:port" as given, for messages */
 };
@@ -78,7 +80,9 @@ static void on_connect(uv_connect_t *request, int status)
         return;
     dial->refused += status == UV_ECONNREFUSED;
     stream->refused = dial->refused == dial->count;
-    if (status == 0)
+    if (status == 0 && dial->on_connected != NULL && !dial->on_connected(dial->arg))
+        tls_stream_abort(stream, LAPSE_OK, "not wanted");
+    else if (status == 0)
         tls_stream_start(stream);
     else if (dial->next < dial->count)
         give_up_address(stream);
@@ -200,6 +204,8 @@ lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const
     struct tls_dial *dial = mem_calloc(1, sizeof *dial);
     size_t size = strlen(host) + 8;
     dial->stream = dialled;
+    dial->on_connected = options->on_connected;
+    dial->arg = options->arg;
     dial->expect = expect == NULL ? NULL : mem_strdup(expect);
     dial->target = mem_alloc(size);
     (void)snprintf(dial->target, size, "%s:%u", host, port);

@@ -431,6 +431,8 @@ static void on_end_of_file(struct tls_stream *stream, int status)
         tls_loop_take_rest(stream);
     if (status != UV_EOF)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "the connection to %s broke: %s", address, uv_strerror(status));
+    else if (stream->state == TLS_HANDSHAKE && !stream->heard && SSL_is_server(stream->ssl))
+        tls_stream_abort(stream, LAPSE_CANCELLED, "%s closed the connection without a word", address);
     else if (stream->state == TLS_HANDSHAKE)
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s closed the connection during the TLS handshake", address);
     else
@@ -442,7 +444,7 @@ static void on_read(uv_stream_t *tcp, ssize_t n, const uv_buf_t *buffer)
     struct tls_stream *stream = tcp->data;
     if (n == 0)
         return;
-    stream->heard = true;
+    stream->heard = stream->heard || n > 0;
     if (n < 0) {
         stream->end = (int)n;
         if (stream->state == TLS_OPEN && !tls_loop_has_time(stream))

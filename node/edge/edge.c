@@ -143,7 +143,7 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *why
         edge_place_close(connection);
         admission_leave(edge->admission, connection->entry);
         metric_add(METRIC_CONNECTIONS, -1);
-    } else {
+    } else if (why == NULL || why->code != LAPSE_CANCELLED) { /* clients do that to measure the distance */
         metric_add(METRIC_CONNECTIONS_REFUSED, 1);
         log_debug("connection failed", LOG_STR("error", why != NULL ? why->message : ""));
     }

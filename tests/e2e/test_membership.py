@@ -147,11 +147,23 @@ class Membership(unittest.TestCase):
             next(n for n in cluster.followers() if n is not node).kill()
             self.assertTrue(cluster.request_active().id)
 
-    def test_leadership_is_handed_to_the_node_that_is_named(self):
+    def test_leadership_is_handed_to_the_node_that_is_named_or_preferred(self):
         with Cluster() as cluster:
             target = cluster.followers()[0]
             self.change(cluster, "TransferLeadership", node_id=target.id)
             eventually("it leads", lambda: cluster.leader() is target)
+
+            best, other = cluster.followers()
+            self.assertIn("node 9 is not a member", cluster.said("operator", "cluster", "prefer", best.id, 9, code=5))
+            self.assertIn("each once", cluster.said("operator", "cluster", "prefer", best.id, best.id, code=1))
+            self.assertIn("--clear", cluster.said("operator", "cluster", "prefer", code=64))
+            self.assertIn("only operators", cluster.said("dev1", "cluster", "prefer", best.id, code=2))
+            cluster.said("operator", "cluster", "prefer", best.id, other.id)
+            eventually("the preferred node leads", lambda: cluster.leader() is best, pause_s=0.2)
+            self.assertIn(f"preferred  node {best.id}, then {other.id}\n", cluster.said("operator", "cluster", "status", node=best))
+            cluster.said("operator", "cluster", "prefer", "--clear")
+            self.assertEqual(list(cluster.status(best).preference.nodes), [])
+            self.assertRegex(cluster.said("auditor", "audit", "query", "--type", "LEADER_PREFERRED"), "LEADER_PREFERRED.*user:operator")
 
 
 if __name__ == "__main__":

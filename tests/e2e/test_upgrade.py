@@ -5,9 +5,10 @@ Until the feature level is raised nobody writes what the old release can't read,
 
 import signal
 import threading
+import time
 import unittest
 
-from harness import BUILD, LAPSED, LONG_LEASES, Cluster, eventually, generated, grpc, principal, refused
+from harness import BUILD, IS_LONG, LAPSED, LONG_LEASES, Cluster, eventually, generated, grpc, principal, refused
 from probe import Probe
 
 NEXT = BUILD / "tests" / "next" / "lapsed-next"
@@ -117,6 +118,16 @@ class Upgrade(unittest.TestCase):
             self.read_with_old_programs(seen)
         cluster.assert_one_history()
         self.old_one_is_turned_away(second)
+
+    @unittest.skipUnless(IS_LONG, "it waits for something that must not happen")
+    def test_the_preference_for_a_leader_rests_while_releases_differ(self):
+        cluster, leader, (best, other) = self.cluster, self.cluster.leader(), self.cluster.followers()
+        self.restart(other, NEXT)
+        cluster.lapse("operator", "cluster", "prefer", best.id)
+        time.sleep(8)
+        self.assertIs(cluster.leader(), leader)
+        self.restart(other, LAPSED)
+        eventually("the preferred node leads", lambda: cluster.leader() is best)
 
     def raise_level(self, probe, grant):
         """An enforcement point of the old release stands in the way; left behind, it denies everything."""

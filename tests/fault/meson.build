@@ -11,6 +11,7 @@ foreach name, how : {'floods': ['fault', 2], 'nodes': ['fault', 2], 'partition_p
 endforeach
 
 test('fault strangers', python, args: [files('test_strangers.py')], suite: 'fault', timeout: 600, env: fault_env, depends: [lapsed, lapse_exe])
+test('fault distances', python, args: [files('test_distances.py')], suite: 'once', timeout: 600, env: fault_env, depends: [lapsed, lapse_exe, guard_probe])
 # faketime must be loaded before all else, and so must the sanitizers.
 test('fault paused machine', python, args: [files('test_paused_machine.py')], suite: 'once', timeout: 1800, priority: 1,
   env: fault_env, depends: [lapsed, lapse_exe, guard_probe])

@@ -30,6 +30,7 @@ endforeach
 test('sim G6 between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: 0)
 test('sim reads of a minority', sim_exe, args: ['--profile', 'splits', '--seeds', '2'], suite: 'sim', timeout: 0)
 test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: 0)
+test('sim the preferred node leads', sim_exe, args: ['--profile', 'preferred', '--seeds', '2'], suite: 'sim', timeout: 0)
 test('sim is deterministic', sim_exe, args: ['--seeds', '20', '--twice'], suite: 'sim', timeout: 0)
 
 # The oracle itself: what is broken on purpose must be noticed.

@@ -412,6 +412,11 @@ static void on_leadership(void *arg, enum replica_state state, uint64_t leader, 
 {
     struct sim_node *node = arg;
     sim_trace(node->sim, node->id, "leadership", state, leader, term);
+    /* A handover to a preferred node needs no fault, and delays callers as an election does. */
+    struct sim *sim = node->sim;
+    if (sim->now_us > sim->quiet_at_us - SIM_SECOND && store_preference(replica_store(node->replica)).n_nodes > 0) {
+        sim->quiet_at_us = sim->now_us + SIM_SECOND + 10 * sim->distance_us;
+    }
     oracle_leadership(node->sim->oracle, node->place, state, term);
     node_lease_on_leadership(node->lease, state, leader, term);
 }

@@ -73,6 +73,7 @@ struct profile {
     uint32_t logins_ppm;     /* of operations: people log in, renew and are logged out; 0: never */
     uint32_t tasks_ppm;      /* of operations: what agents and their helpers do; 0: never */
     int64_t think_us;        /* clients' mean pause between operations */
+    bool prefers;            /* an operator keeps saying which node should lead, and in the end that one must */
     bool upgrades; /* some nodes run this release and others the next (tests/next/next.h), until all run that */
     bool put_back; /* finally the cluster is put back to an earlier state */
     enum attack attack;

@@ -245,6 +245,26 @@ static void recover(struct sim *sim)
     }
 }
 
+/* Whatever came before, the node that an operator names now leads soon, and then nothing changes any more. */
+static void check_preferred(struct sim *sim)
+{
+    struct sim_node *wanted = sim->nodes[sim_below(sim, sim->n_voters)];
+    int64_t since_ms = store_time_ms(replica_store(wanted->replica)), until_us = sim->now_us + 6 * SIM_SECOND;
+    while (!sim->failed &&
+           (!timekeeper_prefers(sim->timekeeper, wanted->id, since_ms) || nodes_leader(sim) != wanted)) {
+        run_until(sim, sim->now_us + 10 * SIM_MILLISECOND);
+        if (sim->now_us > until_us) {
+            sim_fail(sim, "liveness", "6 s after node %" PRIu64 " was preferred it does not lead", wanted->id);
+        }
+    }
+    for (until_us = sim->now_us + 4 * SIM_SECOND; !sim->failed && sim->now_us < until_us;) {
+        run_until(sim, sim->now_us + 10 * SIM_MILLISECOND);
+        if (nodes_leader(sim) != wanted) {
+            sim_fail(sim, "liveness", "the preferred node %" PRIu64 " has given leadership away", wanted->id);
+        }
+    }
+}
+
 static void restore(struct sim *sim)
 {
     if (sim->failed || !restore_begin(sim)) {
@@ -354,6 +374,9 @@ void sim_run(const struct sim_options *options, struct sim_result *result)
     struct put_back *earlier = sim.profile->put_back ? put_back_keep(&sim) : NULL;
     if (!sim.failed && !sim.put_back) {
         recover(&sim);
+    }
+    if (!sim.failed && sim.profile->prefers) {
+        check_preferred(&sim);
     }
     if (!sim.failed && earlier != NULL) {
         put_back_all(&sim, earlier);

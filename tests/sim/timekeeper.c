@@ -34,10 +34,46 @@ static void say_time(struct sim_node *node, void *arg, uint64_t tag)
     replica_write(node->replica, &keeper->write, &command, PATIENCE_MS);
 }
 
+static void say_preference(struct sim_node *node, void *arg, uint64_t id)
+{
+    struct timekeeper *keeper = arg;
+    const uint8_t value[] = {'\n', 2, 1 << 3, (uint8_t)id}; /* a lapse.v1.LeaderPreference */
+    const struct command command = {.type = COMMAND_PREFER_LEADER,
+                                    .principal = slice_str("user:operator"),
+                                    .names = store_own_domains(replica_store(node->replica))->revision,
+                                    .value = slice_of(value, sizeof value)};
+    keeper->write = (struct replica_write){.done = on_written, .owner = keeper};
+    replica_write(node->replica, &keeper->write, &command, PATIENCE_MS);
+}
+
+bool timekeeper_prefers(struct timekeeper *keeper, uint64_t id, int64_t since_ms)
+{
+    struct sim_node *leader = nodes_leader(keeper->sim);
+    if (leader == NULL || keeper->waits)
+        return false;
+    const struct leader_preference preference = store_preference(replica_store(leader->replica));
+    if (preference.set_ms > since_ms && preference.nodes[0].id == id)
+        return true;
+    keeper->waits = node_call(leader, say_preference, keeper, id);
+    return false;
+}
+
+static void change_mind(void *arg, uint64_t tag)
+{
+    struct timekeeper *keeper = arg;
+    struct sim *sim = keeper->sim;
+    if (sim->quiet_at_us != INT64_MAX)
+        return;
+    (void)timekeeper_prefers(keeper, 1 + sim_below(sim, sim->n_voters), INT64_MAX);
+    sim_after(sim, sim_around(sim, SIM_SECOND), change_mind, keeper, tag);
+}
+
 struct timekeeper *timekeeper_new(struct sim *sim)
 {
     struct timekeeper *keeper = mem_calloc(1, sizeof *keeper);
     keeper->sim = sim;
+    if (sim->profile->prefers)
+        sim_after(sim, SIM_SECOND, change_mind, keeper, 0);
     return keeper;
 }
 

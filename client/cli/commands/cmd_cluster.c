@@ -640,7 +640,7 @@ const struct cli_command command_cluster_transfer = {
 
 static const struct cli_flag prefer_flags[] = {
     {.name = "clear", .kind = CLI_SWITCH, .help = "prefer no node: the leader stays where it is"},
-    {0}};
+    REQUEST_ID_FLAG, END};
 EXAMPLES(prefer_examples) = {
     {"most people work near node 1", "lapse cluster prefer 1", OPERATOR, NULL, 0},
     {"any node may lead again", "lapse cluster prefer --clear", OPERATOR, NULL, 0}, NO_EXAMPLES};

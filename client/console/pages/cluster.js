@@ -147,11 +147,12 @@ const Nodes = ({ status, each, out }) => html`
   <section>
     <h2>Nodes</h2>
     <ul class="tiles">${status.nodes.map(node => html`
-      <${Node} key=${node.id} node=${node} each=${each} out=${out} isLeader=${!out && node.id === status.leader_id} />`)}</ul>
+      <${Node} key=${node.id} node=${node} each=${each} out=${out} isLeader=${!out && node.id === status.leader_id}
+        isPreferred=${status.preference?.nodes?.some(({ id }) => id === node.id)} />`)}</ul>
   </section>`;
 
 /** `node`: as another one sees it; `each`: what all say themselves; `out`: the outage, which knows better. */
-function Node({ node, each, out, isLeader }) {
+function Node({ node, each, out, isLeader, isPreferred }) {
   const own = each[node.id];
   const isReached = node.link !== 'unreachable' && (!out || (out.endpoint && !out.away.some(away => away.id === node.id)));
   const facts = [
@@ -164,7 +165,7 @@ function Node({ node, each, out, isLeader }) {
     ['Certificate', node.certificate_ends_ms && `until ${date(node.certificate_ends_ms)}`],
   ];
   return html`
-    <li class="card"><h3>Node ${node.id} ${isLeader && html`<${Badge} tone="accent">Leader<//>`}</h3><${Facts} of=${facts} /></li>`;
+    <li class="card"><h3>Node ${node.id} ${isLeader && html`<${Badge} tone="accent">Leader<//>`} ${isPreferred && html`<${Badge}>Preferred<//>`}</h3><${Facts} of=${facts} /></li>`;
 }
 
 /** [[scope, points]] of all that guard the same. */

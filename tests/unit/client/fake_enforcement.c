@@ -300,7 +300,7 @@ static void on_registration(struct fake_edge_node *node, struct grpc_call *call,
     TAILQ_INSERT_TAIL(&node->streams, stream, entry);
     if (edge->holds_registrations)
         return;
-    send_registered(edge, call, message->lease_ms);
+    send_registered(edge, call, edge->lease_ms != 0 ? edge->lease_ms : message->lease_ms);
     bool resume = message->epoch == edge->epoch && message->revision >= edge->ring;
     if (!resume && message->epoch != 0)
         send_numbers(edge, call, 4, 0, 0, 0);
@@ -488,12 +488,21 @@ static void on_stream_close(struct grpc_call *call)
     free(stream);
 }
 
+static void on_health(struct grpc_call *call, struct slice message)
+{
+    struct blob *serving = blob_new(slice_str("\x08\x01"));
+    (void)message;
+    (void)grpc_call_send(call, serving);
+    blob_unref(serving);
+}
+
 static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Enforcement/Subscribe",
      .client_streams = true,
      .on_message = on_message,
      .on_half_close = on_half_close,
      .on_close = on_stream_close},
+    {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health},
 };
 
 /* ---- Connections and threads */

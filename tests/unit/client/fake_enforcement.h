@@ -85,6 +85,7 @@ struct fake_edge {
 
     uint32_t ttl_ms;              /* of pongs */
     uint64_t pong_mark;           /* in the next one */
+    uint32_t lease_ms;            /* of registrations; 0: what is asked for */
     bool mute;                    /* no pongs */
     bool no_time;                 /* pongs don't know the time */
     bool holds_registrations;     /* takes them and says nothing */

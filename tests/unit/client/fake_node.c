@@ -36,7 +36,7 @@ struct fake_node {
     _Atomic int mode;
     _Atomic bool stop;
     bool stopping;
-    _Atomic uint32_t calls, accepted, open_watches;
+    _Atomic uint32_t calls, accepted, handshakes, open_watches;
     TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, watch) watches;
 };
@@ -344,6 +344,17 @@ static void on_watch_close(struct grpc_call *call)
     free(watch);
 }
 
+static void on_health(struct grpc_call *call, struct slice message)
+{
+    int mode = atomic_load(&node_of(call)->mode);
+    struct blob *status = blob_new(slice_str(mode == FAKE_UNAVAILABLE ? "\x08\x02" : "\x08\x01"));
+    (void)message;
+    (void)grpc_call_send(call, status);
+    blob_unref(status);
+    if (mode == FAKE_FULL)
+        grpc_connection_shutdown(grpc_call_connection(call), 0);
+}
+
 static void on_call_close(struct grpc_call *call)
 {
     (void)call;
@@ -357,13 +368,16 @@ static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Cluster/TransferLeadership", .on_message = on_transfer, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/Backup", .on_message = on_backup, .on_close = on_call_close},
     {.path = "/lapse.v1.Grants/Watch", .on_message = on_watch, .on_close = on_watch_close},
+    {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health, .on_close = on_call_close},
 };
 
 /* ---- Connections and threads */
 
 static bool on_open(struct grpc_connection *connection, const struct stream_peer *peer)
 {
-    (void)connection, (void)peer;
+    struct connection *ours = grpc_connection_owner(connection);
+    (void)peer;
+    atomic_fetch_add(&ours->node->handshakes, 1);
     return true;
 }
 
@@ -499,6 +513,11 @@ uint32_t fake_node_calls(struct fake_node *node)
 uint32_t fake_node_connections(struct fake_node *node)
 {
     return atomic_load(&node->accepted);
+}
+
+uint32_t fake_node_handshakes(struct fake_node *node)
+{
+    return atomic_load(&node->handshakes);
 }
 
 uint32_t fake_node_watches(struct fake_node *node)

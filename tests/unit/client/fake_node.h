@@ -15,6 +15,7 @@
 enum fake_mode {
     FAKE_SERVES,
     FAKE_UNAVAILABLE,         /* every call: "no leader" */
+    FAKE_FULL,                /* says that it serves, and sends GOAWAY */
     FAKE_REFUSES,             /* every call: PERMISSION_DENIED */
     FAKE_PENDING,             /* every call: DEADLINE_EXCEEDED, as a revocation that was not confirmed in time */
     FAKE_SILENT,              /* takes calls and never answers */
@@ -58,6 +59,7 @@ void fake_node_set_mode(struct fake_node *node, enum fake_mode mode);
 void fake_node_stop(struct fake_node *node);
 uint32_t fake_node_calls(struct fake_node *node);       /* received so far */
 uint32_t fake_node_connections(struct fake_node *node); /* accepted so far */
+uint32_t fake_node_handshakes(struct fake_node *node);  /* of these, those that TLS has opened */
 uint32_t fake_node_watches(struct fake_node *node);     /* open now */
 
 /* "127.0.0.1:A,127.0.0.1:B". */

@@ -1,0 +1,216 @@
+/* Which node: the nearest that serves (docs/decisions/0079-near.md).
+ *
+ * The link dials an endpoint at random. If TCP connects within NEAR_US, that node is near enough, and nothing else
+ * happens. Otherwise *scouts* connect to the other endpoints, and the kernel tells the round trip of each:
+ *
+ *   scout --connected--> not much nearer:                       closed, before any TLS
+ *                        nearer, the current one is not open:   it takes its place at once
+ *                        nearer, the current one is open:       trial --its node serves for TRIAL_MS--> the link moves
+ *
+ * A link that is open to a far node sends scouts again from time to time, a *survey*: only to nodes that were much
+ * nearer, or that it has not reached within the last hour. The pauses are random and grow, so the clients of a node that
+ * returns don't come at once. A node that fails soon after a move is barred for longer each time. */
+#include "client/lib/link_internal.h"
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "net/round_trip.h"
+
+/* Round trips within a site, and between the zones of a cloud's region, are shorter. */
+#define NEAR_US 5000
+#define TRIAL_MS 1000
+#define MEASURE_AGAIN_MS (3600 * 1000)
+/* The pause between surveys doubles so often. A connection that outlives the longest pause has proved itself. */
+#define DOUBLINGS_MAX 3
+#define BARS_MAX 6
+#define HEALTH_PATH "/grpc.health.v1.Health/Watch"
+
+/* 0: it is not connected. */
+static int64_t trip_of(const struct link_connection *connection)
+{
+    const struct stream *stream = grpc_channel_stream(connection->channel);
+    return stream == NULL ? 0 : round_trip_us(tls_stream_socket(stream));
+}
+
+/* The margins keep a link from going back and forth between nodes that are about equally far. */
+static bool is_much_nearer(int64_t trip_us, int64_t than_us)
+{
+    return trip_us + NEAR_US < than_us && 4 * trip_us < 3 * than_us;
+}
+
+static bool is_scout(const struct link_connection *connection)
+{
+    return !connection->retired && connection != connection->link->current;
+}
+
+static void send_scout(struct link *link, struct endpoint *endpoint)
+{
+    struct link_connection *connection;
+    TAILQ_FOREACH(connection, &link->connections, entry)
+    if (connection->endpoint == endpoint && !connection->retired)
+        return;
+    /* Its failure is news to nobody: the current connection goes on. */
+    lapse_result result = link_connect(link, endpoint, &connection, NULL);
+    (void)result;
+}
+
+/* ---- While the current connection opens */
+
+static void scout_for_current(struct link *link)
+{
+    if (link->has_scouted || !link_has_others(link))
+        return;
+    link->has_scouted = true;
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        if (!link->endpoints[i].has_failed)
+            send_scout(link, &link->endpoints[i]);
+}
+
+static void on_head_start_over(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    const struct stream *stream = link->current == NULL ? NULL : grpc_channel_stream(link->current->channel);
+    if (stream == NULL || trip_of(link->current) != 0) /* this loop was busy: link_near_connected follows */
+        return;
+    /* A slow name server says nothing about the node. */
+    bool resolved_lately = link->resolves;
+    link->resolves = tls_stream_socket(stream) < 0;
+    if (link->resolves || resolved_lately)
+        CHECK(uv_timer_start(timer, on_head_start_over, NEAR_US / 1000, 0) == 0);
+    else
+        scout_for_current(link);
+}
+
+void link_near_dialled(struct link *link)
+{
+    struct link_connection *connection;
+    TAILQ_FOREACH(connection, &link->connections, entry)
+    if (is_scout(connection))
+        link_retire(connection);
+    link->has_scouted = false;
+    link->resolves = tls_stream_socket(grpc_channel_stream(link->current->channel)) < 0;
+    uv_update_time(link->loop); /* reading the certificate files takes some of the head start otherwise */
+    CHECK(uv_timer_start(&link->near, on_head_start_over, NEAR_US / 1000, 0) == 0);
+}
+
+bool link_near_connected(void *arg)
+{
+    struct link_connection *connection = arg;
+    struct link *link = connection->link;
+    struct link_connection *current = link->current;
+    int64_t trip_us = trip_of(connection);
+    if (trip_us != 0) {
+        connection->endpoint->trip_us = trip_us;
+        connection->endpoint->measured_ms = clock_boot_ms();
+    }
+    if (connection == current) {
+        if (trip_us > NEAR_US)
+            scout_for_current(link);
+        return true;
+    }
+    if (current == NULL || connection->retired || trip_us == 0)
+        return false;
+    int64_t current_us = trip_of(current);
+    if (current_us != 0 && !is_much_nearer(trip_us, current_us))
+        return false;
+    if (current->since_ms == 0) {
+        /* One that has not connected yet goes on as a scout, to learn its distance. */
+        if (current_us != 0)
+            link_retire(current);
+        link->current = connection;
+    }
+    return true;
+}
+
+/* ---- Surveys */
+
+void link_survey_after(struct link *link, uint32_t ms)
+{
+    link->survey_ms = ms > link->survey_ms ? ms : link->survey_ms;
+}
+
+static void on_survey(uv_timer_t *timer);
+
+static void plan_survey(struct link *link)
+{
+    uint32_t pause_ms = link->survey_ms << link->surveys;
+    if (link_has_others(link) && trip_of(link->current) > NEAR_US)
+        CHECK(uv_timer_start(&link->near, on_survey, pause_ms / 2 + link_random_below(pause_ms), 0) == 0);
+    else
+        CHECK(uv_timer_stop(&link->near) == 0);
+}
+
+static void on_survey(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    if (link->current == NULL)
+        return;
+    int64_t current_us = trip_of(link->current), now_ms = clock_boot_ms();
+    for (uint32_t i = 0; i < link->n_endpoints && current_us > NEAR_US && link_has_others(link); i++) {
+        struct endpoint *endpoint = &link->endpoints[i];
+        bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < MEASURE_AGAIN_MS;
+        if (endpoint == link->current->endpoint || now_ms < endpoint->barred_until_ms ||
+            (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
+            continue;
+        link_refresh(link);
+        send_scout(link, endpoint);
+    }
+    link->surveys += link->surveys < DOUBLINGS_MAX;
+    plan_survey(link);
+}
+
+/* ---- Trials. A node without a quorum says NOT_SERVING; a full one sends GOAWAY, which retires the scout. */
+
+static void on_health(struct grpc_request *request, struct slice message)
+{
+    struct link_connection *scout = grpc_request_owner(request);
+    scout->serves = slice_equal(message, slice_str("\x08\x01")); /* status: SERVING */
+    if (!scout->serves)
+        link_retire(scout);
+}
+
+static void on_trial_over(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
+{
+    struct link_connection *scout = grpc_request_owner(request);
+    struct link *link = scout->link;
+    struct link_connection *current = link->current;
+    (void)message, (void)sent;
+    bool has_passed =
+        code == LAPSE_DEADLINE_EXCEEDED && scout->serves && !scout->retired && grpc_channel_is_ready(scout->channel);
+    int64_t current_us = current != NULL && link_has_others(link) ? trip_of(current) : 0;
+    if (!has_passed || !is_much_nearer(trip_of(scout), current_us) || !link->handler.on_nearer(link->arg, current_us)) {
+        link_retire(scout);
+        return;
+    }
+    link_retire(current);
+    link->current = scout;
+    scout->since_ms = clock_boot_ms();
+    scout->was_moved_to = true;
+    plan_survey(link);
+    link->handler.on_ready(link->arg);
+}
+
+void link_near_opened(struct link_connection *connection)
+{
+    static const struct grpc_request_handler trial_handler = {on_health, on_trial_over, NULL};
+    connection->since_ms = clock_boot_ms();
+    if (connection == connection->link->current)
+        plan_survey(connection->link);
+    else if (!connection->retired &&
+             !lapse_is_ok(grpc_channel_call(connection->channel, HEALTH_PATH, NULL, slice_of(NULL, 0), false, TRIAL_MS,
+                                            &trial_handler, connection, NULL)))
+        link_retire(connection);
+}
+
+void link_near_failed(struct link_connection *connection)
+{
+    struct link *link = connection->link;
+    struct endpoint *endpoint = connection->endpoint;
+    int64_t now_ms = clock_boot_ms(), proof_ms = (int64_t)link->survey_ms << DOUBLINGS_MAX;
+    if (connection->since_ms != 0 && now_ms - connection->since_ms >= proof_ms) {
+        link->surveys = endpoint->bars = 0;
+    } else if (connection->was_moved_to) {
+        endpoint->barred_until_ms = now_ms + (proof_ms << endpoint->bars);
+        endpoint->bars += endpoint->bars < BARS_MAX;
+    }
+}

@@ -1,0 +1,233 @@
+/* Which node a client takes, and when it moves: client/lib/link_near.c. The test stands in for the kernel's measure of
+ * round trips; tests/fault/test_distances.py has the real one. */
+#include <netinet/in.h>
+
+#include "net/round_trip.h"
+#include "tests/unit/client/fake_node.h"
+#include "tests/unit/client/guard_fixture.h"
+
+#define NEAR_US 200
+#define FAR_US 80000
+/* Several surveys and a trial, with the backoff of these clients. */
+#define SURVEYS_US 2000000
+
+static _Atomic int64_t trips_us[65536]; /* by port */
+
+int64_t round_trip_us(int fd)
+{
+    struct sockaddr_in peer;
+    socklen_t len = sizeof peer;
+    return getpeername(fd, (struct sockaddr *)&peer, &len) == 0 ? trips_us[ntohs(peer.sin_port)] : 0;
+}
+
+struct site {
+    struct fake_cluster *cluster;
+    struct fake_node *nodes[3];
+    uint16_t ports[3];
+    char endpoints[100];
+};
+
+static struct site site_new(int64_t first_us, int64_t second_us, int64_t third_us)
+{
+    struct site site = {.cluster = fake_cluster_new()};
+    for (int i = 0; i < 3; i++) {
+        site.nodes[i] = fake_node_start(site.cluster, 0);
+        site.ports[i] = fake_node_port(site.nodes[i]);
+        trips_us[site.ports[i]] = i == 0 ? first_us : i == 1 ? second_us : third_us;
+    }
+    (void)snprintf(site.endpoints, sizeof site.endpoints, "%s", fake_endpoints(site.cluster));
+    return site;
+}
+
+static void call(struct lapse_client *client)
+{
+    const struct lapse_end_args args = {
+        .request_id = "one", .grant_id = "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", .reason = "left"};
+    struct lapse_mutation done;
+    struct lapse_error error;
+    expect(lapse_is_ok(lapse_revoke(client, &args, 60000, &done, &error)), "%s", error.message);
+    lapse_mutation_free(&done);
+}
+
+static struct lapse_client *client_of(const struct site *site)
+{
+    struct tls_files files = fixture_files(site->cluster->pki, "dev1");
+    const struct lapse_client_options options = {.endpoints = site->endpoints,
+                                                 .certificate = files.certificate,
+                                                 .key = files.key,
+                                                 .authorities = files.authorities,
+                                                 .backoff_min_ms = 5,
+                                                 .backoff_max_ms = 10};
+    struct lapse_client *client;
+    expect(lapse_is_ok(lapse_client_new(&options, &client, NULL)));
+    call(client);
+    return client;
+}
+
+static uint32_t sum(const struct site *site, uint32_t (*count)(struct fake_node *node))
+{
+    return count(site->nodes[0]) + count(site->nodes[1]) + count(site->nodes[2]);
+}
+
+Test(nearest, on_one_site_clients_spread_and_connect_once_also_when_a_node_dies)
+{
+    struct site site = site_new(NEAR_US, 10 * NEAR_US, 20 * NEAR_US);
+    struct lapse_client *clients[60];
+    uint32_t had[3];
+    for (size_t i = 0; i < ARRAY_LEN(clients); i++)
+        clients[i] = client_of(&site);
+    for (int i = 0; i < 3; i++)
+        expect_geq(had[i] = fake_node_handshakes(site.nodes[i]), 4);
+    expect_eq(sum(&site, fake_node_connections), ARRAY_LEN(clients));
+    int most = had[0] >= 20 ? 0 : had[1] >= 20 ? 1 : 2;
+    fake_node_stop(site.nodes[most]);
+    for (size_t i = 0; i < ARRAY_LEN(clients); i++) {
+        call(clients[i]);
+        lapse_client_free(clients[i]);
+    }
+    for (int i = 0; i < 3; i++)
+        expect(i == most || fake_node_handshakes(site.nodes[i]) > had[i]);
+    fake_cluster_free(site.cluster);
+}
+
+Test(nearest, a_client_that_is_about_equally_far_from_all_measures_once_and_stays)
+{
+    struct site site = site_new(FAR_US, FAR_US + FAR_US / 10, FAR_US + FAR_US / 5);
+    struct lapse_client *client = client_of(&site);
+    usleep(SURVEYS_US);
+    WAIT_UNTIL(sum(&site, fake_node_connections) >= 3);
+    expect_eq(sum(&site, fake_node_connections), 3);
+    expect_eq(sum(&site, fake_node_handshakes), 1);
+    lapse_client_free(client);
+    fake_cluster_free(site.cluster);
+}
+
+Test(nearest, an_idle_client_that_has_lost_its_connection_tries_the_near_node_again)
+{
+    struct site site = site_new(NEAR_US, FAR_US, FAR_US);
+    struct lapse_client *client = client_of(&site);
+    for (; fake_node_calls(site.nodes[0]) == 0; usleep(20000))
+        call(client);
+    fake_node_stop(site.nodes[0]);
+    site.nodes[0] = fake_node_start(site.cluster, site.ports[0]);
+    usleep(SURVEYS_US);
+    call(client);
+    lapse_client_free(client); /* before any survey */
+    WAIT_UNTIL(fake_node_connections(site.nodes[0]) > 0);
+    fake_cluster_free(site.cluster);
+}
+
+static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+{
+    _Atomic uint64_t *revision = arg;
+    (void)epoch;
+    expect_eq(event->revision, ++*revision);
+}
+
+Test(nearest, calls_and_watches_return_to_the_near_node_once_it_has_a_quorum_and_room)
+{
+    struct site site = site_new(NEAR_US, FAR_US, FAR_US);
+    struct lapse_watch *watch;
+    _Atomic uint64_t revision = 1;
+    fake_cluster_set(site.cluster, 1, 1, 0, 0);
+    fake_node_stop(site.nodes[0]);
+    struct lapse_client *client = client_of(&site);
+    expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){.epoch = 1, .revision = 1},
+                                         &(struct lapse_watch_callbacks){.on_event = on_event}, (void *)&revision,
+                                         &watch, NULL)));
+    trips_us[site.ports[0]] = 0; /* unreachable until its mode is set */
+    struct fake_node *near = fake_node_start(site.cluster, site.ports[0]);
+    for (enum fake_mode mode = FAKE_UNAVAILABLE; mode <= FAKE_FULL; mode++) {
+        fake_node_set_mode(near, mode);
+        trips_us[site.ports[0]] = NEAR_US;
+        for (uint32_t until = fake_node_handshakes(near) + 3; fake_node_handshakes(near) < until; usleep(50000))
+            call(client);
+        expect_eq(fake_node_calls(near), 0);
+    }
+    fake_node_set_mode(near, FAKE_SERVES);
+    for (; fake_node_watches(near) == 0; usleep(20000))
+        fake_cluster_publish(site.cluster, 1);
+    fake_cluster_publish(site.cluster, 1);
+    WAIT_UNTIL(revision == site.cluster->revision);
+    call(client);
+    expect_eq(fake_node_calls(near), 2);
+    WAIT_UNTIL(fake_node_watches(site.nodes[1]) + fake_node_watches(site.nodes[2]) == 0);
+    lapse_watch_stop(watch);
+    lapse_client_free(client);
+    fake_cluster_free(site.cluster);
+}
+
+/* A guard at a far node, with promises of `ttl_ms`, and a near node that comes later. */
+static struct fake_edge_node *begin_far(struct fixture *f, int64_t far_us, uint32_t ttl_ms, bool mute)
+{
+    prepare(f);
+    struct fake_edge_node *near = fake_edge_start(f->edge, 0);
+    uint16_t port = fake_edge_port(near);
+    f->options.client.endpoints = fake_edge_endpoints(f->edge);
+    f->options.lease_ms = LIMIT_LEASE_MS_MIN; /* so it looks soon */
+    SET(f->edge, ttl_ms, ttl_ms);
+    SET(f->edge, lease_ms, 12000); /* and is patient with a node that promises nothing: for 8 s */
+    trips_us[fake_edge_port(f->node)] = far_us;
+    trips_us[port] = 0;
+    fake_edge_stop(near);
+    open_guard(f);
+    ready(f);
+    WAIT_FOR(&f->seen, f->seen.state == LAPSE_GUARD_DECIDING);
+    SET(&f->seen, n_states, 0);
+    near = fake_edge_start(f->edge, port);
+    fake_edge_mute(near, mute);
+    trips_us[port] = NEAR_US;
+    return near;
+}
+
+Test(nearest, a_guard_returns_to_the_near_node_and_decides_all_the_while)
+{
+    struct fixture f;
+    struct fake_edge_node *near = begin_far(&f, FAR_US, 12000, false);
+    WAIT_UNTIL(fake_edge_streams(near) == 1 && fake_edge_streams(f.node) == 0);
+    expect(permits(&f));
+    wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED}));
+    expect_not(permits(&f));
+    expect_eq(status_of(&f).registrations, 1);
+    expect_eq(f.seen.n_states, 0);
+    end(&f);
+}
+
+Test(nearest, a_guard_goes_back_in_time_from_a_near_node_that_promises_nothing_and_avoids_it)
+{
+    struct fixture f;
+    struct fake_edge_node *near = begin_far(&f, FAR_US, 8000, true);
+    WAIT_UNTIL(fake_edge_streams(near) == 1);
+    WAIT_UNTIL(fake_edge_streams(near) == 0 && fake_edge_streams(f.node) == 1);
+    for (int i = 0; i < 110; i++, usleep(100000))
+        expect_eq(fake_edge_streams(near), 0);
+    expect_eq(f.seen.n_states, 0);
+    end(&f);
+}
+
+Test(nearest, a_guard_stays_where_its_promise_is_too_short_for_a_move)
+{
+    struct fixture f;
+    struct fake_edge_node *near = begin_far(&f, 2000000, 10000, false);
+    for (int i = 0; i < 60; i++, usleep(100000))
+        expect_eq(fake_edge_streams(near), 0);
+    end(&f);
+}
+
+Test(nearest, a_guard_leaves_a_near_node_that_keeps_saying_that_it_has_too_much_to_do)
+{
+    struct fixture f;
+    prepare(&f);
+    struct fake_edge_node *far = fake_edge_start(f.edge, 0);
+    uint16_t port = fake_edge_port(far);
+    f.options.client.endpoints = fake_edge_endpoints(f.edge);
+    trips_us[fake_edge_port(f.node)] = NEAR_US;
+    trips_us[port] = FAR_US;
+    fake_edge_stop(far);
+    SET(f.edge, refuses, LAPSE_RESOURCE_EXHAUSTED);
+    open_guard(&f);
+    WAIT_UNTIL(strstr(status_of(&f).message, "not this one") != NULL);
+    (void)fake_edge_start(f.edge, port);
+    WAIT_UNTIL(atoi(strchr(status_of(&f).endpoint, ':') + 1) == port);
+    end(&f);
+}
