@@ -3,9 +3,9 @@
  *
  *   many-points-bench [POINTS]
  *
- * For each thing that happens it prints the processor time of one node's store and of the leader, and the longest that
- * both together held a turn of the node's loop. It is a test, too: it stops when a point is denied that should not be,
- * or when a receipt is wrong or missing. */
+ * For each thing that happens it prints the processor time at the node that leads: of its store, its lease_leader and
+ * its lease_node (without pings), and the longest turn of its loop. It is a test, too: it stops when a point is denied
+ * that should not be, or when a receipt is wrong or missing. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/queue.h>
@@ -60,7 +60,7 @@ static struct {
     int64_t now_us;
     /* Since the last line of the table, at the leader. */
     struct figures {
-        int64_t store_ns, leader_ns, longest_ns;
+        int64_t store_ns, leader_ns, node_ns, longest_ns;
         uint64_t commands, log_bytes, receipts_told;
     } figures;
 } world = {.now_us = 1000000};
@@ -174,7 +174,7 @@ static void on_progress(void *arg, const struct lease_progress *progress)
 
 static void run_node(struct node *node)
 {
-    int64_t store_ns = 0, leader_ns = 0, from_ns;
+    int64_t store_ns = 0, leader_ns = 0, from_ns, began_ns = cpu_ns();
     for (struct message *message; (message = STAILQ_FIRST(&node->inbox)) != NULL; free(message)) {
         const struct slice bytes = slice_of(message->bytes, message->len);
         STAILQ_REMOVE_HEAD(&node->inbox, next);
@@ -204,7 +204,9 @@ static void run_node(struct node *node)
         return;
     world.figures.store_ns += store_ns;
     world.figures.leader_ns += leader_ns;
-    world.figures.longest_ns = max_i64(world.figures.longest_ns, store_ns + leader_ns);
+    int64_t turn_ns = cpu_ns() - began_ns;
+    world.figures.node_ns += turn_ns - store_ns - leader_ns;
+    world.figures.longest_ns = max_i64(world.figures.longest_ns, turn_ns);
 }
 
 static void run_point(uint32_t i)
@@ -253,9 +255,9 @@ static void run(int64_t ms)
 static void print_figures(const char *what)
 {
     const struct figures *figures = &world.figures;
-    printf("| %s | %.1f | %.1f | %.1f | %llu | %llu |\n", what, (double)figures->store_ns / 1e6,
-           (double)figures->leader_ns / 1e6, (double)figures->longest_ns / 1e6, (unsigned long long)figures->commands,
-           (unsigned long long)figures->log_bytes / 1000);
+    printf("| %s | %.0f | %.0f | %.0f | %.0f | %llu | %llu |\n", what, (double)figures->store_ns / 1e6,
+           (double)figures->leader_ns / 1e6, (double)figures->node_ns / 1e6, (double)figures->longest_ns / 1e6,
+           (unsigned long long)figures->commands, (unsigned long long)figures->log_bytes / 1000);
     fflush(stdout);
     world.figures = (struct figures){0};
 }
@@ -425,9 +427,9 @@ int main(int argc, char **argv)
     }
     world.n_points = (uint32_t)n;
     world.points = mem_calloc(n, sizeof world.points[0]);
-    printf(
-        "| %lu points | store, ms | leader, ms | longest turn, ms | commands | log, KB |\n|---|---|---|---|---|---|\n",
-        n);
+    printf("| %lu points | store, ms | leader, ms | node, ms | longest turn, ms | commands | log, KB "
+           "|\n|---|---|---|---|---|---|---|\n",
+           n);
     start_cluster();
     register_points();
     print_figures("all register");

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""How long a revocation takes to reach a thousand to a million enforcement points: a model fed with measured figures.
+"""How long a revocation takes to reach thousands of enforcement points: a model fed with measured figures.
 
-    commit --> hop --> [hop -->] leaf node: one delivery after the other, on each core --> network --> point
+    commit --> hop --> each node: one delivery after the other, on each core --> network --> point
 
 What is measured (lapse-bench fanout, its processor time a delivery) is scaled; what isn't (the network between machines,
 points that pause) is assumed, by flags whose values are printed. docs/scale.md says what follows and what is unknown.
@@ -18,7 +18,7 @@ import statistics
 import sys
 
 NORMAL = statistics.NormalDist()
-GROUPS = 64  # a leaf's deliveries are drawn in so many groups; the last of a group stands for it
+GROUPS = 64  # a node's deliveries are drawn in so many groups; the last of a group stands for it
 TAIL = 1e-12  # quantiles stay this far from 0 and 1
 LOOKED_AT = 2000  # points sampled a trial, for percentiles over points
 
@@ -54,16 +54,12 @@ class Network:
 
 
 class Plan:
-    """Which nodes there are for so many points. Members replicate; with standbys, these hold the points instead, and
-    each member feeds its share of them."""
+    """So many points, spread evenly over the members."""
 
-    def __init__(self, points, measured, options, standbys):
+    def __init__(self, points, measured, options):
         self.points = points
-        self.members = options.members
-        self.standbys = math.ceil(points / options.leaf_points) if standbys else 0
-        self.leaves = self.standbys or min(self.members, points)
-        self.per_leaf = math.ceil(points / self.leaves)
-        self.children = math.ceil(self.standbys / self.members)
+        self.nodes = min(options.members, points)
+        self.per_node = math.ceil(points / self.nodes)
         self.delivery_ms = measured["node_cpu_us"] / 1000 / options.cores
         self.hop_ms = measured["hop_ms"]
         self.connection_bytes = measured["connection_bytes"]
@@ -72,10 +68,10 @@ class Plan:
         self.step_ms = max(self.delivery_ms, self.wire_ms)
 
     def memory_bytes(self, grants, grant_bytes):
-        return self.per_leaf * self.connection_bytes + grants * grant_bytes
+        return self.per_node * self.connection_bytes + grants * grant_bytes
 
     def revocations_per_s(self):
-        return 1000 / (self.per_leaf * self.step_ms)
+        return 1000 / (self.per_node * self.step_ms)
 
 
 def draw_commit(measured, rng, options):
@@ -85,22 +81,11 @@ def draw_commit(measured, rng, options):
     return p50 * math.exp(sigma * rng.gauss(0, 1)) + options.rtt_ms
 
 
-def draw_starts(plan, network, rng):
-    """When each leaf begins to deliver, after the commit."""
-    starts = []
-    for leaf in range(plan.leaves):
-        at = network.one(rng) + plan.hop_ms
-        if plan.standbys:
-            at += network.one(rng) + plan.hop_ms + (leaf % plan.children + 1) * plan.step_ms
-        starts.append(at)
-    return starts
-
-
-def last_of_leaf(plan, start, network, rng):
-    groups = min(GROUPS, plan.per_leaf)
+def last_of_node(plan, start, network, rng):
+    groups = min(GROUPS, plan.per_node)
     last = 0.0
     for group in range(groups):
-        begin, end = plan.per_leaf * group // groups, plan.per_leaf * (group + 1) // groups
+        begin, end = plan.per_node * group // groups, plan.per_node * (group + 1) // groups
         last = max(last, start + end * plan.step_ms + network.slowest(end - begin, rng))
     return last
 
@@ -111,10 +96,10 @@ def simulate(plan, measured, options, rng):
     lasts, sampled = [], []
     for _ in range(options.trials):
         commit = draw_commit(measured, rng, options)
-        starts = draw_starts(plan, network, rng)
-        lasts.append(commit + max(last_of_leaf(plan, start, network, rng) for start in starts))
+        starts = [network.one(rng) + plan.hop_ms for _ in range(plan.nodes)]  # when each node begins to deliver
+        lasts.append(commit + max(last_of_node(plan, start, network, rng) for start in starts))
         for _ in range(LOOKED_AT // options.trials + 1):
-            position = rng.randrange(plan.per_leaf) + 1
+            position = rng.randrange(plan.per_node) + 1
             sampled.append(commit + rng.choice(starts) + position * plan.step_ms + network.one(rng))
     return lasts, sampled
 
@@ -207,33 +192,29 @@ def rounded(number):
 
 
 def rows(measured, options):
-    for standbys in (False, True):
-        for points in options.points:
-            plan = Plan(points, measured, options, standbys)
-            rng = random.Random(options.seed)
-            lasts, sampled = simulate(plan, measured, options, rng)
-            yield plan, {
-                "p50": percentile(sampled, 50),
-                "p99": percentile(sampled, 99),
-                "last_p50": percentile(lasts, 50),
-                "last_p99": percentile(lasts, 99),
-            }
+    for points in options.points:
+        plan = Plan(points, measured, options)
+        lasts, sampled = simulate(plan, measured, options, random.Random(options.seed))
+        yield plan, {
+            "p50": percentile(sampled, 50),
+            "p99": percentile(sampled, 99),
+            "last_p50": percentile(lasts, 50),
+            "last_p99": percentile(lasts, 99),
+        }
 
 
 def print_table(measured, options):
-    print("| points | nodes that hold them | points a node | half know, ms | 99 % | the last, median | the last, p99 "
+    print("| points | nodes | points a node | half know, ms | 99 % | the last, median | the last, p99 "
           "| MB a node | revocations/s |")
     print("|---|---|---|---|---|---|---|---|---|")
     for plan, times in rows(measured, options):
-        who = f"{plan.leaves:,} standby" if plan.standbys else f"{plan.leaves} member"
-        who += "s" if plan.leaves > 1 else ""
         memory = plan.memory_bytes(options.grants, options.grant_bytes) / 1e6
         cells = [times["p50"], times["p99"], times["last_p50"], times["last_p99"], memory, plan.revocations_per_s()]
-        print(f"| {plan.points:,} | {who} | {plan.per_leaf:,} | " + " | ".join(rounded(cell) for cell in cells) + " |")
+        print(f"| {plan.points:,} | {plan.nodes} | {plan.per_node:,} | " + " | ".join(rounded(cell) for cell in cells) + " |")
 
 
 def print_json(measured, options):
-    found = [{"points": plan.points, "standbys": plan.standbys, "per_leaf": plan.per_leaf, **times,
+    found = [{"points": plan.points, "nodes": plan.nodes, "per_node": plan.per_node, **times,
               "revocations_per_s": plan.revocations_per_s(),
               "memory_bytes": plan.memory_bytes(options.grants, options.grant_bytes)}
              for plan, times in rows(measured, options)]
@@ -253,9 +234,8 @@ def parse(arguments):
     parser.add_argument("--against", nargs="+", metavar="REPORT")
     parser.add_argument("--costs", action="store_true", help="what was measured, as a table")
     parser.add_argument("--json", action="store_true")
-    parser.add_argument("--points", type=numbers, default=[1000, 10000, 100000, 1000000])
-    parser.add_argument("--members", type=int, default=5)
-    parser.add_argument("--leaf-points", type=int, default=4000, help="points that a standby holds")
+    parser.add_argument("--points", type=numbers, default=[1000, 10000, 100000])
+    parser.add_argument("--members", type=int, default=3)
     parser.add_argument("--cores", type=int, default=4, help="of a node, for deliveries")
     parser.add_argument("--rtt-ms", type=float, default=0.5)
     parser.add_argument("--sigma", type=float, default=0.5, help="of the logarithm of one way's time")

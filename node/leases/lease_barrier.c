@@ -160,7 +160,7 @@ static bool find_missing(struct lease_leader *leader, int64_t now_us)
         struct lease_barrier *barrier = &leader->barriers[i];
         while (!barrier->scanned &&
                store_barrier_next_waiting(leader->store, barrier->id, &barrier->place, &instance)) {
-            struct lease_point *point = lease_table_point(leader, &instance, now_us);
+            struct lease_point *point = lease_table_find(leader, &instance, now_us);
             CHECK(point != NULL);
             if (barrier->revision > point->settled && barrier->revision > point->blocks) {
                 point->blocks = barrier->revision;

@@ -45,7 +45,7 @@ static void clear(struct lease_leader *leader)
     free(leader->requests);
     leader->requests = NULL;
     leader->n_requests = leader->requests_capacity = 0;
-    leader->ready = leader->has_far_nodes = false;
+    leader->ready = leader->has_far_nodes = leader->has_answers_left = false;
     leader->evidence_us = leader->far_since_us = NEVER;
 }
 
@@ -214,7 +214,7 @@ static void take_item(struct lease_leader *leader, struct lease_slot *slot, cons
                       uint64_t applied, int64_t now_us)
 {
     uint32_t i = lease_slot_index(leader, slot);
-    struct lease_point *point = lease_table_point(leader, &item->instance, now_us);
+    struct lease_point *point = lease_table_find(leader, &item->instance, now_us);
     if (point == NULL) {
         /* The node may be ahead of us: then it asks again. */
         if (leader->ready && item->state != LEASE_GONE && store_revision(leader->store) >= applied)
@@ -326,18 +326,14 @@ static void admit(struct lease_leader *leader, struct lease_slot *slot, struct l
     slot->answer_due = true;
 }
 
-/* False when it must wait. */
-static bool answer_request(struct lease_leader *leader, const struct admission_request *request, int64_t now_us)
+static void answer_request(struct lease_leader *leader, const struct admission_request *request, int64_t now_us)
 {
     struct lease_slot *slot = &leader->slots[request->slot];
     struct lease_point *point = lease_index_find(&leader->points, &request->instance);
-    bool is_wanted = point != NULL && point->request[request->slot] != 0 && slot->id != 0;
-    if (is_wanted && !slot->reported)
-        return false;
     if (point != NULL)
         point->asked &= (uint16_t) ~(1u << request->slot);
-    if (!is_wanted)
-        return true;
+    if (point == NULL || point->request[request->slot] == 0 || slot->id == 0)
+        return;
     /* Fenced or ended since. */
     if (lease_table_point(leader, &request->instance, now_us) == NULL)
         add_end(slot, &request->instance, LEASE_END_UNKNOWN);
@@ -347,7 +343,21 @@ static bool answer_request(struct lease_leader *leader, const struct admission_r
         add_end(slot, &request->instance, LEASE_END_LAPSED);
     else
         admit(leader, slot, point);
-    return true;
+}
+
+/* In the order in which they came. Those of a node wait until its report is complete. */
+static void answer_requests(struct lease_leader *leader, int64_t now_us)
+{
+    uint32_t kept = 0, answered = 0;
+    for (uint32_t i = 0; i < leader->n_requests; i++) {
+        const struct lease_slot *slot = &leader->slots[leader->requests[i].slot];
+        if ((slot->id == 0 || slot->reported) && answered++ < POINTS_AT_ONCE)
+            answer_request(leader, &leader->requests[i], now_us);
+        else
+            leader->requests[kept++] = leader->requests[i];
+    }
+    leader->n_requests = kept;
+    leader->has_answers_left = answered > POINTS_AT_ONCE;
 }
 
 /* --- Answers --- */
@@ -450,12 +460,7 @@ void lease_leader_flush(struct lease_leader *leader, int64_t now_us)
     if (!leader->leading || !leader->ready)
         return;
     lease_leader_tick(leader, now_us);
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < leader->n_requests; i++) {
-        if (!answer_request(leader, &leader->requests[i], now_us))
-            leader->requests[kept++] = leader->requests[i];
-    }
-    leader->n_requests = kept;
+    answer_requests(leader, now_us);
     lease_receipts_propose(leader, now_us);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
         if (owes_answer(&leader->slots[i]))
@@ -476,7 +481,7 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader)
         if (owes_answer(&leader->slots[i]))
             return 0;
     }
-    if (leader->synced_revision != store_revision(leader->store))
+    if (leader->has_answers_left || leader->synced_revision != store_revision(leader->store))
         return 0;
     int64_t due = sooner(lease_decide_due_us(leader), lease_barriers_due_us(leader));
     return TAILQ_EMPTY(&leader->followers) ? due : sooner(due, leader->progress_due_us);

@@ -20,7 +20,7 @@
 #define BARRIER_LOOK_US (20 * 1000ll)
 /* How soon a point is checked again that waits for the store; and the pause after a step that left work undone. */
 #define WATCH_US (5 * 1000ll)
-/* How many points one step takes from the store, finds missing, or checks: about a millisecond each time. */
+/* How many points one step takes from the store, finds missing, checks or admits: a few milliseconds. */
 #define POINTS_AT_ONCE 2048u
 /* Receipts of barriers that are not complete wait this long for others. */
 #define RECEIPTS_WAIT_US (20 * 1000ll)
@@ -180,6 +180,7 @@ struct lease_leader {
 
     struct admission_request *requests;
     uint32_t n_requests, requests_capacity;
+    bool has_answers_left; /* for the next step */
 
     /* Open barriers by revision; done ones among them are taken out now and then. */
     struct lease_barrier *barriers;
@@ -212,6 +213,8 @@ void lease_slot_clear(struct lease_slot *slot);
 void lease_table_retire(struct lease_leader *leader, uint32_t slot);
 /* Returns a registered instance, adding it to the table if necessary; NULL if the store doesn't have it. */
 struct lease_point *lease_table_point(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
+/* The same without asking the store, if the table has the point: it may have ended or been fenced just now. */
+struct lease_point *lease_table_find(struct lease_leader *leader, const struct random_id *instance, int64_t now_us);
 void lease_table_remove(struct lease_leader *leader, struct lease_point *point);
 /* Takes what has changed in the store; of points that are new to the table, at most `max`. */
 void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us);

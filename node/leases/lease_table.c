@@ -202,6 +202,12 @@ struct lease_point *lease_table_point(struct lease_leader *leader, const struct 
     return take(leader, &registered, now_us);
 }
 
+struct lease_point *lease_table_find(struct lease_leader *leader, const struct random_id *instance, int64_t now_us)
+{
+    struct lease_point *point = lease_index_find(&leader->points, instance);
+    return point != NULL ? point : lease_table_point(leader, instance, now_us);
+}
+
 void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
 {
     const struct store *store = leader->store;

@@ -25,6 +25,8 @@ bool points_has_registered(const struct store *store, struct slice id);
 /* point_owners.c: whose an id is, also while nothing of it is registered. From LEVEL_PEOPLE on. */
 bool point_owner_allows(const struct store *store, struct slice id, struct slice principal);
 void point_owner_keep(struct apply *apply, struct slice id, struct slice principal);
+/* Whether the member of a role binding has points, and each of them has a catalog: also those that are away. */
+bool point_owners_have_catalogs(const struct store *store, struct slice member);
 /* An instance of that id was registered, or is not registered any more. Changes only the index of owners. */
 void point_owner_follow(struct store *store, struct slice id);
 /* An instance of that id has ended. If the id has a catalog, both are kept for LIMIT_POINT_OWNED_MS from now. */

@@ -4,6 +4,7 @@
  *   REGISTER --> owned --no instance for LIMIT_POINT_OWNED_MS, or the owner isn't an enforcement point any more--> free */
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
 #include "store/governance/governance.h"
 
@@ -14,7 +15,7 @@ bool point_owner_allows(const struct store *store, struct slice id, struct slice
            (store_roles_of(store, owner->value) & ROLE_ENFORCER) == 0;
 }
 
-/* --- the owners of ids without an instance, by principal, then by the time when they are due --------------------- */
+/* --- two lists by principal, then by the time when they are due: all owners, and those of ids without an instance -- */
 
 static const struct object *owner_of(uint64_t value)
 {
@@ -30,28 +31,44 @@ static bool is_before(uint64_t value, const void *key)
     return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : slice_compare(a->name, b->name) < 0;
 }
 
+static void set_listed(struct order *list, const struct object *owner, bool is_in)
+{
+    uint32_t place = order_place(list, is_before, owner);
+    bool was_in = place < list->n && owner_of(order_at(list, place)) == owner;
+    if (is_in && !was_in)
+        order_insert(list, place, (uintptr_t)owner);
+    else if (was_in && !is_in)
+        order_remove(list, place);
+}
+
 static void on_put(struct store *store, const struct object *owner)
 {
-    struct order *idle = &store->points.idle_owners;
-    if (!points_has_registered(store, owner->name))
-        order_insert(idle, order_place(idle, is_before, owner), (uintptr_t)owner);
+    set_listed(&store->points.owners, owner, true);
+    set_listed(&store->points.idle_owners, owner, !points_has_registered(store, owner->name));
 }
 
 static void on_remove(struct store *store, const struct object *owner)
 {
-    struct order *idle = &store->points.idle_owners;
-    uint32_t place = order_place(idle, is_before, owner);
-    if (place < idle->n && owner_of(order_at(idle, place)) == owner)
-        order_remove(idle, place);
+    set_listed(&store->points.owners, owner, false);
+    set_listed(&store->points.idle_owners, owner, false);
 }
 
 void point_owner_follow(struct store *store, struct slice id)
 {
     const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
-    if (owner == NULL)
-        return;
-    on_remove(store, owner);
-    on_put(store, owner);
+    if (owner != NULL)
+        set_listed(&store->points.idle_owners, owner, !points_has_registered(store, id));
+}
+
+bool point_owners_have_catalogs(const struct store *store, struct slice member)
+{
+    const struct order *owners = &store->points.owners;
+    const struct slice stem = slice_of(member.data, member.len - (member.data[member.len - 1] == '*'));
+    uint32_t first = order_place(owners, is_before, &(struct object){.value = stem}), i = first;
+    for (; i < owners->n && principal_matches(member, owner_of(order_at(owners, i))->value); i++)
+        if (object_find(&store->objects, OBJECT_CATALOG, owner_of(order_at(owners, i))->name) == NULL)
+            return false;
+    return i > first;
 }
 
 /* --- changes ------------------------------------------------------------------------------------------------------ */

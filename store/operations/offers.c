@@ -14,6 +14,7 @@
 #include "proto/model.h"
 #include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
+#include "store/enforcement/apply_points.h"
 #include "store/governance/governance.h"
 
 /* An entry of a catalog. */
@@ -174,21 +175,6 @@ static bool has_silent_point(const struct store *store, struct slice resource, b
     return !store_points_over(store, resource, has_told, &(struct asking){store, connects});
 }
 
-/* Whether the binding's member has points, and each of them has a catalog: also those that are away. */
-static bool has_told_all(const struct store *store, struct slice member)
-{
-    const struct object *owner;
-    bool any = false;
-    for (uint32_t i = 0; (owner = object_at(&store->objects, OBJECT_POINT_OWNER, i)) != NULL; i++) {
-        if (!principal_matches(member, owner->value))
-            continue;
-        if (!has_catalog(store, owner->name))
-            return false;
-        any = true;
-    }
-    return any;
-}
-
 /* Whether all who may guard the resource have said what they serve. That they don't serve it at all (`is_served` false)
  * counts only inside a scope that an operator has named ("everything" is no such scope), or where nobody may guard it
  * and it `has_near` name: `lapse run` needs no point, so a name that is like no other may well be meant. */
@@ -201,7 +187,8 @@ static bool is_complete(const struct store *store, struct slice resource, bool i
         const bool guards_all = binding.scope.len == 0 || slice_starts_with(binding.scope, slice_str("*"));
         if ((binding.roles & ROLE_ENFORCER) == 0 || (!guards_all && !scope_overlaps(binding.scope, resource)))
             continue;
-        if ((guards_all && !is_served) || ++n > LIMIT_CATALOG_BINDINGS || !has_told_all(store, binding.member))
+        if ((guards_all && !is_served) || ++n > LIMIT_CATALOG_BINDINGS ||
+            !point_owners_have_catalogs(store, binding.member))
             return false;
         for (struct slice pattern; scope_next(&binding.scope, &pattern);)
             is_inside = is_inside || resource_covers(pattern, resource);

@@ -35,6 +35,7 @@ void points_free(struct points *points)
     table_free(&points->table);
     for (int order = 0; order < POINT_ORDERS; order++)
         order_free(&points->orders[order]);
+    order_free(&points->owners);
     order_free(&points->idle_owners);
     free(points->changes);
     *points = (struct points){0};
@@ -42,7 +43,8 @@ void points_free(struct points *points)
 
 size_t points_bytes(const struct points *points)
 {
-    size_t bytes = slabs_bytes(&points->items) + table_bytes(&points->table) + order_bytes(&points->idle_owners);
+    size_t bytes = slabs_bytes(&points->items) + table_bytes(&points->table);
+    bytes += order_bytes(&points->owners) + order_bytes(&points->idle_owners);
     for (int order = 0; order < POINT_ORDERS; order++)
         bytes += order_bytes(&points->orders[order]);
     return bytes;

@@ -29,18 +29,20 @@ struct point_use {
 
 struct point_item {
     uint32_t next; /* in the hash chain of instances */
+    /* What a look-up reads is beside the link: with many points each line of memory is waited for. */
+    struct random_id instance;
+    uint8_t state; /* enum point_state; 0: the item is free */
+    uint8_t ends;  /* enum point_ends */
+    struct u48 revision;
     /* Derived, written in place. */
     uint32_t waits;                   /* open barriers that have no receipt of it yet */
     uint32_t named;                   /* places in all barriers */
     uint32_t sessions;                /* how many */
     uint32_t first_session;           /* of its chain */
     struct store_digest sessions_sum; /* of their digests: it goes with the point in one step */
-    /* State. */
-    uint8_t state; /* enum point_state; 0: the item is free */
-    uint8_t ends;  /* enum point_ends */
-    struct u48 revision, registered_ms;
+    /* The rest of its state. */
+    struct u48 registered_ms;
     struct u48 gone_ms; /* GONE only */
-    struct random_id instance;
     uint32_t lease_ms, grace_ms;
     uint32_t level; /* feature level; 0 when OVER */
     string_id id;
@@ -63,8 +65,8 @@ struct points {
     struct slabs items;
     struct table table; /* by instance */
     struct order orders[POINT_ORDERS];
-    struct order idle_owners; /* of store/enforcement/point_owners.c */
-    uint32_t n;               /* listed ones */
+    struct order owners, idle_owners; /* of store/enforcement/point_owners.c */
+    uint32_t n;                       /* listed ones */
     uint32_t n_over;
     uint32_t n_gone;           /* among the `n` that are listed */
     struct random_id *changes; /* a ring of LIMIT_POINT_CHANGES; NULL before the first */

@@ -172,6 +172,14 @@ void seed_commands(void)
     command = about_grant(COMMAND_REVOKE);
     memset(&command.key, 0, sizeof command.key);
     seed_command("revoke-without-key", &command);
+    const struct random_id others[] = {fixture_random_id(2), fixture_random_id(3)};
+    const struct receipt batch = {FUZZ_BARRIER, fixture_random_id(1), RECEIPT_ENFORCED, T0,
+                                  .others = slice_of(others, sizeof others)};
+    struct buf receipts;
+    buf_init(&receipts, LIMIT_COMMAND_BYTES);
+    CHECK(lapse_is_ok(receipts_add(&receipts, &batch)));
+    seed_command("receipts-in-a-batch", &(struct command){.type = COMMAND_RECEIPTS, .receipts = buf_slice(&receipts)});
+    buf_free(&receipts);
 }
 
 /* --- the store's snapshot ----------------------------------------------------------------------------------------- */

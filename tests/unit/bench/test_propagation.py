@@ -44,27 +44,20 @@ def report(n, node_us, watcher_us, last, **more):
 class Time(unittest.TestCase):
     def test_without_chance_the_last_point_is_the_sum_of_its_way(self):
         chosen = options("--members", "4")
-        plan = propagation.Plan(4000, MEASURED, chosen, False)
+        plan = propagation.Plan(4000, MEASURED, chosen)
         lasts, sampled = propagation.simulate(plan, MEASURED, chosen, random.Random(1))
         # commit 1 + a round trip 1; to the members 0.5 + hop 0.25; 1,000 deliveries of 8 us on 2 cores; network 0.5
         self.assertEqual({round(last, 9) for last in lasts}, {round(1 + 1 + 0.5 + 0.25 + 1000 * 0.004 + 0.5, 9)})
         self.assertLessEqual(max(sampled), lasts[0] + 1e-9)
         self.assertGreater(min(sampled), 3.25)
 
-    def test_standbys_add_a_hop_and_their_place_among_the_members_children(self):
-        chosen = options("--members", "2", "--leaf-points", "100")
-        plan = propagation.Plan(1000, MEASURED, chosen, True)
-        self.assertEqual((plan.standbys, plan.per_leaf, plan.children), (10, 100, 5))
-        lasts, _ = propagation.simulate(plan, MEASURED, chosen, random.Random(1))
-        self.assertAlmostEqual(lasts[0], 1 + 1 + 0.75 + 0.75 + 5 * 0.004 + 100 * 0.004 + 0.5)
-
     def test_a_slow_wire_takes_the_place_of_the_processor(self):
-        plan = propagation.Plan(100, MEASURED, options("--nic-gbit", "0.1", "--wire-bytes", "1000"), False)
+        plan = propagation.Plan(100, MEASURED, options("--members", "5", "--nic-gbit", "0.1", "--wire-bytes", "1000"))
         self.assertAlmostEqual(plan.step_ms, 0.08)
         self.assertAlmostEqual(plan.revocations_per_s(), 1000 / (20 * 0.08))
 
     def test_memory_is_connections_and_grants(self):
-        plan = propagation.Plan(50000, MEASURED, options(), False)
+        plan = propagation.Plan(30000, MEASURED, options())
         self.assertEqual(plan.memory_bytes(1000000, 300), 10000 * 40000 + 300000000)
 
 

@@ -617,6 +617,55 @@ Test(lease, a_fenced_instance_ends_when_its_promise_has_run_out)
     finish(world);
 }
 
+/* No node reports it. With `others` many more points come and go before the leader looks. */
+static void fence_absent_instance(uint32_t others)
+{
+    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world_point *old = world_point(world, 1);
+    struct command command = fixture_register("p1", 999, "db/prod/*");
+    struct point registered;
+    world_disconnect(world, old);
+    world_run(world, LEASE_MS_MAX);
+    world_commit(world, &command);
+    for (uint32_t i = 0; i < others; i++) {
+        command = fixture_register("brief", 998, "web/*");
+        world_commit(world, &command);
+        world_commit(
+            world, &(struct command){.type = COMMAND_END_POINT, .instance = command.instance, .count = POINT_END_LEFT});
+    }
+    world_run(world, 10);
+    expect(!store_point_get(world->nodes[0].store, fixture_random_id(old->number), &registered));
+    finish(world);
+}
+
+Test(lease, a_fenced_instance_without_a_stream_ends_at_once)
+{
+    fence_absent_instance(0);
+    fence_absent_instance(LIMIT_POINT_CHANGES);
+}
+
+Test(lease, points_of_one_node_share_their_receipts_from_level_4_on)
+{
+    size_t bytes[2];
+    for (uint32_t is_new = 0; is_new < 2; is_new++) {
+        struct world *world = quiet(LEASE_BROKEN_NOTHING);
+        struct command command = {
+            .type = COMMAND_SET_LEVEL, .principal = slice_str("user:ops"), .count = LEVEL_MANY_POINTS - 1 + is_new};
+        world_commit(world, &command);
+        world_run(world, 1);
+        for (uint32_t i = 0; i < WORLD_POINTS; i++)
+            (void)world_point(world, 1);
+        uint64_t first = world_revoke(world), second = world_revoke(world);
+        expect(world_wait(world, first, 1000) >= 0 && world_wait(world, second, 1000) >= 0);
+        expect_eq(world->receipts[RECEIPT_ENFORCED], 2 * WORLD_POINTS);
+        const struct slice last = buf_slice(&world->log[world->n_log - 1].bytes);
+        expect_eq(level_of_command(last), is_new ? LEVEL_MANY_POINTS : LEVEL_FIRST);
+        bytes[is_new] = last.len;
+        finish(world);
+    }
+    expect_lt(bytes[1], bytes[0] * 2 / 3);
+}
+
 Test(lease, a_point_without_a_stream_for_long_is_ended)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
