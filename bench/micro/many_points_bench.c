@@ -400,13 +400,15 @@ static void replace_store(struct node *node)
 static void stop_one_point(void)
 {
     const bool is_full = world.n_points == LIMIT_POINTS - 1;
-    const uint32_t n = is_full ? LIMIT_RECEIPTS_OPEN / LIMIT_POINTS : 4;
+    const uint32_t n = is_full ? LIMIT_RECEIPTS_OPEN / LIMIT_POINTS : 8;
     uint64_t last = 0;
     struct barrier beyond;
     char what[64];
     world.points[0].is_stopped = true;
+    world.n_concerned = 0; /* all confirm them at once */
     for (uint32_t i = 0; i < n; i++)
         last = revoke_grant("fleet/admin");
+    world.n_concerned = world.n_points;
     CHECK(!is_full ||
           (store_barrier_get(world.leader->store, revoke_grant("fleet/admin"), &beyond) && beyond.untracked));
     run(50);

@@ -267,6 +267,16 @@ void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64
     point->settled = upto;
 }
 
+/* A failure never waits: the point's end would answer for it. */
+bool lease_settle_confirmed(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
+{
+    if (point->enforced > point->settled && point->n_failures == 0 &&
+        leader->n_receipts - leader->first_receipt >= RECEIPTS_QUEUED)
+        return false;
+    lease_settle(leader, point, point->enforced, RECEIPT_ENFORCED, now_us);
+    return true;
+}
+
 /* FAILED says that it denies: of what it has not received yet lease_settle tells later. */
 void lease_settle_failure(struct lease_leader *leader, struct lease_point *point, const struct leader_failure *failure,
                           uint64_t received, int64_t now_us)

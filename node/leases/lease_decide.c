@@ -167,7 +167,10 @@ static void evaluate(struct lease_leader *leader, struct lease_point *point, int
             decide_end(leader, point, point->not_ended ? POINT_END_LEFT_OPEN : POINT_END_LEFT, now_us);
         return;
     }
-    lease_settle(leader, point, point->enforced, RECEIPT_ENFORCED, now_us);
+    if (!lease_settle_confirmed(leader, point, now_us)) {
+        lease_watch(leader, point, now_us + WATCH_US);
+        return;
+    }
     if (point->enforced > point->settled)
         due_us = now_us + WATCH_US; /* of a revision that we have not applied yet */
     if (is_behind(point) && now_us >= point->behind_us + point->lease_us) {

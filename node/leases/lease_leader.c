@@ -194,7 +194,7 @@ static void take_acks(struct lease_leader *leader, struct lease_point *point, co
         return;
     point->received = item->received > point->received ? item->received : point->received;
     point->enforced = item->enforced > point->enforced ? item->enforced : point->enforced;
-    lease_settle(leader, point, point->enforced, RECEIPT_ENFORCED, now_us);
+    (void)lease_settle_confirmed(leader, point, now_us); /* or its next check does */
     if (point->enforced >= point->behind || point->settled >= point->behind) {
         point->behind = point->received > point->enforced ? point->received : 0;
         point->behind_us = now_us;

@@ -26,6 +26,8 @@
 #define RECEIPTS_WAIT_US (20 * 1000ll)
 /* Receipts that are proposed and not applied yet. A node may apply them all in one step. */
 #define RECEIPTS_UNDER_WAY 8192u
+/* With so many of them and of those that wait, confirmations stay with their points until there is room. */
+#define RECEIPTS_QUEUED (RECEIPTS_UNDER_WAY * 3 / 2)
 /* A proposal that had no effect is repeated after PROPOSE_AGAIN_US; one that was refused, after REFUSED_US. */
 #define PROPOSE_AGAIN_US (1000 * 1000ll)
 #define REFUSED_US (50 * 1000ll)
@@ -237,6 +239,8 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us);
 /* Makes receipts for all barriers up to `upto` that wait for the point. */
 void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t upto, enum receipt_level level,
                   int64_t now_us);
+/* Makes the receipts for what the point has confirmed. False: too many are queued, so try again. */
+bool lease_settle_confirmed(struct lease_leader *leader, struct lease_point *point, int64_t now_us);
 /* Makes FAILED receipts for the barriers that a failure of the point covers. */
 void lease_settle_failure(struct lease_leader *leader, struct lease_point *point, const struct leader_failure *failure,
                           uint64_t received, int64_t now_us);
