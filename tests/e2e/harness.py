@@ -40,8 +40,8 @@ DOMAIN = "example.org"
 # faketime can answer.
 FAKETIME = next((f"{path}:libc.so.6" for path in glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")), None)
 PATIENCE_S = 180
-# `scripts/test --long`: as many rounds as a fault that is seldom seen may take.
-IS_LONG = os.environ.get("LAPSE_LONG") == "1"
+# `scripts/test --long`. "1": every case, with as many rounds as a fault that is seldom seen may take; "cases": with the usual rounds.
+IS_LONG = os.environ.get("LAPSE_LONG") in ("1", "cases")
 
 USERS = {
     "operator": "user/operator",
@@ -67,7 +67,7 @@ def principal(user):
 
 def rounds(short, long):
     """How often: `short` has every kind of case."""
-    return long if IS_LONG else short
+    return long if os.environ.get("LAPSE_LONG") == "1" else short
 
 
 def short_run_has(*names):

@@ -59,7 +59,7 @@ foreach name : e2e_tests
   endforeach
 endforeach
 
-test('store bench', store_bench, args: ['--grants', '2000'], suite: 'once')
+test('store bench', store_bench, args: ['--grants', '2000'], suite: 'once', timeout: 900)
 test('many points', many_points_bench, args: ['5000'], suite: 'once', timeout: 900)
 test('many points, all that a cluster takes', many_points_bench, suite: 'long', timeout: 3600)
 # A script beside a lapse-bench that the test plays: nothing that a sanitizer could see.

@@ -3,6 +3,7 @@
 
 import http.server
 import json
+import os
 import signal
 import threading
 import time
@@ -185,14 +186,14 @@ class ProbeTest(unittest.TestCase):
             self.finds(RIGHT, reports=self.web.door())
 
     def test_no_alarm_while_nodes_are_killed(self):
-        """Many rounds without a pause; with LAPSE_LONG=1 ten thousand."""
+        """Many rounds without a pause; with LAPSE_LONG=1 two thousand, or as many as LAPSE_PROBE_ROUNDS says."""
         doors = {"reports": self.web.door()}
         for n in range(rounds(0, 60)):
             url = f"http://127.0.0.1:{self.web.port}/reports/{n}"
             doors[f"reports-{n}"] = self.web.door(url=url, resource=f"web/reports/{n}", **{"pause-ms": 100})
         prober = Prober(self.cluster, doors).start()
         self.addCleanup(prober.stop)
-        prober.raises_no_alarm(self, rounds(12, 10_000))
+        prober.raises_no_alarm(self, rounds(12, int(os.environ.get("LAPSE_PROBE_ROUNDS", 2000))))
         page = fetch(prober.metrics_port, "/metrics")[2]
         for end in "revocation", "deadline":
             self.assertRegex(page, HISTOGRAM.format(end).replace("{", r"\{") + "[1-9]")

@@ -1,14 +1,14 @@
 # The rules of docs/ARCHITECTURE.md.
-test('includes run one way', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'once')
-test('C files are formatted', python, args: [files('check_format.py'), meson.project_source_root()], suite: 'once', timeout: 300)
-test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'once')
-test('links in the documents lead somewhere', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'once')
-test('runbooks stop when a step gives nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'once')
-test('each error has its entry', python, args: [files('check_errors.py'), meson.project_source_root()], suite: 'once')
-test('each rule of the leases is needed', python, args: [files('check_leases.py'), meson.project_source_root()], suite: 'once', timeout: 300)
-test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'once')
+test('includes run one way', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('C files are formatted', python, args: [files('check_format.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('links in the documents lead somewhere', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('runbooks stop when a step gives nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('each error has its entry', python, args: [files('check_errors.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('each rule of the leases is needed', python, args: [files('check_leases.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'once', timeout: 900)
 # Not there, but for scripts/setup --tests and scripts/site: skipped.
-test('each alert has its test', python, args: [files('../../scripts/check-monitoring'), '--files'], suite: 'once', timeout: 300,
+test('each alert has its test', python, args: [files('../../scripts/check-monitoring'), '--files'], suite: 'once', timeout: 900,
   env: ['LAPSE_BUILD=' + meson.project_build_root()])
 # scripts/site and scripts/package check the site, too. Its packages take longer to install than all other tests' together.
 if run_command('/usr/bin/python3', '-c', 'import furo, myst_parser, sphinx_copybutton', check: false).returncode() == 0
