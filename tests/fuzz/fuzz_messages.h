@@ -35,7 +35,8 @@
     X(FindPointsRequest)                                                                                               \
     X(ListSessionsRequest)                                                                                             \
     X(EndSessionRequest)                                                                                               \
-    X(PreviewRequest)
+    X(PreviewRequest)                                                                                                  \
+    X(PreferRequest)
 
 /* The decoders that have callbacks or are written by hand come first: they share number 0. */
 enum fuzz_message {

@@ -56,6 +56,7 @@ static struct lapse_client *client_of(const struct site *site)
                                                  .certificate = files.certificate,
                                                  .key = files.key,
                                                  .authorities = files.authorities,
+                                                 .keepalive_ms = 60000, /* no connection is lost on a busy machine */
                                                  .backoff_min_ms = 5,
                                                  .backoff_max_ms = 10};
     struct lapse_client *client;
