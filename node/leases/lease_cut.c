@@ -10,6 +10,8 @@
 
 #include "base/minmax.h"
 
+#define LIFTS_AT_ONCE 2048 /* the others have their turn the next time */
+
 static bool is_cut(const struct lease_entry *entry)
 {
     return entry->received < entry->cut;
@@ -126,9 +128,11 @@ void lease_cut_admitted(struct lease_node *node, struct lease_entry *entry, int6
 
 void lease_cut_lift(struct lease_node *node, int64_t now_us)
 {
-    struct lease_entry *next;
-    for (struct lease_entry *entry = TAILQ_FIRST(&node->in_state[LEASE_CUT]); entry != NULL; entry = next) {
-        next = TAILQ_NEXT(entry, in_state);
+    struct entry_list *list = &node->in_state[LEASE_CUT];
+    for (int64_t left = min_i64(node->n_in[LEASE_CUT], LIFTS_AT_ONCE); left > 0; left--) {
+        struct lease_entry *entry = TAILQ_FIRST(list);
+        TAILQ_REMOVE(list, entry, in_state);
+        TAILQ_INSERT_TAIL(list, entry, in_state);
         if (store_barrier_waits_for(node->store, entry->cut_barrier, entry->link.id))
             continue;
         lease_cut_entry(node, entry, now_us);
