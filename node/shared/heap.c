@@ -11,8 +11,10 @@
 
 /* Read by jemalloc before main(). One arena: with more of them more huge pages are half empty, and threads seldom meet
  * there, since each has a cache of its own. Freed memory is kept: giving it back page by page, as jemalloc does after
- * ten seconds, would break up the huge pages. */
-const char *malloc_conf = "thp:always,metadata_thp:auto,narenas:1,dirty_decay_ms:-1,muzzy_decay_ms:-1";
+ * ten seconds, would break up the huge pages. So it must be used again: grants come in blocks of one page, and by
+ * default jemalloc takes these neither from a free piece that is 64 times as large, nor from where blocks of 8 MiB were. */
+const char *malloc_conf = "thp:always,metadata_thp:auto,narenas:1,dirty_decay_ms:-1,muzzy_decay_ms:-1,"
+                          "lg_extent_max_active_fit:63,oversize_threshold:0";
 
 static uint64_t statistic(const char *name)
 {

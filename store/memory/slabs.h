@@ -1,7 +1,7 @@
 /* Fixed-size items addressed by u32, in slabs; item 0 doesn't exist. A slab is copied before it changes while a frozen
  * view still reads it. Internal to store/.
  *
- *   items:  1 2 3 ... 69 | 70 ... 139 | ...     slab = item / 70
+ *   items:  1 2 3 ... 30 | 31 ... 61  | ...     slab = item / 31
  *   owner:  [slab 0] [slab 1] [slab 2']         slab 2 was written after the freeze: the owner has a copy,
  *   view:   [slab 0] [slab 1] [slab 2 ]         the view keeps the original
  *
@@ -15,8 +15,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* For grants this makes 8 KiB less a few bytes: malloc takes about as much for less. */
-#define SLAB_ITEMS 70u
+/* For grants this makes one page less a few bytes. So they fill any hole that others leave in the heap: with two pages a
+ * slab, a tenth of a node's memory was holes of one. */
+#define SLAB_ITEMS 31u
 
 struct slabs {
     uint8_t **slabs;

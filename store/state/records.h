@@ -56,6 +56,7 @@ struct record {
     struct u48 first_use_ms, last_use_ms;
 };
 _Static_assert(sizeof(struct record) == 132, "no holes: the numbers are hashed");
+_Static_assert(SLAB_ITEMS == 4096 / sizeof(struct record), "a slab fills one page");
 
 /* In a directory of slabs, the present one or a view's. */
 static inline const struct record *record_at(uint8_t *const *directory, uint32_t slot)
