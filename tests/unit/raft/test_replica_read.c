@@ -100,7 +100,7 @@ Test(replica_read, a_leader_that_removes_itself_is_not_half_of_a_majority)
     fixture_free(fixture);
 }
 
-Test(replica_read, a_new_leader_answers_no_question_before_it_knows_what_is_committed)
+Test(replica_read, a_new_leader_keeps_a_question_until_it_knows_what_is_committed)
 {
     struct fixture *fixture = three();
     struct fixture_node *old = fixture_leader(fixture), *next = fixture_follower(fixture);
@@ -113,11 +113,11 @@ Test(replica_read, a_new_leader_answers_no_question_before_it_knows_what_is_comm
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = true;
     fixture_read(old, &read, 1000);
-    fixture_run(fixture, 8 * WAY_MS);
+    fixture_run(fixture, 4 * WAY_MS);
     expect(fixture_status(old).leader == next->id && read.done == 0);
     for (uint32_t i = 0; i < 3; i++)
         fixture->nodes[i].hold_disk = false;
-    fixture_run(fixture, 8 * WAY_MS);
+    fixture_run(fixture, 4 * WAY_MS); /* too soon to have asked again */
     expect(read.done == 1 && lapse_is_ok(read.result));
     fixture_free(fixture);
 }
