@@ -160,6 +160,8 @@ static uint32_t answer_followers(struct replica *replica, struct remote_read *re
                                  uint64_t index)
 {
     uint64_t end = tail_last(consensus_tail(replica->core));
+    /* A command that came just before the question is not in the log yet: it waits for the next entry. */
+    end += replica->batch.lanes[LANE_ENDS].n + replica->batch.lanes[LANE_OTHERS].n > 0;
     uint32_t left = 0;
     for (uint32_t i = 0; i < n; i++) {
         struct message answer = {.type = MESSAGE_READ_INDEX,

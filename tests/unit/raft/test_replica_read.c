@@ -121,3 +121,23 @@ Test(replica_read, a_new_leader_keeps_a_question_until_it_knows_what_is_committe
     expect(read.done == 1 && lapse_is_ok(read.result));
     fixture_free(fixture);
 }
+
+/* Or the caller hears that the first attempt was refused, and the second takes effect after that. */
+Test(replica_read, the_whole_log_includes_an_attempt_that_comes_together_with_the_question)
+{
+    struct fixture *fixture = three();
+    struct fixture_node *follower = fixture_follower(fixture);
+    struct fixture_write attempt;
+    struct fixture_read read;
+    fixture_run(fixture, 50);
+    fixture->way_us = 2000;
+    fixture_write(follower, &attempt, 1, 1, 1000);
+    replica_flush(follower->replica);
+    fixture_read(follower, &read, 1000);
+    read.read.whole_log = true;
+    while (read.done == 0)
+        fixture_run(fixture, 1);
+    expect(lapse_is_ok(read.result));
+    expect_eq(attempt.done, 1);
+    fixture_free(fixture);
+}
