@@ -392,8 +392,10 @@ static void dial(struct link *link)
 {
     struct lapse_error error, named;
     /* Nobody has waited since: the nearest node may only have closed a connection that was idle. */
-    if (clock_boot_ms() - link->failed_ms > 2 * (int64_t)link->backoff_max_ms + SHARE_MS_MIN)
+    if (clock_boot_ms() - link->failed_ms > 2 * (int64_t)link->backoff_max_ms + SHARE_MS_MIN) {
         begin_round(link);
+        link_near_calm(link);
+    }
     /* A round ends when all have failed, so there is one. */
     while (link->endpoints[link->next].has_failed)
         link->next = (link->next + 1) % link->n_endpoints;

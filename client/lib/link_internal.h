@@ -11,6 +11,7 @@ struct endpoint {
     char host[LINK_ENDPOINT_SIZE];
     uint16_t port;
     bool has_failed;              /* in this round of attempts */
+    bool was_left;                /* since the last calm, whatever has succeeded in between: no scout goes there */
     int64_t trip_us, measured_ms; /* the last round trip, and when it was measured; 0: never */
     int64_t barred_until_ms;      /* the link doesn't move to it before */
     uint32_t bars;                /* moves to it in a row that ended badly */
@@ -79,5 +80,7 @@ bool link_near_connected(void *connection);
 void link_near_opened(struct link_connection *connection);
 /* The current connection has failed. */
 void link_near_failed(struct link_connection *connection);
+/* Nothing has failed for a while: scouts may go to all nodes again. */
+void link_near_calm(struct link *link);
 
 #endif

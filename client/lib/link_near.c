@@ -62,7 +62,7 @@ static void scout_for_current(struct link *link)
         return;
     link->has_scouted = true;
     for (uint32_t i = 0; i < link->n_endpoints; i++)
-        if (!link->endpoints[i].has_failed)
+        if (!link->endpoints[i].has_failed && !link->endpoints[i].was_left)
             send_scout(link, &link->endpoints[i]);
 }
 
@@ -202,6 +202,12 @@ void link_near_opened(struct link_connection *connection)
         link_retire(connection);
 }
 
+void link_near_calm(struct link *link)
+{
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        link->endpoints[i].was_left = false;
+}
+
 void link_near_failed(struct link_connection *connection)
 {
     struct link *link = connection->link;
@@ -209,8 +215,11 @@ void link_near_failed(struct link_connection *connection)
     int64_t now_ms = clock_boot_ms(), proof_ms = (int64_t)link->survey_ms << DOUBLINGS_MAX;
     if (connection->since_ms != 0 && now_ms - connection->since_ms >= proof_ms) {
         link->surveys = endpoint->bars = 0;
+        link_near_calm(link);
     } else if (connection->was_moved_to) {
         endpoint->barred_until_ms = now_ms + (proof_ms << endpoint->bars);
         endpoint->bars += endpoint->bars < BARS_MAX;
     }
+    /* Each answer begins a new round. Two near nodes that answer and then fail would take turns for ever. */
+    endpoint->was_left = true;
 }

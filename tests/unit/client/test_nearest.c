@@ -232,3 +232,24 @@ Test(nearest, a_guard_leaves_a_near_node_that_keeps_saying_that_it_has_too_much_
     WAIT_UNTIL(atoi(strchr(status_of(&f).endpoint, ':') + 1) == port);
     end(&f);
 }
+
+Test(nearest, a_guard_gets_past_two_near_nodes_that_admit_it_and_promise_nothing)
+{
+    struct fixture f;
+    prepare(&f);
+    uint16_t port = fake_edge_port(f.node);
+    trips_us[port] = FAR_US;
+    for (int i = 0; i < 2; i++) {
+        struct fake_edge_node *near = fake_edge_start(f.edge, 0);
+        fake_edge_mute(near, true);
+        trips_us[fake_edge_port(near)] = NEAR_US;
+    }
+    f.options.client.endpoints = fake_edge_endpoints(f.edge);
+    f.options.lease_ms = LIMIT_LEASE_MS_MIN;
+    fake_edge_stop(f.node); /* or its handshake may win the race */
+    open_guard(&f);
+    WAIT_UNTIL(status_of(&f).reconnects >= 1);
+    f.node = fake_edge_start(f.edge, port);
+    WAIT_FOR(&f.seen, f.seen.state == LAPSE_GUARD_DECIDING);
+    end(&f);
+}
