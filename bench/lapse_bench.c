@@ -109,7 +109,7 @@ static const struct {
     const char *argument, *help;
 } words[] = {
     {"wait", WAIT, "LEVEL", "what Revoke waits for: committed, received, enforced"},
-    {"fault", FAULT, "KIND", "kill, freeze, partition or none"},
+    {"fault", FAULT, "KIND", "kill or freeze; failover: partition, none; points: stop"},
     {"victim", VICTIM, "NODE", "leader or follower"},
     {"brief", BRIEF, NULL, "a short form, for function: its figures mean nothing"},
     {"system", SYSTEM, "NAME", "lapse (default), etcd, redis, zookeeper, nats"},
@@ -223,7 +223,7 @@ static int take_system(struct command_line *line, const char *value)
 static int take_word(struct command_line *line, int id, char *value)
 {
     static const char *const waits[] = {"committed", "received", "enforced", NULL},
-                             *const faults[] = {"kill", "freeze", "partition", "none", NULL},
+                             *const faults[] = {"kill", "freeze", "partition", "stop", "none", NULL},
                              *const victims[] = {"leader", "follower", NULL};
     struct bench_settings *settings = &line->bench.settings;
     struct system_options *options = &line->bench.options;

@@ -2,7 +2,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
@@ -12,10 +11,17 @@
 #define READY_MS 120000
 /* How many points register at a time. Thousands of real hosts do so at once, but they don't share a processor. */
 #define AT_ONCE 32u
-#define LOOK_MS 200
+#define LOOK_MS 50
+
+struct point {
+    struct lapse_guard *guard;
+    struct lapse_points_counts *counts;
+    bool deciding; /* the guard's thread's */
+};
 
 struct lapse_points {
-    struct lapse_guard **guards;
+    struct point *here;
+    struct lapse_points_counts counts; /* of those here, unless this process is a host */
     struct points_host **hosts;
     uint32_t n, n_hosts;
 };
@@ -27,11 +33,21 @@ static void on_end_session(void *arg, struct lapse_guard_session *session, const
     lapse_guard_session_ended(session, NULL);
 }
 
-static lapse_result point_open(const struct cluster_user *user, uint32_t i, uint32_t lease_ms,
-                               struct lapse_guard **guard, struct lapse_error *error)
+static void on_state(void *arg, enum lapse_guard_state state, const char *message)
+{
+    struct point *point = arg;
+    bool deciding = state == LAPSE_GUARD_DECIDING;
+    (void)message;
+    atomic_fetch_add(&point->counts->denials, point->deciding && !deciding);
+    atomic_fetch_add(&point->counts->deciding, (unsigned)(deciding - point->deciding));
+    point->deciding = deciding;
+}
+
+static lapse_result point_open(const struct cluster_user *user, uint32_t i, uint32_t lease_ms, struct point *point,
+                               struct lapse_error *error)
 {
     static const char *const scope[] = {CLUSTER_RESOURCES "*"};
-    static const struct lapse_guard_callbacks callbacks = {.on_end_session = on_end_session};
+    static const struct lapse_guard_callbacks callbacks = {.on_state = on_state, .on_end_session = on_end_session};
     char id[32];
     struct lapse_guard_options options = {.id = id,
                                           .scope = scope,
@@ -41,24 +57,26 @@ static lapse_result point_open(const struct cluster_user *user, uint32_t i, uint
                                           .client = user->options};
     options.client.backoff_max_ms = 0; /* as real ones: thousands that try again at once keep each other out */
     snprintf(id, sizeof id, "bench-%u", i + 1);
-    return lapse_guard_open(&options, &callbacks, NULL, guard, error);
+    return lapse_guard_open(&options, &callbacks, point, &point->guard, error);
 }
 
 lapse_result lapse_points_open_here(const struct cluster_user *user, uint32_t first, uint32_t n, uint32_t lease_ms,
-                                    struct lapse_points **out, struct lapse_error *error)
+                                    struct lapse_points_counts *counts, struct lapse_points **out,
+                                    struct lapse_error *error)
 {
     struct lapse_points *points = *out = mem_calloc(1, sizeof *points);
     lapse_result result = lapse_ok();
-    points->guards = mem_calloc(n, sizeof(struct lapse_guard *));
+    points->here = mem_calloc(n, sizeof *points->here);
     while (points->n < n && lapse_is_ok(result)) {
+        points->here[points->n].counts = counts != NULL ? counts : &points->counts;
         if (points->n >= AT_ONCE)
-            result = lapse_guard_wait_ready(points->guards[points->n - AT_ONCE], READY_MS, error);
+            result = lapse_guard_wait_ready(points->here[points->n - AT_ONCE].guard, READY_MS, error);
         if (lapse_is_ok(result))
-            result = point_open(user, first + points->n, lease_ms, &points->guards[points->n], error);
+            result = point_open(user, first + points->n, lease_ms, &points->here[points->n], error);
         points->n += lapse_is_ok(result);
     }
     for (uint32_t i = 0; i < points->n && lapse_is_ok(result); i++)
-        result = lapse_guard_wait_ready(points->guards[i], READY_MS, error);
+        result = lapse_guard_wait_ready(points->here[i].guard, READY_MS, error);
     return result;
 }
 
@@ -74,19 +92,11 @@ static uint32_t least(uint32_t a, uint32_t b)
     return a < b ? a : b;
 }
 
-static uint32_t hosts_deciding(const struct lapse_points *points)
-{
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < points->n_hosts; i++)
-        n += points_host_deciding(points->hosts[i]);
-    return n;
-}
-
 /* Waits until `n` points decide. A host ends by itself when one of its points can't register. */
 static lapse_result hosts_wait(struct lapse_points *points, uint32_t n, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
-    while (lapse_is_ok(result) && hosts_deciding(points) < n) {
+    while (lapse_is_ok(result) && lapse_points_look(points).deciding < n) {
         for (uint32_t i = 0; i < points->n_hosts && lapse_is_ok(result); i++)
             result = points_host_check(points->hosts[i], error);
         if (bench_interrupted())
@@ -121,7 +131,7 @@ lapse_result lapse_points_open(struct system *system, const struct lapse_points_
     uint32_t each = options->each_process_max > 0 ? options->each_process_max : POINTS_HOST_MAX;
     if (options->n <= each) {
         point_user(system, 0, &user);
-        return lapse_points_open_here(&user, 0, options->n, options->lease_ms, out, error);
+        return lapse_points_open_here(&user, 0, options->n, options->lease_ms, NULL, out, error);
     }
     *out = mem_calloc(1, sizeof **out);
     return hosts_open(*out, system, options, each, error);
@@ -132,36 +142,24 @@ void lapse_points_close(struct lapse_points *points)
     if (points == NULL)
         return;
     for (uint32_t i = 0; i < points->n; i++)
-        lapse_guard_close(points->guards[i]);
+        lapse_guard_close(points->here[i].guard);
     for (uint32_t i = 0; i < points->n_hosts; i++)
         points_host_close(points->hosts[i]);
     free(points->hosts);
-    free(points->guards);
+    free(points->here);
     free(points);
 }
 
-/* Each status costs some microseconds, and there are thousands. */
-void lapse_points_look(struct lapse_points *points, const char *endpoints, struct lapse_points_state *state)
+struct lapse_points_state lapse_points_look(const struct lapse_points *points)
 {
-    char list[SYSTEM_NODES_MAX * 48], *rest = list;
-    const char *names[SYSTEM_NODES_MAX] = {NULL};
-    struct lapse_guard_status status;
-    uint32_t n = 0;
-    *state = (struct lapse_points_state){0};
-    snprintf(list, sizeof list, "%s", endpoints);
-    while (n < ARRAY_LEN(names) && (names[n] = strsep(&rest, ",")) != NULL)
-        n++;
-    for (uint32_t i = 0; i < points->n; i++) {
-        lapse_guard_get_status(points->guards[i], &status);
-        state->deciding += status.state == LAPSE_GUARD_DECIDING;
-        for (uint32_t k = 0; k < n; k++)
-            state->at[k] += strcmp(status.endpoint, names[k]) == 0;
+    struct lapse_points_state state = {0};
+    for (uint32_t i = 0; i <= points->n_hosts; i++) {
+        const struct lapse_points_counts *counts =
+            i < points->n_hosts ? points_host_counts(points->hosts[i]) : &points->counts;
+        state.deciding += atomic_load(&counts->deciding);
+        state.denials += atomic_load(&counts->denials);
     }
-    for (uint32_t i = 0; i < points->n_hosts; i++) {
-        state->deciding += points_host_deciding(points->hosts[i]);
-        for (uint32_t k = 0; k < n; k++)
-            state->at[k] += points_host_at(points->hosts[i], names[k]);
-    }
+    return state;
 }
 
 bool lapse_points_check(struct lapse_points *points, uint32_t i, uint32_t item)
@@ -172,5 +170,5 @@ bool lapse_points_check(struct lapse_points *points, uint32_t i, uint32_t item)
     cluster_item_subject(item, subject);
     cluster_item_resource(item, resource);
     CHECK(i < points->n);
-    return lapse_guard_check(points->guards[i], &query, &decision);
+    return lapse_guard_check(points->here[i].guard, &query, &decision);
 }

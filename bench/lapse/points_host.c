@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <sched.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,20 +10,10 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "bench/lapse/points.h"
-
-#define COUNT_MS 200
-
-/* In memory that both processes have. */
-struct shared {
-    atomic_uint deciding;
-    atomic_uint at[SYSTEM_NODES_MAX]; /* in the order of the user's endpoints */
-};
 
 struct points_host {
     struct process process;
-    struct shared *shared;
-    char endpoints[SYSTEM_NODES_MAX * 48];
+    struct lapse_points_counts *shared; /* memory that both processes have */
 };
 
 /* --- the benchmark's side ----------------------------------------------------------------------------------------- */
@@ -42,7 +31,7 @@ static lapse_result start(struct points_host *host, const struct cluster_user *u
                     numbers[1],
                     numbers[2],
                     numbers[3],
-                    host->endpoints,
+                    (char *)user->endpoints,
                     (char *)user->certificate,
                     (char *)user->key,
                     (char *)user->authorities,
@@ -55,8 +44,8 @@ lapse_result points_host_open(const struct cluster_user *user, uint32_t first, u
 {
     int fd = memfd_create("points", 0); /* it stays open in the host */
     void *memory = MAP_FAILED;
-    if (fd >= 0 && ftruncate(fd, sizeof(struct shared)) == 0)
-        memory = mmap(NULL, sizeof(struct shared), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (fd >= 0 && ftruncate(fd, sizeof(struct lapse_points_counts)) == 0)
+        memory = mmap(NULL, sizeof(struct lapse_points_counts), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (memory == MAP_FAILED) {
         lapse_result result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "shared memory: %s", strerror(errno));
         if (fd >= 0)
@@ -67,7 +56,6 @@ lapse_result points_host_open(const struct cluster_user *user, uint32_t first, u
     host->shared = memory;
     snprintf(host->process.name, sizeof host->process.name, "points from %u on", first + 1);
     snprintf(host->process.log, sizeof host->process.log, "%.200s.points-%u.log", user->certificate, first + 1);
-    memcpy(host->endpoints, user->endpoints, sizeof host->endpoints);
     lapse_result result = start(host, user, fd, first, n, lease_ms, error);
     close(fd);
     if (lapse_is_ok(result))
@@ -91,32 +79,12 @@ lapse_result points_host_check(struct points_host *host, struct lapse_error *err
     return process_check(&host->process, error);
 }
 
-uint32_t points_host_deciding(const struct points_host *host)
+const struct lapse_points_counts *points_host_counts(const struct points_host *host)
 {
-    return atomic_load_explicit(&host->shared->deciding, memory_order_relaxed);
-}
-
-uint32_t points_host_at(const struct points_host *host, const char *endpoint)
-{
-    char list[sizeof host->endpoints], *rest = list;
-    const char *one;
-    memcpy(list, host->endpoints, sizeof list);
-    for (uint32_t i = 0; (one = strsep(&rest, ",")) != NULL; i++)
-        if (strcmp(one, endpoint) == 0)
-            return atomic_load_explicit(&host->shared->at[i], memory_order_relaxed);
-    return 0;
+    return host->shared;
 }
 
 /* --- the host's side ---------------------------------------------------------------------------------------------- */
-
-static void count(struct lapse_points *points, const char *endpoints, struct shared *shared)
-{
-    struct lapse_points_state state;
-    lapse_points_look(points, endpoints, &state);
-    for (uint32_t i = 0; i < ARRAY_LEN(state.at); i++)
-        atomic_store_explicit(&shared->at[i], state.at[i], memory_order_relaxed);
-    atomic_store_explicit(&shared->deciding, state.deciding, memory_order_relaxed);
-}
 
 int points_host_main(int argc, char **argv)
 {
@@ -129,17 +97,16 @@ int points_host_main(int argc, char **argv)
     }
     for (int i = 0; i < 4; i++)
         numbers[i] = (uint32_t)strtoul(argv[2 + i], NULL, 10);
-    void *shared = mmap(NULL, sizeof(struct shared), PROT_READ | PROT_WRITE, MAP_SHARED, (int)numbers[0], 0);
+    void *shared =
+        mmap(NULL, sizeof(struct lapse_points_counts), PROT_READ | PROT_WRITE, MAP_SHARED, (int)numbers[0], 0);
     CHECK(shared != MAP_FAILED);
     CHECK(sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){0}) == 0);
     const struct cluster_user user = {
         .options = {.endpoints = argv[6], .certificate = argv[7], .key = argv[8], .authorities = argv[9]}};
-    if (!lapse_is_ok(lapse_points_open_here(&user, numbers[1], numbers[2], numbers[3], &points, &error))) {
+    if (!lapse_is_ok(lapse_points_open_here(&user, numbers[1], numbers[2], numbers[3], shared, &points, &error))) {
         fprintf(stderr, "%s\n", error.message);
         return EXIT_FAILURE;
     }
-    for (;;) {
-        count(points, argv[6], shared);
-        bench_pause_ms(COUNT_MS);
-    }
+    for (;;)
+        pause();
 }

@@ -2,7 +2,7 @@
  * with some of them each.
  *
  *   lapse-bench points --points 10000 --> lapse-bench host-points FD ... --> 2,000 guards each
- *                                    <--- a shared page: how many decide, and where they are ---'
+ *                                    <--- a shared page: how many decide, and how many stopped ---'
  *
  * They take what the nodes leave them of the processors (SCHED_IDLE): thousands of threads in front of a node's would
  * keep it from its heartbeats, as no other machine can. A host ends with the benchmark, by SIGKILL, as a machine with a
@@ -10,7 +10,7 @@
 #ifndef LAPSE_BENCH_LAPSE_POINTS_HOST_H
 #define LAPSE_BENCH_LAPSE_POINTS_HOST_H
 
-#include "bench/lapse/cluster.h"
+#include "bench/lapse/points.h"
 
 #define POINTS_HOST_MAX 2000u
 #define POINTS_HOST_COMMAND "host-points"
@@ -25,9 +25,7 @@ void points_host_close(struct points_host *host);
 
 /* UNAVAILABLE, quoting what it printed, when it has ended. */
 lapse_result points_host_check(struct points_host *host, struct lapse_error *error) LAPSE_MUST_USE;
-/* The state of some milliseconds ago: how many points decide, and how many are connected to the node at `endpoint`. */
-uint32_t points_host_deciding(const struct points_host *host);
-uint32_t points_host_at(const struct points_host *host, const char *endpoint);
+const struct lapse_points_counts *points_host_counts(const struct points_host *host);
 
 /* The host's own main, with the arguments that points_host_open gives it. */
 int points_host_main(int argc, char **argv);

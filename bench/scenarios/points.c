@@ -1,8 +1,10 @@
 /* What do thousands of enforcement points with leases cost, and what happens to them when their node dies?
  *
- *   all register --> they rest --> revocations that each of them confirms --> kill -9 of a follower --> all decide again
+ *   all register --> they rest --> revocations that each of them confirms --> a node fails --> all are at the others
  *
  * The points are real guards, which share the machine with the nodes: the nodes' processor time is reported apart. */
+#include <string.h>
+
 #include "bench/lapse/cluster.h"
 #include "bench/lapse/points.h"
 #include "bench/scenarios/scenario.h"
@@ -11,10 +13,14 @@
 #define POINTS 1000u
 #define POINTS_BRIEF 10u
 #define BACK_MS 60000
+#define STOP_MS 30000
+#define LOOK_MS 100
 
 static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
 {
-    (void)error;
+    if (settings->fault != NULL && (strcmp(settings->fault, "partition") == 0 || strcmp(settings->fault, "none") == 0))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault is kill, freeze or stop here, not %s",
+                          settings->fault);
     if (settings->points == 0)
         settings->points = settings->brief ? POINTS_BRIEF : POINTS;
     if (settings->lease == 0)
@@ -26,10 +32,18 @@ static lapse_result check(struct bench_settings *settings, struct lapse_error *e
     return lapse_ok();
 }
 
+static uint64_t resident_of_all(const struct system *system)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < system->n_nodes; i++)
+        bytes += process_resident(&system->nodes[i]);
+    return bytes;
+}
+
 static lapse_result register_all(struct bench *bench, struct lapse_points **points, struct lapse_error *error)
 {
     int64_t began_ns = bench_now_ns();
-    uint64_t cpu_us = system_cpu_us(bench->system);
+    uint64_t cpu_us = system_cpu_us(bench->system), resident = resident_of_all(bench->system);
     const struct lapse_points_options options = {.n = bench->settings.points,
                                                  .lease_ms = bench->settings.lease,
                                                  .each_process_max = bench->settings.brief ? POINTS_BRIEF / 2 : 0};
@@ -40,6 +54,8 @@ static lapse_result register_all(struct bench *bench, struct lapse_points **poin
                  (double)(bench_now_ns() - began_ns) / 1e9);
     report_value(bench->report, "register_cpu", "the nodes' processor time for each of them", "us",
                  (double)(system_cpu_us(bench->system) - cpu_us) / bench->settings.points);
+    report_value(bench->report, "point_memory", "the nodes' memory for each: its connection, and all stores", "KB",
+                 ((double)resident_of_all(bench->system) - (double)resident) / 1e3 / bench->settings.points);
     return result;
 }
 
@@ -73,36 +89,66 @@ static lapse_result revoke_all(struct bench *bench, uint32_t leader, struct laps
     return result;
 }
 
-/* Kills a follower; points go to the others, and should be there before their leases end. */
-static lapse_result lose_node(struct bench *bench, struct lapse_points *points, uint32_t leader,
+/* Over all nodes but one: the points that they serve, and their processor time. */
+static lapse_result look_at_others(struct system *system, uint32_t victim, uint32_t *served, uint64_t *cpu_us,
+                                   struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    *served = 0;
+    *cpu_us = 0;
+    for (uint32_t node = 1; node <= system->n_nodes && lapse_is_ok(result); node++) {
+        double streams = 0;
+        if (node == victim)
+            continue;
+        result = system->kind->metric(system, node, "lapse_point_streams", &streams, error);
+        *served += (uint32_t)streams;
+        *cpu_us += process_cpu_us(&system->nodes[node - 1]);
+    }
+    return result;
+}
+
+/* A node fails; its points go to the others, and should be there before their leases end. */
+static lapse_result lose_node(struct bench *bench, struct lapse_points *points, uint32_t victim,
                               struct lapse_error *error)
 {
     struct system *system = bench->system;
-    uint32_t victim = leader % system->n_nodes + 1, n = bench->settings.points, least = n;
-    struct cluster_user there;
-    cluster_user(system, "proxy1", victim, &there);
-    struct lapse_points_state state;
-    lapse_points_look(points, there.endpoints, &state);
-    uint32_t moving = state.at[0];
+    const char *fault = bench->settings.fault != NULL ? bench->settings.fault : "kill";
+    uint32_t n = bench->settings.points, denials = lapse_points_look(points).denials, served;
+    uint64_t began_cpu_us, cpu_us;
+    lapse_result result = look_at_others(system, victim, &served, &began_cpu_us, error);
+    if (!lapse_is_ok(result))
+        return result;
+    uint32_t moving = n - served;
+    report_setting_text(bench->report, "fault", fault);
+    report_value(bench->report, "denied_before", "times that a point denied everything before a node failed", "",
+                 denials);
+    report_value(bench->report, "moved", "points at the node that failed", "", moving);
     int64_t began_ns = bench_now_ns(), until_ns = began_ns + BACK_MS * 1000000ll;
-    process_kill(&system->nodes[victim - 1]);
-    for (;;) {
-        lapse_points_look(points, there.endpoints, &state);
-        least = state.deciding < least ? state.deciding : least;
-        if (state.deciding == n && state.at[0] == 0)
-            break;
+    if (strcmp(fault, "kill") == 0)
+        process_kill(&system->nodes[victim - 1]);
+    else if (strcmp(fault, "freeze") == 0)
+        process_freeze(&system->nodes[victim - 1]);
+    else
+        process_end(&system->nodes[victim - 1], STOP_MS);
+    do {
+        bench_pause_ms(LOOK_MS);
+        result = look_at_others(system, victim, &served, &cpu_us, error);
         if (bench_interrupted())
-            return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
+            result = lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         if (bench_now_ns() > until_ns)
-            return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "%u of %u points decide %d s after a node was killed",
-                              state.deciding, n, BACK_MS / 1000);
-        bench_pause_ms(20);
-    }
-    report_value(bench->report, "moved", "points at the node that was killed", "", moving);
-    report_value(bench->report, "moved_after", "until each of them was at another node", "s",
+            result = lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "%u of %u points are served %d s after a node failed",
+                                served, n, BACK_MS / 1000);
+    } while (lapse_is_ok(result) && (served < n || lapse_points_look(points).deciding < n));
+    if (!lapse_is_ok(result))
+        return result;
+    report_value(bench->report, "moved_after", "until each of them was served by another node", "s",
                  (double)(bench_now_ns() - began_ns) / 1e9);
-    report_value(bench->report, "denied", "points that denied everything meanwhile, at most", "", n - least);
-    return lapse_ok();
+    report_value(bench->report, "move_cpu", "the other nodes' processor time meanwhile, for each of them", "us",
+                 (double)(cpu_us - began_cpu_us) / (moving > 0 ? moving : 1));
+    bench_pause_ms(bench->settings.brief ? 0 : 1000); /* the last ones get their first promise */
+    report_value(bench->report, "denied", "times that a point denied everything meanwhile", "",
+                 lapse_points_look(points).denials - denials);
+    return result;
 }
 
 static lapse_result run(struct bench *bench, struct lapse_error *error)
@@ -124,8 +170,11 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
         cluster_set_wait(bench->system, LAPSE_WAIT_ENFORCED);
         result = revoke_all(bench, leader, error);
     }
+    bool is_leader = bench->settings.victim != NULL && strcmp(bench->settings.victim, "leader") == 0;
+    if (lapse_is_ok(result))
+        result = bench->system->kind->leader(bench->system, &leader, error);
     if (lapse_is_ok(result) && bench->system->nodes[0].pid != 0)
-        result = lose_node(bench, points, leader, error);
+        result = lose_node(bench, points, is_leader ? leader : leader % bench->system->n_nodes + 1, error);
     /* Thousands of points that can't say goodbye would keep a failed run from ending. */
     if (lapse_is_ok(result))
         lapse_points_close(points);
@@ -135,7 +184,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_points = {
     .name = "points",
     .summary = "what enforcement points with leases cost, and how they get over a node's death",
-    .flags = "--points --lease --writes --seconds",
+    .flags = "--points --lease --writes --seconds --fault --victim",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,
     .check = check,
     .run = run,

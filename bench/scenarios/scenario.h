@@ -14,8 +14,8 @@ struct bench_settings {
     uint32_t lease;      /* points: theirs, in ms */
     uint32_t beside;     /* expiry: so many other items with deadlines far away */
     const char *wait;    /* revocation (Lapse): committed, received, enforced */
-    const char *fault;   /* failover: kill, freeze, partition */
-    const char *victim;  /* failover: leader, follower */
+    const char *fault;   /* failover: kill, freeze, partition; points: kill, freeze, stop */
+    const char *victim;  /* failover, points: leader, follower */
     bool brief;          /* a short form, for function, not for figures */
 };
 

@@ -27,7 +27,13 @@
 #define LOOK_AGAIN_MS 5
 
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct tls_loop *registry;
+/* A program may have a loop for each of thousands of clients. */
+static struct tls_loop *registry[251];
+
+static struct tls_loop **registry_row(const uv_loop_t *uv)
+{
+    return &registry[(uintptr_t)uv % ARRAY_LEN(registry)];
+}
 
 static void on_idle(uv_idle_t *idle)
 {
@@ -103,13 +109,13 @@ static struct tls_loop *loop_new(uv_loop_t *uv)
 struct tls_loop *tls_loop_get(uv_loop_t *uv)
 {
     CHECK(pthread_mutex_lock(&registry_lock) == 0);
-    struct tls_loop *loop = registry;
+    struct tls_loop *loop = *registry_row(uv);
     while (loop != NULL && loop->loop != uv)
         loop = loop->next;
     if (loop == NULL) {
         loop = loop_new(uv);
-        loop->next = registry;
-        registry = loop;
+        loop->next = *registry_row(uv);
+        *registry_row(uv) = loop;
     }
     loop->users++;
     CHECK(pthread_mutex_unlock(&registry_lock) == 0);
@@ -130,7 +136,7 @@ void tls_loop_put(struct tls_loop *loop)
     CHECK(pthread_mutex_lock(&registry_lock) == 0);
     bool last = --loop->users == 0;
     if (last) {
-        struct tls_loop **at = &registry;
+        struct tls_loop **at = registry_row(loop->loop);
         while (*at != loop)
             at = &(*at)->next;
         *at = loop->next;
