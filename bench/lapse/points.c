@@ -9,8 +9,8 @@
 #include "client/include/lapse_guard.h"
 
 #define READY_MS 120000
-/* How many points register at a time. Thousands of real hosts do so at once, but they don't share a processor. */
-#define AT_ONCE 32u
+/* How many points of a process register at a time. Thousands of real hosts do so at once, but they don't share a processor. */
+#define AT_ONCE 16u
 #define LOOK_MS 50
 
 struct point {
@@ -106,7 +106,6 @@ static lapse_result hosts_wait(struct lapse_points *points, uint32_t n, struct l
     return result;
 }
 
-/* One host after the other: their handshakes share this machine's processors. */
 static lapse_result hosts_open(struct lapse_points *points, const struct system *system,
                                const struct lapse_points_options *options, uint32_t each, struct lapse_error *error)
 {
@@ -118,10 +117,8 @@ static lapse_result hosts_open(struct lapse_points *points, const struct system 
         result = points_host_open(&user, first, least(options->n - first, each), options->lease_ms,
                                   &points->hosts[points->n_hosts], error);
         points->n_hosts += lapse_is_ok(result);
-        if (lapse_is_ok(result))
-            result = hosts_wait(points, least(options->n, first + each), error);
     }
-    return result;
+    return lapse_is_ok(result) ? hosts_wait(points, options->n, error) : result;
 }
 
 lapse_result lapse_points_open(struct system *system, const struct lapse_points_options *options,

@@ -13,20 +13,23 @@ struct set {
     _Atomic(uint32_t) n; /* rows that are taken: changed under the lock, looked at without it */
     uint64_t hashes[LIMIT_GUARD_REFUSALS_PER_SET]; /* 0: the row is free */
     uint64_t subjects[LIMIT_GUARD_REFUSALS_PER_SET];
-    struct guard_refusal rows[LIMIT_GUARD_REFUSALS_PER_SET];
+    struct guard_refusal *rows; /* as many */
 };
 
 struct guard_refusals {
     struct set sets[LIMIT_GUARD_REFUSAL_SETS];
+    struct guard_refusal rows[LIMIT_GUARD_REFUSAL_SETS][LIMIT_GUARD_REFUSALS_PER_SET]; /* untouched until they are taken */
 };
 
 struct guard_refusals *guard_refusals_new(void)
 {
     struct guard_refusals *refusals = aligned_alloc(64, sizeof *refusals);
     CHECK(refusals != NULL);
-    memset(refusals, 0, sizeof *refusals);
-    for (uint32_t i = 0; i < LIMIT_GUARD_REFUSAL_SETS; i++)
+    memset(refusals->sets, 0, sizeof refusals->sets);
+    for (uint32_t i = 0; i < LIMIT_GUARD_REFUSAL_SETS; i++) {
         CHECK(pthread_mutex_init(&refusals->sets[i].lock, NULL) == 0);
+        refusals->sets[i].rows = refusals->rows[i];
+    }
     return refusals;
 }
 
