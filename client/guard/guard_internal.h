@@ -112,6 +112,7 @@ struct guard_stream {
     uint64_t received, enforced; /* said here */
     uint64_t awaited;            /* the newest revision that came in another way than in a pong */
     int64_t unconfirmed_us;      /* since then there are events that are not confirmed as enforced; 0: there are none */
+    uint32_t return_ms;          /* of the newest pong */
     uint32_t reports_left;       /* session reports until the next promise */
     struct lapse_error fault;    /* why this side leaves it; code OK: it doesn't */
 };

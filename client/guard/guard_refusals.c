@@ -18,7 +18,8 @@ struct set {
 
 struct guard_refusals {
     struct set sets[LIMIT_GUARD_REFUSAL_SETS];
-    struct guard_refusal rows[LIMIT_GUARD_REFUSAL_SETS][LIMIT_GUARD_REFUSALS_PER_SET]; /* untouched until they are taken */
+    struct guard_refusal rows[LIMIT_GUARD_REFUSAL_SETS]
+                             [LIMIT_GUARD_REFUSALS_PER_SET]; /* untouched until they are taken */
 };
 
 struct guard_refusals *guard_refusals_new(void)

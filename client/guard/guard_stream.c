@@ -3,6 +3,7 @@
  *   WAITING --link ready--> REGISTERING --registered--> ADMITTED
  *      ^                        |                           |
  *      +--- pause --------------+---------------------------+   ended, silent, without promises, or against the rules
+ *      +--- its turn ---------------------------------------+   its node has failed: guard_patience_return_us
  *      +--- 5 s ----------------+   what waiting won't mend: FAILED
  *
  * A new stream of the same instance goes on behind what the cache has; the promise of the old one goes on until it runs
@@ -276,6 +277,7 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
     /* Cluster time may go on unseen for so long, while this machine is moved: deadlines come early, and never late. */
     int64_t unseen_us = pong->time_us == 0 ? 0 : guard->settings.pause_ms * 1000ll;
     guard_state_pong(&guard->state, pong->sequence, pong->ttl_ms, pong->time_us + unseen_us);
+    stream->return_ms = pong->return_ms;
     if (pong->ttl_ms > 0) {
         if (stream->promised_us < guard->state.heard_us)
             stream->promised_us = guard->state.heard_us;
@@ -411,8 +413,18 @@ static void wait_long(struct lapse_guard *guard)
     client_wait(guard->client, &guard->pending);
 }
 
+/* Its node has failed, it seems: all of that node's points come to the others now. */
+static void wait_for_turn(struct lapse_guard *guard, uint32_t return_ms)
+{
+    uint8_t random;
+    CHECK(RAND_bytes(&random, 1) == 1);
+    int64_t left_us = guard->state.valid_until_us - guard_now_us(guard);
+    int64_t wait_us = guard_patience_return_us(&guard->patience, lease_us(guard), left_us, return_ms * 1000ll, random);
+    client_wait_idle(guard->client, &guard->pending, wait_us / 1000);
+}
+
 /* What was refused while it registered: the way in is closed, or this instance's history is not the cluster's. */
-static void try_again(struct lapse_guard *guard, bool was_admitted, enum lapse_code code)
+static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t return_ms, enum lapse_code code)
 {
     if (code == LAPSE_DATA_LOSS)
         guard_history_lost(guard);
@@ -422,6 +434,8 @@ static void try_again(struct lapse_guard *guard, bool was_admitted, enum lapse_c
         guard_begin_anew(guard, false);
     if (!was_admitted && is_final(code))
         wait_long(guard);
+    else if (return_ms > 0 && client_is_transient(code))
+        wait_for_turn(guard, return_ms);
     else
         client_wait_again(guard->client, &guard->pending);
 }
@@ -445,6 +459,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     struct lapse_guard *guard = grpc_request_owner(request);
     struct link_connection *connection = guard->stream.connection;
     bool left = guard->stream.fault.code != LAPSE_OK, was_admitted = guard->stream.admitted;
+    uint32_t return_ms = guard->stream.return_ms;
     (void)sent;
     log_why(guard, code, message);
     guard->stream = (struct guard_stream){0};
@@ -461,7 +476,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     if (guard->closing)
         guard_finish(guard);
     else
-        try_again(guard, was_admitted, left ? LAPSE_INTERNAL : code);
+        try_again(guard, was_admitted, return_ms, left ? LAPSE_INTERNAL : code);
     guard->changed_view = true;
     if (!guard->closing)
         guard_look_soon(guard);

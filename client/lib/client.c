@@ -110,6 +110,13 @@ void client_wait_again(struct lapse_client *client, struct pending *pending)
     client_wait(client, pending);
 }
 
+void client_wait_idle(struct lapse_client *client, struct pending *pending, int64_t ms)
+{
+    pending->not_before_ms = clock_boot_ms() + ms;
+    pending->is_idle = true;
+    client_wait(client, pending);
+}
+
 void client_wait_end(struct lapse_client *client, struct pending *pending)
 {
     if (!pending->waiting)
@@ -134,6 +141,7 @@ static int64_t look_at(struct lapse_client *client, struct pending *pending, int
     }
     if (now < pending->not_before_ms)
         return pending->not_before_ms < pending->deadline_ms ? pending->not_before_ms : pending->deadline_ms;
+    pending->is_idle = false;
     if (!link_is_ready(client->link)) {
         link_want(client->link);
         return pending->deadline_ms;
@@ -177,10 +185,13 @@ static int64_t on_link_asks(void *arg)
     struct lapse_client *client = arg;
     struct pending *pending;
     int64_t now_ms = clock_boot_ms(), until_ms = INT64_MAX;
-    if (TAILQ_EMPTY(&client->waiting))
+    bool is_wanted = false;
+    for (pending = TAILQ_FIRST(&client->waiting); pending != NULL; pending = TAILQ_NEXT(pending, entry)) {
+        is_wanted = is_wanted || !pending->is_idle;
+        until_ms = pending->deadline_ms < until_ms ? pending->deadline_ms : until_ms;
+    }
+    if (!is_wanted)
         return 0;
-    TAILQ_FOREACH(pending, &client->waiting, entry)
-    until_ms = pending->deadline_ms < until_ms ? pending->deadline_ms : until_ms;
     return until_ms > now_ms ? until_ms - now_ms : 1;
 }
 

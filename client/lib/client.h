@@ -40,6 +40,7 @@ struct pending {
     TAILQ_ENTRY(pending) entry;
     const struct pending_ops *ops;
     int64_t not_before_ms; /* CLOCK_BOOTTIME, as are all local times here */
+    bool is_idle;          /* until then no connection is made for it */
     int64_t deadline_ms;   /* INT64_MAX: none */
     bool waiting;          /* in the queue */
     uint32_t attempts;     /* in a row that ended with a transient failure */
@@ -86,6 +87,8 @@ void client_renew(struct lapse_client *client);
 void client_wait(struct lapse_client *client, struct pending *pending);
 /* As above after a failure: pauses first, 10 ms doubling to 500 ms, jittered. */
 void client_wait_again(struct lapse_client *client, struct pending *pending);
+/* The same after `ms`, for which it needs no connection. */
+void client_wait_idle(struct lapse_client *client, struct pending *pending, int64_t ms);
 void client_wait_end(struct lapse_client *client, struct pending *pending);
 /* Something changed for what waits. */
 void client_look(struct lapse_client *client);

@@ -51,6 +51,7 @@ struct guard_pong {
     uint32_t ttl_ms;
     int64_t time_us;
     uint64_t revision;
+    uint32_t return_ms;
 };
 
 struct guard_use_result {

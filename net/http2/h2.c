@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <unistd.h>
 
 #include "base/check.h"
 
@@ -34,6 +33,9 @@ struct h2_output {
     size_t sent; /* in earlier pieces of this turn */
     uint8_t bytes[H2_OUTPUT_PIECE];
 };
+
+/* See "memory" below. */
+#define MAPPING_BYTES (20u * 1024)
 
 /* --- ending ------------------------------------------------------------------------------------------------------- */
 
@@ -343,6 +345,8 @@ static void on_stream_close(struct stream *stream, const struct lapse_error *why
     h2->role->on_down(h2);
     nghttp2_session_del(h2->session);
     h2->session = NULL;
+    if (h2->mapping != NULL)
+        (void)munmap(h2->mapping, MAPPING_BYTES);
     h2->stream = NULL;
     uv_close((uv_handle_t *)&h2->turn, on_handle_closed);
     uv_close((uv_handle_t *)&h2->timer, on_handle_closed);
@@ -351,48 +355,70 @@ static void on_stream_close(struct stream *stream, const struct lapse_error *why
 /* --- memory ------------------------------------------------------------------------------------------------------- */
 
 /* A session keeps a buffer for the largest frame, of 16 KiB, as long as it lives. Of ours only the first bytes are ever
- * written: headers are short, and messages don't pass through it (on_send_data). Recycled from elsewhere, though, it would
- * bind pages that hold nothing but what somebody left there: 12 KiB of each idle connection. They are given back, and come
- * again, zeroed, should a frame need them. */
-/* HTTP/2's smallest maximum frame size: a larger allocation is for nghttp2's frame buffer. */
-#define FRAME_BYTES 16384
+ * written: headers are short, and messages don't pass through it (on_send_data). On the heap all of it would be
+ * resident, as a part of a huge page or of what somebody left there. So it gets a mapping of its own, and shares the
+ * one page that is used with the session's first small allocations:
+ *
+ *   | session, tables | frame buffer                                    |
+ *   '---- resident ------'                                                                                          */
+#define FRAME_BYTES 16384 /* HTTP/2's smallest maximum frame size: a larger allocation is the frame buffer */
+#define SMALL_BYTES 3904u
 
-static void *memory_alloc(size_t size, void *user_data)
+static bool is_mapped(const struct h2 *h2, const void *block)
 {
-    void *block = malloc(size);
-    (void)user_data;
-    if (block != NULL && size > FRAME_BYTES) {
-        uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
-        uintptr_t begin = ((uintptr_t)block + page - 1) & ~(page - 1);
-        uintptr_t end = ((uintptr_t)block + size) & ~(page - 1);
-        if (end > begin)
-            (void)madvise((void *)begin, end - begin, MADV_DONTNEED); /* else they stay, and cost what they cost */
-    }
-    return block;
+    return h2->mapping != NULL && (uintptr_t)block - (uintptr_t)h2->mapping < MAPPING_BYTES;
 }
 
-static void memory_free(void *block, void *user_data)
+/* Zeroed memory from the mapping, while the session is being made; or NULL. */
+static void *take_mapped(struct h2 *h2, size_t size)
 {
-    (void)user_data;
-    free(block);
+    size_t end = size > FRAME_BYTES ? MAPPING_BYTES : SMALL_BYTES, begin = h2->mapping_used;
+    if (h2->session != NULL || h2->mapping == NULL || begin >= end || size > end - begin)
+        return NULL;
+    h2->mapping_used += (uint32_t)(size + 15) & ~15u;
+    return h2->mapping + begin;
 }
 
-static void *memory_calloc(size_t count, size_t size, void *user_data)
+static void *memory_alloc(size_t size, void *h2)
 {
-    (void)user_data;
-    return calloc(count, size);
+    void *block = take_mapped(h2, size);
+    return block != NULL ? block : malloc(size);
+}
+
+static void memory_free(void *block, void *h2)
+{
+    if (!is_mapped(h2, block))
+        free(block);
+}
+
+static void *memory_calloc(size_t count, size_t size, void *h2)
+{
+    void *block = count == 1 ? take_mapped(h2, size) : NULL;
+    return block != NULL ? block : calloc(count, size);
 }
 
 static void *memory_realloc(void *block, size_t size, void *user_data)
 {
-    return block == NULL ? memory_alloc(size, user_data) : realloc(block, size);
+    struct h2 *h2 = user_data;
+    if (block == NULL)
+        return memory_alloc(size, h2);
+    if (!is_mapped(h2, block))
+        return realloc(block, size);
+    size_t behind = (size_t)(h2->mapping + MAPPING_BYTES - (uint8_t *)block);
+    void *moved = malloc(size);
+    return moved == NULL ? NULL : memcpy(moved, block, size < behind ? size : behind);
 }
 
 /* --- setting up --------------------------------------------------------------------------------------------------- */
 
 static nghttp2_session *make_session(struct h2 *h2, const struct h2_config *config)
 {
-    static nghttp2_mem memory = {NULL, memory_alloc, memory_free, memory_calloc, memory_realloc};
+    nghttp2_mem memory = {h2, memory_alloc, memory_free, memory_calloc, memory_realloc};
+    void *mapping = mmap(NULL, MAPPING_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    /* Without it the heap will do. The kernel joins neighbours, and might make huge pages of them. */
+    h2->mapping = mapping == MAP_FAILED ? NULL : mapping;
+    if (h2->mapping != NULL)
+        (void)madvise(mapping, MAPPING_BYTES, MADV_NOHUGEPAGE);
     nghttp2_session_callbacks *callbacks = NULL;
     nghttp2_option *option = NULL;
     CHECK(nghttp2_option_new(&option) == 0);

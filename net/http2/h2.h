@@ -58,6 +58,8 @@ struct h2 {
     uv_loop_t *loop;
     struct stream *stream;
     nghttp2_session *session;
+    uint8_t *mapping; /* of the session's memory; may be NULL */
+    uint32_t mapping_used;
     const struct h2_role *role;
     enum h2_state state;
     bool server;

@@ -16,6 +16,7 @@ struct point_write {
     struct point_write *next;
     struct point_stream *stream;
     enum point_write_kind kind;
+    bool repeats;                          /* REGISTER: of an instance that is registered */
     struct buf command;                    /* encoded */
     uint64_t held;                         /* memory that its principal is charged for */
     struct random_id session;              /* SESSION */

@@ -10,7 +10,10 @@
  * The streams of an edge share LIMIT_EDGE_POINT_WRITES slots at the core. When all are taken, the streams queue for the
  * next free one. Principals take turns there, a principal's streams take turns among themselves, and each gets one slot
  * at a time. So a thousand streams with fifty reports each delay neither a stream with one report nor anybody else's
- * write. */
+ * write.
+ *
+ * The registration of a point that returns takes no slot: it changes nothing, so it never enters the log (decision
+ * 0022). And it must not wait, since its lease is running out. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -137,7 +140,7 @@ static void on_answer_mail(struct mail *mail)
     struct point_write *write = call->owner;
     struct point_stream *stream = write->stream;
     take_out(&stream->asked, write);
-    reports_of(stream)->asked--;
+    reports_of(stream)->asked -= !write->repeats;
     edge_log_call(call, &call->error);
     if (stream->subscription.stage != SUBSCRIPTION_ENDED)
         conclude(stream, write, &call->error, call->revision);
@@ -173,7 +176,7 @@ static void ask(struct point_stream *stream, struct point_write *write)
     call->answered = on_answered;
     if (core_ask(stream->subscription.edge->core, call)) {
         push(&stream->asked, write);
-        reports_of(stream)->asked++;
+        reports_of(stream)->asked += !write->repeats;
         subscription_hold(&stream->subscription);
         return;
     }
@@ -216,12 +219,12 @@ static bool has_place(const struct point_reports *reports)
     return reports->asked < LIMIT_EDGE_POINT_WRITES;
 }
 
-/* Nobody gets past those in line. */
+/* Nobody who needs a slot gets past those in line. */
 static void take_turns(struct point_stream *stream)
 {
     const struct point_reports *reports = reports_of(stream);
     while (stream->in_line.lane == NULL && is_ready(stream)) {
-        if (has_place(reports) && fair_queue_is_empty(&reports->line))
+        if (stream->waiting.head->repeats || (has_place(reports) && fair_queue_is_empty(&reports->line)))
             take_one(stream);
         else
             join_line(stream);

@@ -25,6 +25,8 @@
 /* How far the history has gone is told as often as a point pings, if not in its pongs. */
 #define MARKS_A_LEASE 3u
 #define COMPLAINT_MS 1000
+/* The rate at which this node's points come to the others when it fails (decision 0078). */
+#define RETURNS_PER_SECOND 1000
 
 static struct point_stream *stream_of(struct subscription *subscription)
 {
@@ -186,6 +188,7 @@ static void send_pong(struct point_stream *stream)
     if (!stream->owes_pong || !subscription->writable)
         return;
     stream->owes_pong = false;
+    pong.return_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RETURNS_PER_SECOND);
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
         subscription->sent_ms = clock_boot_ms();
         if (subscription->revision > subscription->told)
@@ -294,6 +297,7 @@ static void on_opened(struct subscription *subscription)
     buf_init(&subscription->asked->response, stream->history.max);
     struct point_write *registration = stream->registration;
     stream->registration = NULL;
+    registration->repeats = subscription->asked->registered;
     point_write_begin(stream, registration);
 }
 

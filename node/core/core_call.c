@@ -189,9 +189,9 @@ static void run_guard_open(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
     struct point point;
+    call->registered = store_point_get(store, call->scan.instance, &point);
     /* A machine that slept while another took its place would otherwise register anew, and fence the one that works. */
-    call->superseded = call->scan.point.len > 0 && !store_point_get(store, call->scan.instance, &point) &&
-                       lease_has_successor(store, call->scan.point, 0);
+    call->superseded = call->scan.point.len > 0 && !call->registered && lease_has_successor(store, call->scan.point, 0);
     if (store_may_guard(store, slice_str(call->principal), call->scan.scope))
         core_call_finish(call, tell_history(call));
     else

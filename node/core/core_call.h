@@ -183,6 +183,7 @@ struct core_call {
     bool guards_all;
     struct buf guards; /* patterns, one space between each; empty unless its role is limited to them */
     bool superseded;   /* GUARD_OPEN: `instance` is over, and another process has its id */
+    bool registered;   /* GUARD_OPEN: `instance` is */
     bool more;         /* SCAN, SCAN_LOCKS: `cursor` or `after` was advanced and there is more */
     bool last; /* FOLLOW: `response` is the last message, and `error` the status behind it, which may not be OK */
 

@@ -14,6 +14,8 @@
 #include "proto/api/reflection.h"
 
 #define EDGE_MAILBOX_MAX 65536u
+/* Of each tick: a certificate takes 0.2 ms, and points would lose their leases while ten thousand are verified. */
+#define VERIFY_NS (SUBSCRIPTION_TICK_MS * 1000000ull / 4)
 
 struct edge_connection *edge_connection_of(const struct grpc_call *call)
 {
@@ -82,10 +84,36 @@ static bool has_form(struct edge_connection *connection, const struct stream_pee
     return false;
 }
 
+/* Whether its certificate is good by the newest authorities and deny list. If not, the connection ends. */
+static bool verify(struct edge_connection *connection)
+{
+    const struct edge *edge = connection->edge;
+    if (connection->verified == edge->identities)
+        return true;
+    const struct stream *stream = grpc_connection_stream(connection->grpc);
+    bool is_valid = stream != NULL && tls_stream_still_valid(stream, edge->identity);
+    if (is_valid)
+        connection->verified = edge->identities;
+    else if (stream != NULL)
+        grpc_connection_shutdown(connection->grpc, 0);
+    return is_valid;
+}
+
+/* Those in their handshake are verified when they open. */
+static void verify_some(struct edge *edge)
+{
+    for (uint64_t began_ns = uv_hrtime(); edge->unverified != NULL && uv_hrtime() - began_ns < VERIFY_NS;) {
+        struct edge_connection *connection = edge->unverified;
+        edge->unverified = connection->next;
+        if (connection->entry != NULL)
+            (void)verify(connection);
+    }
+}
+
 static bool on_open(struct grpc_connection *grpc, const struct stream_peer *peer)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
-    if (!has_form(connection, peer))
+    if (!has_form(connection, peer) || !verify(connection))
         return false;
     connection->entry = admission_enter(connection->edge->admission, peer->principal);
     metric_add(METRIC_CONNECTIONS, 1);
@@ -111,7 +139,10 @@ static lapse_result check_certificate(struct grpc_connection *grpc, struct lapse
 static lapse_result admit(struct grpc_connection *grpc, const struct grpc_method *method, struct lapse_error *error)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
-    lapse_result result = check_certificate(grpc, error);
+    lapse_result result = verify(connection) ? check_certificate(grpc, error)
+                                             : lapse_fail(error, LAPSE_UNAVAILABLE,
+                                                          "the certificate that this connection began with is not "
+                                                          "accepted any more: connect again with a new one");
     if (lapse_is_ok(result))
         result = admission_request(connection->edge->admission, connection->entry, clock_boot_ms(), error);
     call_metrics_begun((size_t)(method - connection->edge->methods));
@@ -147,6 +178,8 @@ static void on_close(struct grpc_connection *grpc, const struct lapse_error *why
         metric_add(METRIC_CONNECTIONS_REFUSED, 1);
         log_debug("connection failed", LOG_STR("error", why != NULL ? why->message : ""));
     }
+    if (edge->unverified == connection)
+        edge->unverified = connection->next;
     if (connection->prev != NULL)
         connection->prev->next = connection->next;
     else
@@ -170,6 +203,7 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
     }
     struct edge_connection *connection = mem_calloc(1, sizeof *connection);
     connection->edge = edge;
+    connection->verified = edge->identities;
     connection->next = edge->connections;
     if (connection->next != NULL)
         connection->next->prev = connection;
@@ -191,6 +225,7 @@ static void on_tick(uv_timer_t *timer)
     struct edge *edge = timer->data;
     subscription_scheduler_tick(&edge->scheduler, clock_boot_ms());
     edge_places_look(edge);
+    verify_some(edge);
 }
 
 static void add_methods(struct edge *edge, const struct grpc_method *methods, size_t n)
@@ -266,11 +301,9 @@ void edge_set_identity(struct edge *edge, struct tls_identity *identity)
     tls_identity_unref(edge->identity);
     edge->identity = tls_identity_ref(identity);
     tls_listener_set_identity(edge->listener, identity);
-    for (struct edge_connection *connection = edge->connections; connection != NULL; connection = connection->next) {
-        const struct stream *stream = grpc_connection_stream(connection->grpc);
-        if (connection->entry != NULL && stream != NULL && !tls_stream_still_valid(stream, identity))
-            grpc_connection_shutdown(connection->grpc, 0);
-    }
+    edge->identities++;
+    edge->unverified = edge->connections;
+    verify_some(edge);
 }
 
 /* --- the end ------------------------------------------------------------------------------------------------------ */

@@ -32,6 +32,7 @@ struct edge_connection {
     struct edge *edge;
     struct grpc_connection *grpc;
     struct admission_entry *entry; /* NULL until the handshake is done */
+    uint32_t verified;             /* by which of the edge's `identities` its certificate was judged last */
     /* edge_places.c */
     enum place place;
     struct core_call *asked; /* the pending question about its principal's roles; NULL: none */
@@ -51,6 +52,8 @@ struct edge {
     struct core *core;
     struct admission *admission;
     struct tls_identity *identity;
+    uint32_t identities;                /* how often that was replaced */
+    struct edge_connection *unverified; /* this one and those behind it may have been judged by an older one */
     struct tls_listener *listener;
     struct mailbox mailbox;
     struct async_notify ring_wake;
