@@ -18,7 +18,8 @@
 #define FAILED_PAUSE_MS 5000
 #define MOVE_TRIPS 6         /* to the far node: a move is given half of the lease that is left, and must fit in */
 #define FULL_REFUSALS 8      /* in a row, within some seconds: the node is not just busy for a moment */
-#define PING_AGAIN_US 100000 /* after an answer without a promise */
+#define PING_AGAIN_US 100000 /* after an answer without a promise, */
+#define PING_AGAIN_PART 12   /* or this part of the lease that is left */
 #define REPORTS_AT_ONCE 256u /* a node holds 1024 that wait for the log; a promise shows that it moves on */
 
 static int64_t lease_us(const struct lapse_guard *guard)
@@ -283,8 +284,10 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
             stream->promised_us = guard->state.heard_us;
         stream->promise_by_us = 0;
         stream->reports_left = REPORTS_AT_ONCE;
-    } else if (stream->ping_due_us > guard_now_us(guard) + PING_AGAIN_US) {
-        stream->ping_due_us = guard_now_us(guard) + PING_AGAIN_US;
+    } else {
+        /* All points of a node hear this at once, when it is busiest: those that have time ask seldom. */
+        int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_AGAIN_PART;
+        stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_AGAIN_US));
     }
     pthread_mutex_lock(&guard->lock);
     if (guard->state.time_us != 0) {

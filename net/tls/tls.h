@@ -34,7 +34,7 @@ struct tls_files {
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Replaces `*identity`, which may be NULL, if the files have changed since it came from here: parsing them costs more
- * than a handshake. Errors as above; `*identity` is then untouched. */
+ * than a handshake. Callers with equal files may get the same one. Errors as above; `*identity` is then untouched. */
 lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Reference counting; any thread. Unref accepts NULL. */

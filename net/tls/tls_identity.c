@@ -4,6 +4,7 @@
  * and never changes. All rules of the protocol that are fixed for Lapse are set here, in new_context. */
 #include "net/tls/tls_internal.h"
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -312,6 +313,10 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     return result;
 }
 
+/* What tls_identity_renew has parsed last, while anybody holds it: the clients of a process mostly have the same files. */
+static pthread_mutex_t newest_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct tls_identity *newest;
+
 lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
                                 struct lapse_error *error)
 {
@@ -321,18 +326,28 @@ lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identi
     lapse_result result = lapse_ok();
     for (size_t i = 0; i < ARRAY_LEN(paths) && paths[i] != NULL && lapse_is_ok(result); i++) {
         struct buf bytes;
-        result = pem_file_read(paths[i], false, &bytes, error);
+        result = pem_file_read(paths[i], paths[i] == files->key, &bytes, error);
         CHECK(EVP_Digest(bytes.data, bytes.len, digests[i], NULL, EVP_sha256(), NULL) == 1);
         buf_wipe(&bytes);
     }
     if (!lapse_is_ok(result) || (*identity != NULL && memcmp((*identity)->files_sha256, digests, sizeof digests) == 0))
         return result;
-    /* A file that is replaced between the two readings is parsed again next time. */
-    struct tls_identity *loaded;
-    result = tls_identity_load(files, &loaded, error);
-    if (!lapse_is_ok(result))
-        return result;
-    memcpy(loaded->files_sha256, digests, sizeof digests);
+    struct tls_identity *loaded = NULL;
+    pthread_mutex_lock(&newest_lock);
+    if (newest != NULL && memcmp(newest->files_sha256, digests, sizeof digests) == 0 &&
+        tls_identity_validity(newest).until_s * 1000 >= tls_time_ms())
+        loaded = tls_identity_ref(newest);
+    pthread_mutex_unlock(&newest_lock);
+    if (loaded == NULL) {
+        /* A file that is replaced between the two readings is parsed again next time. */
+        result = tls_identity_load(files, &loaded, error);
+        if (!lapse_is_ok(result))
+            return result;
+        memcpy(loaded->files_sha256, digests, sizeof digests);
+        pthread_mutex_lock(&newest_lock);
+        newest = loaded;
+        pthread_mutex_unlock(&newest_lock);
+    }
     tls_identity_unref(*identity);
     *identity = loaded;
     return result;
@@ -346,7 +361,14 @@ struct tls_identity *tls_identity_ref(struct tls_identity *identity)
 
 void tls_identity_unref(struct tls_identity *identity)
 {
-    if (identity == NULL || atomic_fetch_sub_explicit(&identity->refs, 1, memory_order_acq_rel) != 1)
+    if (identity == NULL)
+        return;
+    pthread_mutex_lock(&newest_lock);
+    bool last = atomic_fetch_sub_explicit(&identity->refs, 1, memory_order_acq_rel) == 1;
+    if (last && newest == identity)
+        newest = NULL;
+    pthread_mutex_unlock(&newest_lock);
+    if (!last)
         return;
     SSL_CTX_free(identity->context);
     for (size_t i = 0; i < identity->denied_count; i++)

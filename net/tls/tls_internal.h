@@ -152,8 +152,8 @@ struct tls_loop {
     uv_idle_t idle;
     unsigned handles;
     struct tls_stream_list dirty;
-    struct fair_queue queue; /* streams with input that this turn had no time for; not urgent ones */
-    uint64_t turn;
+    struct fair_queue queue;  /* streams with input that this turn had no time for; not urgent ones */
+    uint64_t turn, turn_at;   /* its number, and uv_now when it began */
     uint64_t read_ns;         /* spent on input in this turn, not counting urgent streams */
     unsigned handshake_steps; /* left in this turn, as are: */
     unsigned accepts;

@@ -17,7 +17,7 @@
  * process end at once. The cluster's own streams are urgent and exempt from this.
  *
  * Handshakes cost more than messages, and a crowd of them must not cost those who are in their leases. So a turn takes a
- * few handshake steps, and only one while streams wait in that queue. */
+ * few handshake steps, and fewer while streams wait in that queue. */
 #include "net/tls/tls_internal.h"
 
 #include <pthread.h>
@@ -25,6 +25,8 @@
 
 /* How often somebody who waits to be accepted gets another look. */
 #define LOOK_AGAIN_MS 5
+/* While streams wait to be read, a long turn earns one more handshake step in this time. */
+#define BUSY_STEP_MS 4
 
 static pthread_mutex_t registry_lock = PTHREAD_MUTEX_INITIALIZER;
 /* A program may have a loop for each of thousands of clients. */
@@ -80,7 +82,10 @@ static void on_check(uv_check_t *check)
     loop->read_ns = 0;
     while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_TURN_NS)
         tls_stream_take_turn(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
-    loop->handshake_steps = fair_queue_is_empty(&loop->queue) ? LIMIT_HANDSHAKE_STEPS : 1;
+    uint64_t earned = 1 + (uv_now(loop->loop) - loop->turn_at) / BUSY_STEP_MS;
+    bool is_busy = !fair_queue_is_empty(&loop->queue) && earned < LIMIT_HANDSHAKE_STEPS;
+    loop->handshake_steps = is_busy ? (unsigned)earned : LIMIT_HANDSHAKE_STEPS;
+    loop->turn_at = uv_now(loop->loop);
     serve_marked(loop);
 }
 
