@@ -21,6 +21,7 @@
 #define SESSION_END_MS_DEFAULT 2000u
 #define LOOK_AGAIN_MS 60000 /* at deadlines that are far away */
 #define DEREGISTER_MS 1000  /* how long lapse_guard_close waits for the stream to end */
+#define LATE_US 100000      /* a turn that is later was kept from the processor */
 #define LONG_LEASE_MS 5000  /* from here on a link may be silent for longer than usual */
 
 _Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD, "what is told can be kept");
@@ -316,6 +317,7 @@ static void arm(struct lapse_guard *guard, int64_t due_us)
 {
     int64_t left_us = due_us - guard_now_us(guard);
     uint64_t ms = left_us <= 0 ? 0 : (uint64_t)(left_us + 999) / 1000;
+    guard->due_us = left_us > 0 ? due_us : due_us - left_us;
     if (due_us == INT64_MAX)
         uv_timer_stop(&guard->timer);
     else
@@ -326,6 +328,9 @@ static void look(struct lapse_guard *guard)
 {
     int64_t now_us = guard_now_us(guard);
     int64_t due_us = look_at_sessions(guard);
+    /* And a little more, to read what has come meanwhile. */
+    if (now_us - LATE_US > guard->due_us)
+        guard->stream.late_us += now_us - guard->due_us + LATE_US;
     if (guard->state.time_us != 0) /* nodes' new certificates have begun, also if this machine's clock is slow */
         tls_set_latest(guard_state_time_ms(&guard->state, now_us));
     if (guard->changed_view)

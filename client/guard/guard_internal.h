@@ -109,6 +109,8 @@ struct guard_stream {
     int64_t opened_us, heard_us, promised_us; /* promised: the newest ping that brought a promise, or its admission */
     int64_t promise_by_us; /* after a move to a nearer node: its first promise is due; 0: it has come, or no move */
     int64_t pinged_us, ping_due_us;
+    int64_t event_us; /* when the newest event came */
+    int64_t late_us;  /* since the last promise the guard itself was late by so much: that is not the node's fault */
     uint64_t received, enforced; /* said here */
     uint64_t awaited;            /* the newest revision that came in another way than in a pong */
     int64_t unconfirmed_us;      /* since then there are events that are not confirmed as enforced; 0: there are none */
@@ -138,6 +140,7 @@ struct lapse_guard {
     struct guard_settings settings;
     uint32_t lease_ms; /* as the cluster has it: what was asked for, or less */
     struct guard_patience patience;
+    int64_t due_us;        /* of its next turn */
     int64_t move_until_us; /* between two streams: the next one's `promise_by_us` */
     struct lapse_guard_callbacks callbacks;
     void *arg;

@@ -176,6 +176,7 @@ static void take_event(struct lapse_guard *guard, const struct guard_message *me
     const struct lapse_event *event = &message->event;
     bool follows = guard_state_event(&guard->state, message->epoch, event->revision);
     take_hash(guard, message, event->revision);
+    guard->stream.event_us = guard->stream.heard_us;
     if (guard->stream.unconfirmed_us == 0)
         guard->stream.unconfirmed_us = guard_now_us(guard);
     if (!follows)
@@ -282,7 +283,7 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
     if (pong->ttl_ms > 0) {
         if (stream->promised_us < guard->state.heard_us)
             stream->promised_us = guard->state.heard_us;
-        stream->promise_by_us = 0;
+        stream->promise_by_us = stream->late_us = 0;
         stream->reports_left = REPORTS_AT_ONCE;
     } else {
         /* All points of a node hear this at once, when it is busiest: those that have time ask seldom. */
@@ -563,7 +564,11 @@ static int64_t doubt_at(const struct lapse_guard *guard, const char **why)
         return stream->heard_us + lease_us(guard);
     }
     *why = "it makes no promises";
-    return stream->promised_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
+    int64_t at_us = stream->promised_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
+    /* A crowded node that has just told of a revocation is busy with its points' answers, not useless. */
+    if (stream->event_us > stream->promised_us)
+        at_us += min_i64(stream->return_ms * 1000ll, lease_us(guard) / 6);
+    return at_us + min_i64(stream->late_us, lease_us(guard));
 }
 
 int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us)

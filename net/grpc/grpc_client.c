@@ -145,6 +145,9 @@ static void on_turn(struct h2 *h2)
         request->due = false; /* not before: its link is in use */
         grpc_request_on_turn(request);
     }
+    /* Input has put the keepalive off. A lone stream is spared the wake-up that would find that out. */
+    if (channel->n_requests == 1 && channel->requests->deadline_ms == INT64_MAX && channel->ping_sent_ms == INT64_MAX)
+        h2_timer_set(h2, h2->last_input_ms + channel->options.keepalive_ms);
 }
 
 static int64_t keep_alive(struct grpc_channel *channel, int64_t now_ms)

@@ -290,6 +290,14 @@ void h2_timer_at(struct h2 *h2, int64_t due_ms)
     CHECK(uv_timer_start(&h2->timer, on_timer, wait_ms > 0 ? (uint64_t)wait_ms : 0, 0) == 0);
 }
 
+void h2_timer_set(struct h2 *h2, int64_t due_ms)
+{
+    if (due_ms == h2->timer_at_ms)
+        return;
+    h2->timer_at_ms = INT64_MAX;
+    h2_timer_at(h2, due_ms);
+}
+
 /* --- the stream's callbacks --------------------------------------------------------------------------------------- */
 
 static void on_stream_open(struct stream *stream, const struct stream_peer *peer)

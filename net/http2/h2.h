@@ -97,6 +97,8 @@ void h2_wake(struct h2 *h2);
 void h2_turn_now(struct h2 *h2);
 /* Makes sure that the timer fires at `due_ms` (of h2_now) at the latest. */
 void h2_timer_at(struct h2 *h2, int64_t due_ms);
+/* The same, also if that is later than it was set to. */
+void h2_timer_set(struct h2 *h2, int64_t due_ms);
 /* Ends the connection with a GOAWAY from the next turn on; the first call counts. `code` OK: an orderly end. Safe
  * inside nghttp2's callbacks. */
 void h2_end(struct h2 *h2, uint32_t h2_error, enum lapse_code code, const char *format, ...) LAPSE_PRINTF(4, 5);
