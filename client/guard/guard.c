@@ -317,7 +317,6 @@ static void arm(struct lapse_guard *guard, int64_t due_us)
 {
     int64_t left_us = due_us - guard_now_us(guard);
     uint64_t ms = left_us <= 0 ? 0 : (uint64_t)(left_us + 999) / 1000;
-    guard->due_us = left_us > 0 ? due_us : due_us - left_us;
     if (due_us == INT64_MAX)
         uv_timer_stop(&guard->timer);
     else
@@ -350,6 +349,7 @@ static void look(struct lapse_guard *guard)
     due_us = min_i64(due_us, guard_stream_doubt(guard, now_us));
     due_us = min_i64(due_us, guard_speak(guard, now_us));
     due_us = min_i64(due_us, guard_history_tell(guard, now_us));
+    guard->due_us = max_i64(due_us, now_us);
     arm(guard, due_us);
 }
 

@@ -42,6 +42,8 @@ struct mailbox *edge_mailbox(struct edge *edge);
 /* On the edge's loop. Drain: no new connections, GOAWAY, watches end with UNAVAILABLE; `drained` when the last
  * connection is gone. */
 void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg), void *arg);
+/* On the edge's loop. Open connections that the new identity refuses end: each before its next call, and all within
+ * about a second for each thousand. */
 void edge_set_identity(struct edge *edge, struct tls_identity *identity);
 /* After draining, and after the core has answered everything: closes the last handles; then edge_free. */
 void edge_close(struct edge *edge);

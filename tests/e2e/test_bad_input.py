@@ -10,7 +10,7 @@ import ssl
 import subprocess
 import unittest
 
-from harness import DOMAIN, LAPSE, LAPSED, Cluster, Pki, eventually, grpc, generated, messages, principal, spiffe_id, refused, run
+from harness import DOMAIN, LAPSE, LAPSED, Cluster, Pki, eventually, grpc, generated, messages, principal, spiffe_id, refused, rounds, run
 
 C = grpc.StatusCode
 
@@ -268,6 +268,14 @@ class BadSetups(unittest.TestCase):
             cluster.wait_ready()
             stream = cluster.watch("proxy1", node)
             next(stream)
+            # Newer ones are verified first: more of them than one slice takes.
+            certificate, key, ca = cluster.pki.files("operator")
+            context = ssl.create_default_context(cafile=ca)
+            context.load_cert_chain(certificate, key)
+            context.set_alpn_protocols(["h2"])
+            for _ in range(rounds(0, 400)):
+                self.enterContext(context.wrap_socket(socket.create_connection((node.host, node.client_port), 60),
+                                                      server_hostname=node.host))
             deny.write_text(f"{spiffe_id('proxy1')}\n")
             node.process.send_signal(signal.SIGHUP)
             with self.assertRaises(grpc.RpcError):

@@ -173,6 +173,12 @@ class BenchTest(unittest.TestCase):
     def test_a_follower_dies(self):
         self.assertEqual(self.measure("failover", "--victim", "follower")["settings"]["victim"], "follower")
 
+    @unittest.skipUnless(rounds(False, True), "in the long run")
+    def test_the_points_of_a_leader_that_stops_or_hangs_come_to_the_others(self):
+        for fault in "stop", "freeze":
+            report = self.measure("points", "--victim", "leader", "--fault", fault)
+            self.assertEqual(report["settings"]["fault"], fault)
+
     def test_the_leader_is_cut_off_or_it_says_why_not(self):
         probe = subprocess.run(["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True)
         if probe.returncode == 0:

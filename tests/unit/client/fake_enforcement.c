@@ -209,6 +209,8 @@ static void send_numbers(struct fake_edge *edge, struct grpc_call *call, uint32_
     wire_put_uint(&writer, 1, one);
     wire_put_uint(&writer, 2, two);
     wire_put_uint(&writer, 3, three);
+    if (kind == lapse_v1_SubscribeResponse_pong_tag)
+        wire_put_uint(&writer, lapse_v1_Pong_return_ms_tag, edge->return_ms);
     if (kind == lapse_v1_SubscribeResponse_pong_tag && edge->pong_mark != 0) {
         wire_put_uint(&writer, lapse_v1_Pong_revision_tag, edge->pong_mark);
         ((struct fake_stream *)grpc_call_data(call))->told = edge->revision = edge->pong_mark;

@@ -84,6 +84,7 @@ struct fake_edge {
     struct fake_messages messages;
 
     uint32_t ttl_ms;              /* of pongs */
+    uint32_t return_ms;           /* likewise */
     uint64_t pong_mark;           /* in the next one */
     uint32_t lease_ms;            /* of registrations; 0: what is asked for */
     bool mute;                    /* no pongs */

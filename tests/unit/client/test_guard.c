@@ -337,6 +337,87 @@ static int64_t registered_ms(struct fixture *f, uint32_t n)
     return clock_boot_ms();
 }
 
+/* With a fresh promise of a minute its turn is in the last quarter of the window. */
+static void begin_in_a_crowd(struct fixture *f, uint32_t return_ms)
+{
+    prepare(f);
+    f->options.lease_ms = 60000;
+    SET(f->edge, ttl_ms, 60000);
+    SET(f->edge, return_ms, return_ms);
+    open_guard(f);
+    ready(f);
+}
+
+Test(guard, waits_for_its_turn_when_its_node_has_failed_and_decides_meanwhile)
+{
+    struct fixture f;
+    begin_in_a_crowd(&f, 400);
+    int64_t cut_ms = clock_boot_ms();
+    fake_edge_cut(f.node);
+    WAIT_UNTIL(status_of(&f).reconnects == 1);
+    expect(permits(&f));
+    expect_geq(registered_ms(&f, 2) - cut_ms, 150);
+    end(&f);
+}
+
+Test(guard, makes_no_handshake_before_its_turn_unless_it_is_told_to_reload)
+{
+    struct fixture f;
+    begin_in_a_crowd(&f, 40000);
+    uint16_t port = fake_edge_port(f.node);
+    fake_edge_stop(f.node);
+    WAIT_UNTIL(status_of(&f).reconnects == 1);
+    usleep(100000);
+    expect_null(strstr(status_of(&f).message, "cannot connect"));
+    f.node = fake_edge_start(f.edge, port);
+    int64_t told_ms = clock_boot_ms();
+    expect(lapse_is_ok(lapse_guard_reload(f.guard, NULL)));
+    expect_lt(registered_ms(&f, 2) - told_ms, 20000);
+    end(&f);
+}
+
+Test(guard, asks_seldom_again_after_a_pong_without_a_promise_while_it_has_time)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.lease_ms = 1000;
+    SET(f.edge, ttl_ms, 60000);
+    open_guard(&f);
+    ready(&f);
+    SET(f.edge, ttl_ms, 0);
+    WAIT_FOR(f.edge, f.edge->messages.n_registrations == 2 || f.edge->messages.n_pings > 20);
+    pthread_mutex_lock(&f.edge->lock);
+    expect_leq(f.edge->messages.n_pings, 5, "one in each third of its lease, as ever");
+    pthread_mutex_unlock(&f.edge->lock);
+    end(&f);
+}
+
+Test(guard, does_not_leave_its_node_for_having_been_late_itself)
+{
+    struct fixture f;
+    begin(&f);
+    pthread_mutex_lock(&f.guard->lock); /* its thread stands still */
+    usleep(3100000);
+    pthread_mutex_unlock(&f.guard->lock);
+    ready(&f);
+    expect_eq(status_of(&f).reconnects, 0);
+    end(&f);
+}
+
+Test(guard, gives_a_crowded_node_more_time_after_an_event_and_leaves_it_then)
+{
+    struct fixture f;
+    prepare(&f);
+    SET(f.edge, return_ms, 5000);
+    int64_t opened_ms = clock_boot_ms();
+    open_guard(&f);
+    ready(&f);
+    SET(f.edge, mute, true);
+    fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    expect_geq(registered_ms(&f, 2) - opened_ms, 2450, "five sixths of its lease, not two thirds");
+    end(&f);
+}
+
 Test(guard, waits_longer_for_the_next_node_when_one_did_not_admit_it_within_its_lease)
 {
     struct fixture f;

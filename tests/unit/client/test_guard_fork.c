@@ -101,6 +101,12 @@ Test(guard_fork, no_call_of_a_child_waits_for_threads_that_it_does_not_have)
     end(&f);
 }
 
+static int reaper_in_child(struct fixture *f)
+{
+    struct guard_reaper *reaper;
+    return lapse_is_ok(guard_reaper_new(&reaper, NULL)) && reaper != f->guard->reaper ? DENIED : NO_ERROR;
+}
+
 /* A sanitizer's allocator is not made for forks: its locks may be held by threads that the child doesn't have, and a
  * new thread allocates. Then the child checks on the thread that it has. */
 #if defined(__SANITIZE_ADDRESS__)
@@ -113,6 +119,18 @@ Test(guard_fork, no_call_of_a_child_waits_for_threads_that_it_does_not_have)
 #ifndef SANITIZED
 #define SANITIZED 0
 #endif
+
+Test(guard_fork, guards_share_the_reaper_of_their_process_and_a_child_gets_its_own)
+{
+    struct fixture f;
+    struct guard_reaper *reaper;
+    begin(&f);
+    expect(lapse_is_ok(guard_reaper_new(&reaper, NULL)));
+    expect_eq(reaper, f.guard->reaper);
+    guard_reaper_free(reaper);
+    expect(SANITIZED || in_child(&f, reaper_in_child) == DENIED);
+    end(&f);
+}
 
 static void *check_in_thread(void *arg)
 {

@@ -338,3 +338,33 @@ Test(guard_patience, where_admissions_are_quick_a_third_of_the_lease_is_left_for
     struct guard_patience patience = {.took_us = SECOND / 100};
     expect_eq(guard_patience_promise_us(&patience, 3 * SECOND), 2 * SECOND);
 }
+
+/* 6,700 points with leases of 15 s, whose pings are spread evenly. */
+Test(guard_patience, the_points_of_a_failed_node_return_at_a_limited_rate_and_the_most_urgent_first)
+{
+    enum { N = 6700, LEASE_S = 15 };
+    const struct guard_patience patience = {.took_us = SECOND / 100};
+    unsigned in_second[LEASE_S] = {0};
+    int64_t urgent_until_us = 0, relaxed_from_us = INT64_MAX;
+    for (int64_t i = 0; i < N; i++) {
+        int64_t left_us = 10 * SECOND + 5 * SECOND * i / N;
+        int64_t wait_us = guard_patience_return_us(&patience, LEASE_S * SECOND, left_us, N * 1000, (uint8_t)(i * 151));
+        in_second[wait_us / SECOND]++;
+        urgent_until_us = i < N / 4 ? max_i64(urgent_until_us, wait_us) : urgent_until_us;
+        relaxed_from_us = i >= 3 * N / 4 ? min_i64(relaxed_from_us, wait_us) : relaxed_from_us;
+    }
+    for (int i = 0; i < LEASE_S; i++)
+        expect_leq(in_second[i], i < 7 ? 1400 : 0, "second %d", i);
+    expect_lt(urgent_until_us, relaxed_from_us);
+}
+
+Test(guard_patience, no_node_makes_a_point_wait_for_the_last_third_of_its_lease_or_the_time_it_needs_to_get_in)
+{
+    for (int64_t took_us = 0; took_us <= 4 * SECOND; took_us += SECOND / 4)
+        for (int64_t left_us = -SECOND; left_us <= 3 * SECOND; left_us += SECOND / 10) {
+            const struct guard_patience patience = {.took_us = took_us};
+            int64_t wait_us = guard_patience_return_us(&patience, 3 * SECOND, left_us, UINT32_MAX * 1000ll, 255);
+            expect(wait_us == 0 ||
+                   (wait_us > 0 && left_us >= 2 * SECOND && left_us - wait_us >= max_i64(SECOND, 2 * took_us)));
+        }
+}

@@ -3,8 +3,11 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/check.h"
+#include "net/grpc/grpc_call.h"
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/grpc_trace.h"
@@ -212,6 +215,11 @@ Test(grpc, a_message_of_the_largest_size_passes)
     run_until_ended(&record);
     expect_eq(record.code, LAPSE_OK);
     expect_eq(record.bytes, LIMIT_MESSAGE_IN);
+    /* Of the frame buffer only the beginning takes memory, also after that. */
+    unsigned char resident[5] = {0};
+    expect_gt(connection->h2.mapping_used, 16384);
+    expect_eq(mincore(connection->h2.mapping, connection->h2.mapping_used, resident), 0);
+    expect_eq((resident[1] | resident[2] | resident[3] | resident[4]) & 1, 0);
     free(large);
     end();
 }

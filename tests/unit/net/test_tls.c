@@ -413,6 +413,52 @@ Test(tls, an_identity_knows_its_principal_and_domain)
     tls_identity_unref(NULL);
 }
 
+Test(tls, the_root_is_not_sent_but_an_intermediate_among_the_authorities_is)
+{
+    struct end client = {0};
+    struct fixture_leaf authority = {.constraints = "critical,CA:TRUE", .usage = ""};
+    fixture_craft_root(dir, "root", &authority);
+    fixture_append(dir, "ca.pem", "root.pem");
+    authority.signer = "root";
+    fixture_craft(dir, "middle", &authority);
+    X509 *middle = fixture_read_certificate(fixture_path(dir, "middle.pem"));
+    EVP_PKEY *key = fixture_read_key(fixture_path(dir, "middle.key"));
+    fixture_sign(dir, "below", &(struct fixture_leaf){.names = "URI:spiffe://example.org/user/dev2"}, middle, key);
+    listen_as("node", NULL);
+    fixture_append(dir, "ca.pem", "middle.pem"); /* the server has read it without */
+    connect_as("below", NULL, &client);
+    RUN_UNTIL(client.opened && (server.opened || server.closed));
+    expect(server.opened, "%s", server.why.message);
+    expect_eq(sk_X509_num(SSL_get_peer_cert_chain(((struct tls_stream *)client.stream)->ssl)), 1, "the leaf");
+    expect_eq(sk_X509_num(SSL_get_peer_cert_chain(((struct tls_stream *)server.stream)->ssl)), 1, "besides the leaf");
+    uint8_t key_sha256[32];
+    EVP_PKEY *shown = fixture_read_key(fixture_path(dir, "below.key"));
+    certificate_key_sha256(shown, key_sha256);
+    expect_arr_eq(server.peer.key_sha256, key_sha256, sizeof key_sha256);
+    EVP_PKEY_free(shown);
+    EVP_PKEY_free(key);
+    X509_free(middle);
+    close_both(&client);
+}
+
+Test(tls, files_are_parsed_again_only_when_they_have_changed)
+{
+    struct tls_files files = fixture_files(dir, "user");
+    struct tls_identity *mine = NULL, *other = NULL;
+    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)) &&
+           lapse_is_ok(tls_identity_renew(&files, &other, NULL)));
+    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+    expect_eq(mine, other);
+    fixture_append(dir, "ca.pem", "node.pem");
+    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+    expect(mine != other);
+    tls_identity_unref(other);
+    other = NULL;
+    expect_eq(chmod(files.key, 0644), 0);
+    expect_not(lapse_is_ok(tls_identity_renew(&files, &other, NULL)), "what another has read is no way around a check");
+    tls_identity_unref(mine);
+}
+
 Test(tls, a_key_that_others_can_read_is_refused)
 {
     expect_eq(chmod(fixture_path(dir, "user.key"), 0644), 0);

@@ -256,6 +256,38 @@ Test(tls_stream, G8_a_principal_has_its_turn_however_many_connections_another_on
     close_both(&modest);
 }
 
+Test(tls_stream, those_who_are_in_go_before_a_crowd_of_handshakes_which_still_gets_in)
+{
+    enum { CROWD = 24 };
+    static struct end clients[CROWD];
+    static uint8_t block[4000000];
+    struct end client = {0};
+    unsigned turns = 0;
+    uint64_t allowed = 2 * LIMIT_HANDSHAKE_STEPS; /* of the first turn */
+    options.handshake_timeout_ms = 10 * 60 * 1000;
+    listen_as("node", NULL);
+    connect_as("user", NULL, &client);
+    RUN_UNTIL(client.opened && server.opened);
+    crowded = true;
+    for (size_t i = 0; i < CROWD; i++)
+        connect_as("user", NULL, &clients[i]);
+    server.busy_ns = LIMIT_TURN_NS;
+    expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
+    RUN_UNTIL(server.received > 0);
+    uv_update_time(&loop);
+    uint64_t began_ms = uv_now(&loop), before = crowd_opened;
+    for (; crowd_opened < CROWD; turns++)
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    allowed += turns + (uv_now(&loop) - began_ms) / 4;
+    expect_leq(2 * (CROWD - before), allowed + before, "two steps for each, in %u turns", turns);
+    expect_lt(server.received, sizeof block, "the crowd didn't wait for the end of it");
+    server.busy_ns = 0;
+    for (size_t i = 0; i < CROWD; i++)
+        stream_close(clients[i].stream, NULL);
+    RUN_UNTIL(crowd_closed == CROWD);
+    close_both(&client);
+}
+
 Test(tls_stream, an_urgent_stream_waits_for_nobodys_turn)
 {
     struct end client = {0};

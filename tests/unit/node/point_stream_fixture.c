@@ -151,6 +151,7 @@ bool core_ask(struct core *core, struct core_call *call)
         expect(slice_to_cstr(call->scan.scope, f.scope, sizeof f.scope));
         expect(slice_to_cstr(call->scan.point, f.asked_point, sizeof f.asked_point));
         call->superseded = f.superseded;
+        call->registered = f.registered;
         answer(call, &f.guard);
     } else if (call->op == CORE_SCAN_LOCKS) {
         expect_gt(f.n_scans, 0, "locks come behind the grants");
@@ -441,6 +442,7 @@ static void summarize(const lapse_v1_SubscribeResponse *message, struct seen *se
         seen->revision = message->kind.pong.sequence;
         seen->number = message->kind.pong.ttl_ms;
         seen->time_us = message->kind.pong.time_us;
+        seen->return_ms = message->kind.pong.return_ms;
         seen->mark = message->kind.pong.revision;
         break;
     case lapse_v1_SubscribeResponse_use_result_tag:

@@ -20,6 +20,7 @@ struct seen {
     uint64_t epoch, revision; /* of events, marks, registered; a pong's sequence */
     uint32_t number;          /* event type, ttl, code, cause, lease */
     int64_t time_us;
+    uint32_t return_ms;
     uint64_t mark; /* in a pong */
     bool has_hash;
     char text[513]; /* grant id, request_id, reason */
@@ -40,10 +41,10 @@ struct fixture {
     /* The core. */
     struct core_call *asked[ASKED_MAX]; /* not answered yet */
     uint32_t n_asked;
-    bool holds_writes;        /* the test answers them: otherwise they take effect at once */
-    struct lapse_error guard; /* the answer to CORE_GUARD_OPEN; OK: it may */
-    struct lapse_error write; /* to writes */
-    bool superseded;          /* likewise */
+    bool holds_writes;           /* the test answers them: otherwise they take effect at once */
+    struct lapse_error guard;    /* the answer to CORE_GUARD_OPEN; OK: it may */
+    struct lapse_error write;    /* to writes */
+    bool superseded, registered; /* likewise */
     char asked_point[LIMIT_POINT_ID + 1];
     uint64_t quorum_revision;     /* 0: the ring's newest */
     uint64_t registered_revision; /* the answer to REGISTER */

@@ -140,6 +140,27 @@ Test(point_reports, G8_bounded_reports_of_all_streams_share_the_core_and_each_ha
     f.edge.reports.asked = 2;
 }
 
+Test(point_reports, a_point_that_returns_waits_for_nobodys_reports)
+{
+    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES; /* as if other streams had them */
+    f.registered = true;
+    be_served();
+    expect_eq(f.edge.reports.asked, LIMIT_EDGE_POINT_WRITES);
+    send_session(true, 1);
+    expect_eq(f.n_written, 1, "its own reports wait as all do");
+    f.edge.reports.asked = 0;
+}
+
+Test(point_reports, a_pong_tells_how_long_all_points_of_the_node_take_to_return)
+{
+    be_served();
+    metric_add(METRIC_POINT_STREAMS, 6699);
+    f.point->on_pong(f.owner, 1, 3000, 1);
+    fixture_run();
+    metric_add(METRIC_POINT_STREAMS, -6699);
+    expect_eq(last_seen(KIND(pong))->return_ms, 6700);
+}
+
 /* The fixture's principal has 1000 requests a second. */
 Test(point_reports, G8_bounded_reports_are_requests_of_their_principal)
 {
