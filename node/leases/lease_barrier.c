@@ -97,9 +97,10 @@ static void drop_applied_receipts(struct lease_leader *leader)
     while (leader->first_receipt < leader->n_proposed) {
         struct lease_receipt *receipt = &leader->receipts[leader->first_receipt];
         if (store_barrier_waits_for(leader->store, receipt->barrier, receipt->instance))
-            return;
+            break;
         free(receipt->reason);
         leader->first_receipt++;
+        leader->n_applied++;
     }
     uint32_t n = leader->n_receipts - leader->first_receipt;
     if (leader->first_receipt <= n)
@@ -228,7 +229,7 @@ void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrie
                                                                     .ready_us = now_us,
                                                                     .reason = reason ? mem_strdup(reason) : NULL};
     if (level == RECEIPT_FAILED)
-        point->failed = barrier->id;
+        point->failed = leader->n_applied + (leader->n_receipts - leader->first_receipt);
     leader->decided_levels[level]++;
     leader->barrier_complete |= ++barrier->ready >= barrier->needed;
 }

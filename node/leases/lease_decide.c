@@ -65,7 +65,7 @@ void lease_unwatch(struct lease_leader *leader, struct lease_point *point)
  * the log must be there before, or LEFT would say that all is well. see_it_ended comes back soon. */
 static void propose_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
-    if (store_barrier_waits_for(leader->store, point->failed, point->link.id)) {
+    if (leader->n_applied < point->failed) {
         point->proposed_us = now_us - PROPOSE_AGAIN_US;
         return;
     }

@@ -73,7 +73,7 @@ struct lease_point {
     uint64_t behind;  /* received, and not enforced since behind_us: FAILED a lease later */
     int64_t behind_us;
     uint64_t blocks; /* the newest barrier's revision that was seen to wait for it */
-    uint64_t failed; /* the last barrier for which it got a receipt FAILED */
+    uint64_t failed; /* all its receipts FAILED are in the store when the leader's `n_applied` is this */
     bool goodbye;
     bool not_ended; /* with the goodbye: something that it had let in goes on */
     uint32_t n_failures;
@@ -195,6 +195,7 @@ struct lease_leader {
     /* Receipts [first_receipt, n_proposed) are in the log or on their way there, [n_proposed, n_receipts) wait. */
     struct lease_receipt *receipts;
     uint32_t first_receipt, n_proposed, n_receipts, receipts_capacity;
+    uint64_t n_applied; /* how many have left the queue */
     int64_t proposed_us, not_before_us;
     bool barrier_complete;
     int64_t time_ms, time_read_us; /* cluster time, and the `now_us` at which it was read */

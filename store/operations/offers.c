@@ -14,7 +14,6 @@
 #include "proto/model.h"
 #include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
-#include "store/enforcement/apply_points.h"
 #include "store/governance/governance.h"
 
 /* An entry of a catalog. */

@@ -3,6 +3,7 @@
  * docs/decisions/0010-enforcement-leases.md has a scenario, which shows a violation when that row's wait is left out.
  */
 
+#include "node/leases/lease_leader_internal.h"
 #include "proto/command/levels.h"
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
@@ -572,6 +573,53 @@ Test(lease, a_goodbye_does_not_cover_up_a_failure_that_was_told_before)
     expect_eq(world_barrier(world, barrier).failed, 1);
     expect_eq(world_barrier(world, barrier).left, 0);
     expect(point->over);
+    finish(world);
+}
+
+/* The confirmation queues the first failure again, behind the second one; but its first copy is applied long before. */
+Test(lease, a_goodbye_does_not_cover_up_the_second_of_two_failures)
+{
+    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world_point *point = world_point(world, 1);
+    struct lease_node *node = world->nodes[1].node;
+    point->busy = world->hold = true;
+    for (uint32_t i = 0; i < 3; i++)
+        world_point(world, 2)->deaf = true; /* keep the barriers open */
+    uint64_t first = world_revoke(world);
+    world_run(world, 2);
+    lease_node_fail(node, point->stream, first, slice_str("pts/3 does not die"));
+    world_run(world, 30);
+    uint64_t second = world_revoke(world);
+    world_run(world, 2);
+    lease_node_fail(node, point->stream, second, slice_str("pts/4 does not die"));
+    point->enforced = first;
+    lease_node_ack(node, point->stream, second, first);
+    world_run(world, 2);
+    world_release(world);
+    lease_node_deregister(node, point->stream, false);
+    world_run(world, 100);
+    expect_eq(world_barrier(world, first).failed, 1);
+    expect_eq(world_barrier(world, second).failed, 1);
+    expect(point->over);
+    finish(world);
+}
+
+Test(lease, applied_receipts_leave_the_queue_while_others_are_always_under_way)
+{
+    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    (void)world_point(world, 1);
+    for (uint32_t i = 0; i < 20; i++) {
+        world->hold = true;
+        (void)world_revoke(world);
+        world_run(world, 3);
+        /* All but the newest proposal are committed. */
+        expect_gt(world->n_held, 0);
+        const struct buf newest = world->held[--world->n_held];
+        world_release(world);
+        world->held[world->n_held++] = newest;
+    }
+    expect_lt(world_leader(world)->leader->n_receipts, 5);
+    world_release(world);
     finish(world);
 }
 
