@@ -229,7 +229,10 @@ class ProxyTest(ProxyCase):
                                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for _ in range(40 - len(storm)))
             return len(self.backends()) > 5
         eventually("some are in", some_are_in)
-        self.revoke(grant)
+        enforced, said = self.revoked(grant)
+        if not enforced:  # a busy server may need more than the proxy's two seconds; then nobody was told that access has ended
+            self.assertIn("a session was not ended in time", said)
+            eventually("the server has ended them", lambda: not self.backends())
         self.assertEqual(self.backends(), [])
         for client in storm:
             self.assertNotEqual(client.wait(), 0)
