@@ -43,7 +43,8 @@ struct point_stream {
 
     uint64_t received, enforced; /* as the core was told of this stream */
     bool marks_in_pongs;         /* the point has confirmed in a ping */
-    bool in_revocation;          /* the last event was a revocation or what it ended along with it */
+    uint64_t barrier;            /* the newest that an event named */
+    bool in_revocation;          /* that one may wait for this point, and all events since were ends */
     bool owes_mark;              /* events that a barrier may wait for were skipped, not sent to the point */
     bool left, left_open;        /* it has said goodbye; and that something it let in goes on */
     int64_t left_ms;             /* when it said goodbye */

@@ -74,9 +74,14 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
     if (event->type == STORE_EVENT_POINT_ENDED)
         stream->gone = stream->gone || is_mine;
     /* What a point must acknowledge is the last event of a revoking command, which may be the end of a grant below (in any
-     * way, and outside of the scope), or the end of a bulk revocation. If it passes the point unsent, a mark tells. */
-    bool ends = event->state != 0 && grant_state_is_ended(event->state);
-    stream->in_revocation = event->type == STORE_EVENT_REVOKED || (stream->in_revocation && ends);
+     * way, and outside of the scope), or the end of a bulk revocation. If it passes the point unsent, a mark tells. The
+     * first event's resource is the barrier's scope, and other points hear nothing; but a stream may begin behind it. */
+    if (event->barrier != 0 && event->barrier != stream->barrier) {
+        stream->in_revocation =
+            stream->barrier == 0 || scope_overlaps(subscription->asked->scan.scope, event->resource);
+        stream->barrier = event->barrier;
+    }
+    stream->in_revocation = stream->in_revocation && event->state != 0 && grant_state_is_ended(event->state);
     if (wanted)
         stream->owes_mark = false;
     else if (stream->in_revocation || event->type == STORE_EVENT_SWEEP_ENDED)

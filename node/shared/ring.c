@@ -40,6 +40,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
     struct ring_event *entry = mem_alloc(sizeof *entry + text);
     atomic_init(&entry->refs, 1);
     entry->revision = event->revision;
+    entry->barrier = event->barrier_id;
     entry->applied_us = 0;
     entry->type = event->type;
     entry->state = grant->state;

@@ -19,6 +19,7 @@
 struct ring_event {
     _Atomic(uint32_t) refs;
     uint64_t revision;
+    uint64_t barrier;   /* of what the event ended; 0: none */
     int64_t applied_us; /* clock_boot_us(), set by the code that appends it */
     enum store_event_type type;
     enum grant_state state; /* 0 for events about no grant */

@@ -468,11 +468,29 @@ Test(point_stream, it_gets_a_grant_that_has_got_a_token)
     expect_eq(f.seen[0].revision, revision);
 }
 
-Test(point_stream, a_mark_tells_when_a_revocation_passed_unsent)
+static uint64_t append_end(enum store_event_type type, enum grant_state state, const char *resource, uint64_t barrier)
+{
+    const struct grant grant = {.id = some_grant(), .state = state, .resource = slice_str(resource)};
+    return append(&(struct store_event){.type = type, .grant = &grant, .barrier_id = barrier});
+}
+
+Test(point_stream, a_point_hears_nothing_of_a_revocation_out_of_its_scope)
+{
+    be_served();
+    (void)append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/prod/a", newest() + 1);
+    fixture_run();
+    f.n_seen = 0;
+    (void)append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/test/*", newest() + 2);
+    (void)append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/test/a", newest() + 1);
+    fixture_run();
+    expect_eq(f.n_seen, 0);
+}
+
+Test(point_stream, a_mark_tells_of_a_revocation_whose_beginning_the_stream_has_not_seen)
 {
     be_served();
     f.n_seen = 0;
-    uint64_t revision = append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/test/a");
+    uint64_t revision = append_end(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/test/a", newest() + 1);
     fixture_run();
     expect_eq(f.n_seen, 1);
     expect_eq(f.seen[0].kind, KIND(progress));
@@ -485,10 +503,10 @@ Test(point_stream, a_mark_tells_when_a_revocation_ended_others_below_it_out_of_s
 {
     be_served();
     f.n_seen = 0;
-    (void)append_event(STORE_EVENT_REVOKED, GRANT_REVOKED, "db/*");
+    (void)append_end(STORE_EVENT_COMPLETED, GRANT_COMPLETED, "db/*", newest() + 2);
     fixture_run();
     expect_eq(f.n_seen, 1, "it was sent itself");
-    uint64_t last = append_event(STORE_EVENT_CANCELLED, GRANT_CANCELLED, "db/test/b");
+    uint64_t last = append_event(STORE_EVENT_EXPIRED, GRANT_EXPIRED, "db/test/b");
     fixture_run();
     expect_eq(f.n_seen, 2);
     expect_eq(f.seen[1].kind, KIND(progress));
