@@ -33,8 +33,9 @@ struct tls_files {
 /* UNAUTHENTICATED / INVALID_ARGUMENT with the file's name and what is wrong with it. Any thread. */
 lapse_result tls_identity_load(const struct tls_files *files, struct tls_identity **identity,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Replaces `*identity`, which may be NULL, if the files have changed since it came from here: parsing them costs more
- * than a handshake. Callers with equal files may get the same one. Errors as above; `*identity` is then untouched. */
+/* Replaces `*identity`, which may be NULL, if the files have changed since it came from here, or a certificate in them
+ * has expired: parsing them costs more than a handshake. Callers with equal files may get the same one. Errors as
+ * above; `*identity` is then untouched. */
 lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 /* Reference counting; any thread. Unref accepts NULL. */

@@ -317,6 +317,16 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
 static pthread_mutex_t newest_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct tls_identity *newest;
 
+/* Whether parsing files with these digests would give the same. Not if an authority has expired since: it may be in the
+ * chain that is sent. */
+static bool is_current(const struct tls_identity *identity, const void *digests)
+{
+    int64_t now_ms = tls_time_ms();
+    return identity != NULL && memcmp(identity->files_sha256, digests, sizeof identity->files_sha256) == 0 &&
+           tls_identity_validity(identity).until_s * 1000 >= now_ms &&
+           (identity->authority.until_s == 0 || identity->authority.until_s * 1000 >= now_ms);
+}
+
 lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identity **identity,
                                 struct lapse_error *error)
 {
@@ -330,12 +340,11 @@ lapse_result tls_identity_renew(const struct tls_files *files, struct tls_identi
         CHECK(EVP_Digest(bytes.data, bytes.len, digests[i], NULL, EVP_sha256(), NULL) == 1);
         buf_wipe(&bytes);
     }
-    if (!lapse_is_ok(result) || (*identity != NULL && memcmp((*identity)->files_sha256, digests, sizeof digests) == 0))
+    if (!lapse_is_ok(result) || is_current(*identity, digests))
         return result;
     struct tls_identity *loaded = NULL;
     pthread_mutex_lock(&newest_lock);
-    if (newest != NULL && memcmp(newest->files_sha256, digests, sizeof digests) == 0 &&
-        tls_identity_validity(newest).until_s * 1000 >= tls_time_ms())
+    if (is_current(newest, digests))
         loaded = tls_identity_ref(newest);
     pthread_mutex_unlock(&newest_lock);
     if (loaded == NULL) {

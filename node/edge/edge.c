@@ -99,9 +99,14 @@ static bool verify(struct edge_connection *connection)
     return is_valid;
 }
 
-/* Those in their handshake are verified when they open. */
+/* Those in their handshake are verified when they open. A pass goes to its end before the next begins: otherwise
+ * frequent reloads would never reach the oldest connections. */
 static void verify_some(struct edge *edge)
 {
+    if (edge->unverified == NULL && edge->pass != edge->identities) {
+        edge->pass = edge->identities;
+        edge->unverified = edge->connections;
+    }
     for (uint64_t began_ns = uv_hrtime(); edge->unverified != NULL && uv_hrtime() - began_ns < VERIFY_NS;) {
         struct edge_connection *connection = edge->unverified;
         edge->unverified = connection->next;
@@ -302,7 +307,6 @@ void edge_set_identity(struct edge *edge, struct tls_identity *identity)
     edge->identity = tls_identity_ref(identity);
     tls_listener_set_identity(edge->listener, identity);
     edge->identities++;
-    edge->unverified = edge->connections;
     verify_some(edge);
 }
 

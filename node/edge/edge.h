@@ -43,7 +43,7 @@ struct mailbox *edge_mailbox(struct edge *edge);
  * connection is gone. */
 void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg), void *arg);
 /* On the edge's loop. Open connections that the new identity refuses end: each before its next call, and all within
- * about a second for each thousand. */
+ * about a second for each thousand, however often this is called. */
 void edge_set_identity(struct edge *edge, struct tls_identity *identity);
 /* After draining, and after the core has answered everything: closes the last handles; then edge_free. */
 void edge_close(struct edge *edge);

@@ -53,7 +53,8 @@ struct edge {
     struct admission *admission;
     struct tls_identity *identity;
     uint32_t identities;                /* how often that was replaced */
-    struct edge_connection *unverified; /* this one and those behind it may have been judged by an older one */
+    uint32_t pass;                      /* `identities` when the newest pass over the connections began */
+    struct edge_connection *unverified; /* the next one in that pass; NULL: it is over */
     struct tls_listener *listener;
     struct mailbox mailbox;
     struct async_notify ring_wake;

@@ -459,6 +459,25 @@ Test(tls, files_are_parsed_again_only_when_they_have_changed)
     tls_identity_unref(mine);
 }
 
+/* It may be in the chain that is sent, and its successor in the same file. */
+Test(tls, files_are_parsed_again_once_when_an_authority_has_expired)
+{
+    fixture_craft_root(dir, "brief", &(struct fixture_leaf){.constraints = "critical,CA:TRUE", .usage = ""});
+    fixture_append(dir, "ca.pem", "brief.pem");
+    struct tls_files files = fixture_files(dir, "user");
+    struct tls_identity *mine = NULL;
+    expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+    for (int i = 0; i < 2; i++) {
+        struct tls_identity *before = tls_identity_ref(mine);
+        tls_set_time(tls_time_ms() + 2 * 3600 * 1000);
+        expect(lapse_is_ok(tls_identity_renew(&files, &mine, NULL)));
+        expect_eq(mine != before, i == 0);
+        tls_identity_unref(before);
+    }
+    tls_set_time(tls_time_ms() - 4 * 3600 * 1000);
+    tls_identity_unref(mine);
+}
+
 Test(tls, a_key_that_others_can_read_is_refused)
 {
     expect_eq(chmod(fixture_path(dir, "user.key"), 0644), 0);

@@ -262,24 +262,27 @@ Test(tls_stream, those_who_are_in_go_before_a_crowd_of_handshakes_which_still_ge
     static struct end clients[CROWD];
     static uint8_t block[4000000];
     struct end client = {0};
-    unsigned turns = 0;
-    uint64_t allowed = 2 * LIMIT_HANDSHAKE_STEPS; /* of the first turn */
     options.handshake_timeout_ms = 10 * 60 * 1000;
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
+    server.busy_ns = LIMIT_TURN_NS;
+    expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
+    /* Nobody uses the steps up yet. A long turn has earned them all, and shows nothing. */
+    const struct tls_stream *served = (const struct tls_stream *)server.stream;
+    for (unsigned shown = 0; shown < 3 && server.received < sizeof block / 4;) {
+        uint64_t began_ms = served->loop->turn_at;
+        (void)uv_run(&loop, UV_RUN_ONCE);
+        uint64_t earned = 1 + (served->loop->turn_at - began_ms) / 4;
+        if (served->queue_entry.lane != NULL && earned < LIMIT_HANDSHAKE_STEPS) {
+            expect_eq(served->loop->handshake_steps, earned);
+            shown++;
+        }
+    }
     crowded = true;
     for (size_t i = 0; i < CROWD; i++)
         connect_as("user", NULL, &clients[i]);
-    server.busy_ns = LIMIT_TURN_NS;
-    expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
-    RUN_UNTIL(server.received > 0);
-    uv_update_time(&loop);
-    uint64_t began_ms = uv_now(&loop), before = crowd_opened;
-    for (; crowd_opened < CROWD; turns++)
-        (void)uv_run(&loop, UV_RUN_ONCE);
-    allowed += turns + (uv_now(&loop) - began_ms) / 4;
-    expect_leq(2 * (CROWD - before), allowed + before, "two steps for each, in %u turns", turns);
+    RUN_UNTIL(crowd_opened == CROWD);
     expect_lt(server.received, sizeof block, "the crowd didn't wait for the end of it");
     server.busy_ns = 0;
     for (size_t i = 0; i < CROWD; i++)

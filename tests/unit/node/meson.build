@@ -11,6 +11,7 @@ unit_programs += {
   # A point's stream on its edge, with a core that the test plays; so do the others.
   'point-stream': [files('point_stream_fixture.c', 'test_point_heads.c', 'test_point_reports.c', 'test_point_stream.c'), node_dep],
   'subscription-scheduler': [files('test_subscription_scheduler.c'), node_dep],
+  'edge-reload': [files('test_edge_reload.c'), node_dep],
   'visibility': [files('test_visibility.c') + store_fixture, node_dep],
   'http-evaluation': [files('test_http_evaluation.c'), [node_dep, jansson_dep]],
   'core-barrier': [files('test_core_barrier.c', '../../../node/core/core_barrier.c', '../../../node/core/core_barrier_answer.c',
