@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -117,17 +118,28 @@ static void write_stat(struct exposition *page)
                       (double)stat.resident_pages * (double)sysconf(_SC_PAGESIZE));
 }
 
+/* Negative: not known. Linux 6.2 and later tell the number as the directory's size; to read 10,000 entries takes 10 ms. */
+static long count_descriptors(void)
+{
+    struct stat status;
+    if (stat("/proc/self/fd", &status) == 0 && status.st_size > 0)
+        return status.st_size;
+    DIR *directory = opendir("/proc/self/fd");
+    long open = -3; /* doesn't count ".", ".." and this directory itself */
+    if (directory == NULL)
+        return -1;
+    while (readdir(directory) != NULL)
+        open++;
+    (void)closedir(directory);
+    return open;
+}
+
 static void write_descriptors(struct exposition *page)
 {
     struct rlimit limit;
-    DIR *directory = opendir("/proc/self/fd");
-    int open = -3; /* doesn't count ".", ".." and this directory itself */
-    if (directory != NULL) {
-        while (readdir(directory) != NULL)
-            open++;
-        (void)closedir(directory);
-        exposition_number(page, "process_open_fds", "gauge", "Open file descriptors", open);
-    }
+    long open = count_descriptors();
+    if (open >= 0)
+        exposition_number(page, "process_open_fds", "gauge", "Open file descriptors", (double)open);
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
         exposition_number(page, "process_max_fds", "gauge", "File descriptors that may be open",
                           (double)limit.rlim_cur);

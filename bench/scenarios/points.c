@@ -14,7 +14,7 @@
 #define POINTS_BRIEF 10u
 #define BACK_MS 60000
 #define STOP_MS 30000
-#define LOOK_MS 100
+#define LOOK_MS 250
 
 static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
 {
