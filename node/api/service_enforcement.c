@@ -26,7 +26,7 @@
 #define MARKS_A_LEASE 3u
 #define COMPLAINT_MS 1000
 /* The rate at which this node's points come to the others when it fails (decision 0078). */
-#define RETURNS_PER_SECOND 1000
+#define RETURNS_PER_SECOND 400
 
 static struct point_stream *stream_of(struct subscription *subscription)
 {

@@ -158,7 +158,7 @@ Test(point_reports, a_pong_tells_how_long_all_points_of_the_node_take_to_return)
     f.point->on_pong(f.owner, 1, 3000, 1);
     fixture_run();
     metric_add(METRIC_POINT_STREAMS, -6699);
-    expect_eq(last_seen(KIND(pong))->return_ms, 6700);
+    expect_eq(last_seen(KIND(pong))->return_ms, 16750);
 }
 
 /* The fixture's principal has 1000 requests a second. */
