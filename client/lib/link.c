@@ -6,11 +6,14 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/include/lapse.h"
 #include "proto/api/metadata.h"
 
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define SHARE_MS_MIN 500
+#define STALL_MS_MIN 10000
+#define STALL_MS_MAX 120000
 
 static void dial(struct link *link);
 
@@ -363,7 +366,10 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
                           struct lapse_error *error)
 {
     struct link_connection *connection = mem_calloc(1, sizeof *connection);
+    /* The kernel's probes begin after half of it: not before our own keepalive (tls_stream_probe_after says why). */
+    int64_t stall_ms = 2 * ((int64_t)link->keepalive_ms + link->keepalive_timeout_ms);
     struct tls_options tls = {.alpn = "h2",
+                              .stall_timeout_ms = (uint32_t)min_i64(max_i64(stall_ms, STALL_MS_MIN), STALL_MS_MAX),
                               .connect_timeout_ms = share(link, 2, link->connect_timeout_ms),
                               .handshake_timeout_ms = share(link, 2, HANDSHAKE_TIMEOUT_MS),
                               .on_connected = link_near_connected,

@@ -118,6 +118,11 @@ void tls_listener_set_identity(struct tls_listener *listener, struct tls_identit
 /* Stops accepting; streams live on. `closed` from the loop. */
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg);
 
+/* The two ends talk at least every `ms`, so the kernel sends no keepalive probes before that. When both ends probe, Linux
+ * may leave a probe unanswered, and TCP_USER_TIMEOUT then ends a healthy connection. Never makes probes earlier; does
+ * nothing to a stream that is not connected, or not of this kind. */
+void tls_stream_probe_after(struct stream *stream, uint32_t ms);
+
 /* Returns the socket, for queries to the kernel. The stream still owns it. */
 int tls_stream_socket(const struct stream *stream);
 

@@ -666,6 +666,13 @@ static void tls_close(struct stream *stream, const struct lapse_error *why)
 
 static const struct stream_ops tls_ops = {tls_write, tls_pending, tls_pause_reading, tls_close, tls_send};
 
+void tls_stream_probe_after(struct stream *stream, uint32_t ms)
+{
+    struct tls_stream *tls = (struct tls_stream *)stream;
+    if (stream != NULL && stream->ops == &tls_ops && tls->state == TLS_OPEN && ms > tls->settings.stall_timeout_ms / 2)
+        (void)uv_tcp_keepalive(&tls->tcp, 1, (ms + 999) / 1000);
+}
+
 int tls_stream_socket(const struct stream *stream)
 {
     uv_os_fd_t fd = -1;

@@ -18,6 +18,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "net/tls/tls.h"
 #include "node/api/point_stream.h"
 #include "node/api/services.h"
 #include "proto/api/encode.h"
@@ -142,6 +143,7 @@ static void serve(struct point_stream *stream)
     /* What it holds it may acknowledge again: another node may not have told the leader. */
     subscription->told = epoch == subscription->epoch ? subscription->revision : 0;
     stream->served = true;
+    tls_stream_probe_after(grpc_connection_stream(grpc_call_connection(subscription->grpc)), stream->lease_ms / 2);
     metric_add(METRIC_POINT_STREAMS, 1);
     metric_add(METRIC_POINT_REGISTRATIONS, 1);
     send_registered(stream);

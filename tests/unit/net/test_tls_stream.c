@@ -1,4 +1,6 @@
 /* What a TLS stream does with bytes, and how it ends. Real sockets on a real loop. */
+#include <netinet/tcp.h>
+
 #include "tests/unit/net/tls_harness.h"
 
 #include <netinet/tcp.h>
@@ -44,6 +46,27 @@ Test(tls_stream, many_small_writes_of_one_turn_leave_as_one_record)
         expect(lapse_is_ok(stream_write(client.stream, slice_str("0123456789"))));
     RUN_UNTIL(server.received == 10000);
     expect_eq(server.data_calls, 1);
+    close_both(&client);
+}
+
+static int probes_after_s(const struct stream *stream)
+{
+    int idle_s = 0;
+    expect_eq(getsockopt(tls_stream_socket(stream), IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, &(socklen_t){sizeof idle_s}),
+              0);
+    return idle_s;
+}
+
+Test(tls_stream, the_kernel_probes_no_peer_that_is_going_to_talk)
+{
+    struct end client = {0};
+    listen_as("node", NULL);
+    connect_as("user", NULL, &client);
+    RUN_UNTIL(client.opened && server.opened);
+    tls_stream_probe_after(server.stream, 1500);
+    expect_eq(probes_after_s(server.stream), 5);
+    tls_stream_probe_after(server.stream, 30000);
+    expect_eq(probes_after_s(server.stream), 30);
     close_both(&client);
 }
 
