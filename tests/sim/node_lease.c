@@ -29,7 +29,7 @@ struct node_lease {
     struct lease_node *promises;
     struct promise_source source;
     struct lease_leader *leader;
-    bool leading;
+    bool leading, ready;
     uint64_t term;
     bool applied; /* since the last flush */
     bool dirty;   /* a message has arrived since then */
@@ -383,10 +383,13 @@ void node_lease_tick(struct node_lease *lease)
 void node_lease_flush(struct node_lease *lease)
 {
     lease->dirty = false;
-    if (lease->applied) {
+    /* Being ready changes without a command: the first entry of a term holds none. */
+    bool ready = replica_is_ready(lease->node->replica);
+    if (lease->applied || ready != lease->ready) {
         lease->applied = false;
+        lease->ready = ready;
         lease_node_applied(lease->promises, now_us(lease));
-        lease_leader_applied(lease->leader, replica_is_ready(lease->node->replica), now_us(lease));
+        lease_leader_applied(lease->leader, ready, now_us(lease));
     }
     pump_streams(lease);
     lease_node_flush(lease->promises, now_us(lease));
