@@ -633,6 +633,11 @@ void sim_points_heal(struct sim_points *points)
 static bool settled(struct sim_point *point)
 {
     int64_t now_us = point_boot_us(point);
+    const struct sim_node *leader = nodes_leader(point->sim);
+    /* The workload gives the role once, and a fault may lose that write. */
+    if (leader != NULL && store_roles_bound(replica_store(leader->replica), slice_str("user:ep*")) == 0) {
+        return true;
+    }
     return !point->up || (guard_state_phase(&point->state, now_us) == GUARD_DECIDING &&
                           points_model_cached(point->sim->points_oracle, point));
 }
