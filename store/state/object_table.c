@@ -166,9 +166,14 @@ static struct store_digest digest_of_object(const struct held_object *held)
     return digest_of(DIGEST_OBJECT, mixed, sizeof mixed);
 }
 
+static size_t held_size(const struct object *object)
+{
+    return sizeof(struct held_object) + object->name.len + object->value.len;
+}
+
 static struct held_object *hold(const struct object *object)
 {
-    struct held_object *held = mem_alloc(sizeof *held + object->name.len + object->value.len);
+    struct held_object *held = mem_alloc(held_size(object));
     uint8_t *value = held->bytes + object->name.len;
     memcpy(held->bytes, object->name.data, object->name.len);
     if (object->value.len > 0)
@@ -201,6 +206,7 @@ static void forget(struct object_table *table, struct store_digest *sum, struct 
 {
     note(table->journal, held, true);
     digest_sub(sum, digest_of_object(held));
+    table->held_bytes -= held_size(&held->object);
     if (held->place != 0)
         heap_remove(table, held);
     unref(held);
@@ -224,6 +230,7 @@ const struct object *object_put(struct object_table *table, struct store_digest 
         note(table->journal, held, false);
     }
     digest_add(sum, digest_of_object(held));
+    table->held_bytes += held_size(&held->object);
     if (held->object.due_ms != 0) {
         if (table->n_heap + 1 >= table->heap_capacity) {
             table->heap_capacity = table->heap_capacity == 0 ? 16 : table->heap_capacity * 2;
@@ -247,13 +254,9 @@ void object_remove(struct object_table *table, struct store_digest *sum, enum ob
 
 size_t object_table_bytes(const struct object_table *table)
 {
-    size_t bytes = table->heap_capacity * sizeof(struct held_object *);
-    for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++) {
-        const struct object_list *list = &table->kinds[kind];
-        bytes += list->capacity * sizeof(struct held_object *);
-        for (uint32_t i = 0; i < list->n; i++)
-            bytes += sizeof(struct held_object) + list->held[i]->object.name.len + list->held[i]->object.value.len;
-    }
+    size_t bytes = table->held_bytes + table->heap_capacity * sizeof(struct held_object *);
+    for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
+        bytes += table->kinds[kind].capacity * sizeof(struct held_object *);
     return bytes;
 }
 

@@ -32,6 +32,7 @@ struct object_table {
     struct object_list kinds[OBJECT_KINDS];
     struct held_object **heap; /* by (due_ms, kind, name from the last on); from 1 on */
     uint32_t n_heap, heap_capacity;
+    size_t held_bytes;
     struct object_journal *journal; /* notes each change, so that it can be taken back; NULL: none */
 };
 
