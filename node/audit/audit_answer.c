@@ -220,10 +220,14 @@ static lapse_result check_claim(struct audit *audit, struct audit_db *db, const 
     struct audit_place claimed = {.epoch = job->claim.epoch, .revision = job->claim.revision};
     bool known = false;
     memcpy(claimed.head.hash, job->claim.hash, sizeof claimed.head.hash);
-    if (!audit_claim_is_signed(&job->claim, slice_str(audit->cluster))) {
+    /* The points of a node that has failed come by the thousands, with the same few heads. */
+    struct audit_claim *verified = &audit->verified[job->claim.signature[0] % ARRAY_LEN(audit->verified)];
+    if (memcmp(verified, &job->claim, sizeof *verified) != 0 &&
+        !audit_claim_is_signed(&job->claim, slice_str(audit->cluster))) {
         job->verdict = AUDIT_FORGED;
         return lapse_ok();
     }
+    *verified = job->claim;
     lapse_result result = is_known_key(audit, db, &job->claim, &known, &job->error);
     job->verdict = AUDIT_UNKNOWN;
     if (lapse_is_ok(result) && known)

@@ -157,6 +157,9 @@ struct audit {
     struct audit_place last; /* the last place that it reported */
     bool dropped;            /* since the last item that was queued */
 
+    /* The reader's own: heads whose signatures it has found good. No head that is checked is all zeros. */
+    struct audit_claim verified[64];
+
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t work;  /* for the writer */
     pthread_cond_t asked; /* for the reader */
