@@ -215,17 +215,27 @@ bool codec_is_empty(const struct codec_message *message, const void *object)
 
 /* ---- Decoding */
 
-/* All defaults: zeros, and the shared empty string where a string is. */
-static void object_init(const struct codec_message *message, void *object)
+/* The shared empty string where a string is. Not in the messages of a oneof: they are large, and all but one stay out. */
+static void strings_init(const struct codec_message *message, void *object)
 {
-    memset(object, 0, message->size);
     for (size_t i = 0; i < message->n_fields; i++) {
         const struct codec_field *field = &message->fields[i];
         if (field->kind == CODEC_STRING)
             *(const char **)member_mutable(object, field->offset) = empty_string;
-        else if (field->kind == CODEC_MESSAGE)
-            object_init(field->message, member_mutable(object, field->offset));
+        else if (field->kind == CODEC_MESSAGE && field->presence_offset == 0)
+            strings_init(field->message, member_mutable(object, field->offset));
     }
+}
+
+static void object_init(const struct codec_message *message, void *object)
+{
+    memset(object, 0, message->size);
+    strings_init(message, object);
+}
+
+static bool is_left_out(const struct codec_field *field, const void *object)
+{
+    return field->presence_offset != 0 && !is_given(field, object);
 }
 
 static void string_release(const char *text)
@@ -307,6 +317,8 @@ static bool take_bytes(const struct codec_field *field, struct slice bytes, void
         return true;
     }
     case CODEC_MESSAGE:
+        if (is_left_out(field, object))
+            strings_init(field->message, value);
         note_presence(field, object);
         return take_message(field->message, bytes, value);
     case CODEC_STRINGS:
@@ -406,7 +418,7 @@ void codec_release(const struct codec_message *message, void *object)
             string_release(*(const char **)value);
         else if (field->kind == CODEC_BYTES)
             free((void *)(uintptr_t)((struct lapse_bytes *)value)->data);
-        else if (field->kind == CODEC_MESSAGE)
+        else if (field->kind == CODEC_MESSAGE && !is_left_out(field, object))
             codec_release(field->message, value);
         else if (is_repeated(field))
             release_array(field, object);
@@ -435,18 +447,19 @@ static void copy_field(const struct codec_field *field, const void *object, void
 {
     const void *from = member(object, field->offset);
     void *to = member_mutable(copy, field->offset);
+    if (is_given(field, object))
+        note_presence(field, copy);
     if (field->kind == CODEC_STRING) {
         *(const char **)to = string_new(slice_str(*(const char *const *)from));
     } else if (field->kind == CODEC_BYTES) {
         const struct lapse_bytes *bytes = from;
         *(struct lapse_bytes *)to = bytes_new(slice_of(bytes->data, bytes->len));
     } else if (field->kind == CODEC_MESSAGE) {
-        codec_copy(field->message, from, to);
+        if (!is_left_out(field, object))
+            codec_copy(field->message, from, to);
     } else if (is_repeated(field)) {
         copy_array(field, object, copy);
     } else {
-        if (is_given(field, object))
-            note_presence(field, copy);
         scalar_set(field, copy, scalar_of(field, object));
     }
 }

@@ -36,7 +36,7 @@ struct codec_field {
     uint32_t count_max;  /* repeated fields: more of them make a message malformed */
     const struct codec_message *message;
     /* A message or a number in a oneof: offset in the outer struct of a bool that tells whether it was there; 0: none
-     * (never the first member). */
+     * (never the first member). A message that was not there is all zeros, its strings too. */
     size_t presence_offset;
 };
 
