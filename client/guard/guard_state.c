@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/drift.h"
 
 void guard_state_init(struct guard_state *state)
 {
@@ -179,9 +180,7 @@ int64_t guard_state_time_ms(const struct guard_state *state, int64_t now_us)
     if (state->time_us == 0)
         return INT64_MAX;
     int64_t passed_us = now_us > state->time_at_us ? now_us - state->time_at_us : 0;
-    /* Both clocks, ours and the leader's, may be wrong by 1 %: while ours counts d, the leader's counts at most d +
-     * d/48. */
-    return (state->time_us + passed_us + passed_us / 48 + 1 + 999) / 1000;
+    return (state->time_us + drift_most_us(passed_us) + 999) / 1000;
 }
 
 int64_t guard_state_staleness_ms(const struct guard_state *state, int64_t now_us)

@@ -82,7 +82,7 @@ void point_registered(struct point_stream *stream, uint64_t revision);
 void point_not_registered(struct point_stream *stream, const struct lapse_error *error);
 
 /* Answers a ping, as soon as the stream is writable. */
-void point_answer_ping(struct point_stream *stream, uint64_t sequence, struct promise promise);
+void point_answer_ping(void *stream, uint64_t sequence, struct promise promise);
 
 /* Sends Registered and the events, if everything that must come first is there. */
 void point_serve_when_ready(struct point_stream *stream);

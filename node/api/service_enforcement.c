@@ -209,19 +209,15 @@ static void send_pong(struct point_stream *stream)
         PROTO_ENCODE(&bytes, subscribe_response, .epoch = subscription->epoch, .pong = &pong, .hash = hash), &bytes);
 }
 
-void point_answer_ping(struct point_stream *stream, uint64_t sequence, struct promise promise)
+void point_answer_ping(void *owner, uint64_t sequence, struct promise promise)
 {
+    struct point_stream *stream = owner;
     if (stream->subscription.stage == SUBSCRIPTION_ENDED)
         return;
     stream->owes_pong = true;
     stream->pong_sequence = sequence;
     stream->pong = promise;
     send_pong(stream);
-}
-
-static void on_pong(void *owner, uint64_t sequence, uint32_t ttl_ms, int64_t time_us)
-{
-    point_answer_ping(owner, sequence, (struct promise){ttl_ms, time_us});
 }
 
 _Static_assert((int)LEASE_END_LAPSED == (int)lapse_v1_PointEnded_Cause_LAPSED &&
@@ -264,7 +260,7 @@ static void end_instance(void *owner, enum lease_end why)
 }
 
 static const struct core_point_handler point_handler = {
-    .on_admitted = on_admitted, .on_pong = on_pong, .on_ended = end_instance};
+    .on_admitted = on_admitted, .on_pong = point_answer_ping, .on_ended = end_instance};
 
 void point_registered(struct point_stream *stream, uint64_t revision)
 {

@@ -220,8 +220,7 @@ struct told {
     struct mail mail;
     struct core_point *point;
     struct core_point_tell tell;
-    uint32_t ttl_ms; /* the pong's */
-    int64_t time_us;
+    struct promise pong;
 };
 
 static void run_pong(struct mail *mail)
@@ -230,7 +229,7 @@ static void run_pong(struct mail *mail)
     struct core_point *point = told->point;
     atomic_fetch_sub(&point->under_way, 1);
     if (!point->closed)
-        point->handler.on_pong(point->owner, told->tell.sequence, told->ttl_ms, told->time_us);
+        point->handler.on_pong(point->owner, told->tell.sequence, told->pong);
     free(told);
 }
 
@@ -244,8 +243,8 @@ static void run_told(struct mail *mail)
         /* The bound of cluster time is taken after the ping was sent, which is all that the point relies on. A stream that
          * waits for the revision at which it was admitted is promised nothing. */
         struct core_point *point = told->point;
-        told->ttl_ms = point->waits ? 0 : lease_node_promise(node, point->stream, clock_boot_us());
-        told->time_us = core_lease_time_us(point->core);
+        told->pong.ttl_ms = point->waits ? 0 : lease_node_promise(node, point->stream, clock_boot_us());
+        told->pong.time_us = core_lease_time_us(point->core);
         told->mail.run = run_pong;
         mailbox_answer(point->reply_to, &told->mail);
         return;

@@ -23,7 +23,7 @@ struct core_point;
 
 struct core_point_handler {
     void (*on_admitted)(void *owner, uint64_t revision, bool again);
-    void (*on_pong)(void *owner, uint64_t sequence, uint32_t ttl_ms, int64_t time_us);
+    void (*on_pong)(void *owner, uint64_t sequence, struct promise promise);
     void (*on_ended)(void *owner, enum lease_end why);
 };
 

@@ -136,7 +136,7 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
  * leader knows of it (lease_table.c) is never more while it leads. */
 static uint32_t left_ms_of(const struct core_call *call, const struct barrier *barrier, const struct point *point)
 {
-    int64_t wait_us = lease_wait_us(lease_total_us(store_has_far_nodes(core_call_store(call))) + lease_hold_us(point));
+    int64_t wait_us = drift_most_us(lease_total_us(store_has_far_nodes(core_call_store(call))) + lease_hold_us(point));
     int64_t left_ms = barrier->time_ms + wait_us / 1000 - call->time_ms;
     return left_ms > 0 ? (uint32_t)left_ms : 0;
 }

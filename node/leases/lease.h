@@ -6,6 +6,7 @@
 
 #include <stdint.h>
 
+#include "base/drift.h"
 #include "base/limits.h"
 #include "proto/command/point.h"
 
@@ -65,18 +66,6 @@ static inline int64_t lease_node_us(int64_t age_us, bool has_far_nodes)
 {
     int64_t left_us = lease_total_us(has_far_nodes) - age_us, most_us = lease_node_max_us(has_far_nodes);
     return left_us <= 0 ? 0 : left_us < most_us ? left_us : most_us;
-}
-
-/* Returns how long to wait on one clock so that `us` have passed on any other: each may be wrong by 1 %. */
-static inline int64_t lease_wait_us(int64_t us)
-{
-    return us + us / 48 + 1;
-}
-
-/* Returns how much time has surely passed on any other clock when `us` have passed on one. */
-static inline int64_t lease_surely_us(int64_t us)
-{
-    return us - us / 48;
 }
 
 #endif

@@ -8,10 +8,11 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/command/levels.h"
 
 /* After it all promises have run out that rest on evidence from before. */
-#define LONGEST_US lease_wait_us(lease_total_us(true) + LEASE_POINT_US_MAX)
+#define LONGEST_US drift_most_us(lease_total_us(true) + LEASE_POINT_US_MAX)
 
 struct lease_leader *lease_leader_new(const struct store *store, int64_t now_us, enum lease_broken broken,
                                       const struct lease_leader_io *io, void *arg)
@@ -241,7 +242,7 @@ static void take_report(struct lease_leader *leader, struct lease_slot *slot, co
                         int64_t now_us)
 {
     uint32_t i = lease_slot_index(leader, slot);
-    int64_t born_us = now_us - lease_surely_us((int64_t)frame->age_us);
+    int64_t born_us = now_us - drift_least_us((int64_t)frame->age_us);
     if (frame->sequence == 1) {
         lease_progress_unfollow(leader, slot->id, 0);
         lease_table_begin_report(leader, i);
@@ -468,11 +469,6 @@ void lease_leader_flush(struct lease_leader *leader, int64_t now_us)
     }
 }
 
-static int64_t sooner(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-
 int64_t lease_leader_next_due_us(const struct lease_leader *leader)
 {
     if (!leader->leading || !leader->ready)
@@ -483,8 +479,8 @@ int64_t lease_leader_next_due_us(const struct lease_leader *leader)
     }
     if (leader->has_answers_left || leader->synced_revision != store_revision(leader->store))
         return 0;
-    int64_t due = sooner(lease_decide_due_us(leader), lease_barriers_due_us(leader));
-    return TAILQ_EMPTY(&leader->followers) ? due : sooner(due, leader->progress_due_us);
+    int64_t due = min_i64(lease_decide_due_us(leader), lease_barriers_due_us(leader));
+    return TAILQ_EMPTY(&leader->followers) ? due : min_i64(due, leader->progress_due_us);
 }
 
 void lease_leader_get_status(const struct lease_leader *leader, int64_t now_us, struct lease_leader_status *status)

@@ -265,7 +265,7 @@ static bool let_pass(struct lease_node *node, struct lease_entry *entry)
         return false;
     if (entry->stream->gate != NULL && !entry->stream->is_open) {
         entry->stream->is_open = true;
-        promise_gate_open(entry->stream->gate, entry->lease_ms, lease_wait_us(entry->hold_us));
+        promise_gate_open(entry->stream->gate, entry->lease_ms, drift_most_us(entry->hold_us));
     }
     return true;
 }
@@ -279,7 +279,7 @@ uint32_t lease_node_promise(struct lease_node *node, struct lease_stream *stream
         return 0;
     }
     /* Reported as a duration on this clock, and run out on the point's: so it covers both. */
-    int64_t until_us = now_us + lease_wait_us(entry->hold_us);
+    int64_t until_us = now_us + drift_most_us(entry->hold_us);
     if (until_us > entry->promise_until_us)
         entry->promise_until_us = until_us;
     node->promises++;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 void *lease_grow(void *array, uint32_t n, uint32_t *capacity, size_t size)
 {
@@ -48,11 +49,6 @@ void lease_slot_new_session(struct lease_leader *leader, struct lease_slot *slot
 
 /* --- Bounds --- */
 
-static int64_t later(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* Or so it has to be assumed. */
 static bool has_far_nodes(const struct lease_leader *leader)
 {
@@ -68,7 +64,7 @@ static int64_t bound_of_earlier_terms(const struct lease_leader *leader, const s
         return leader->since_us;
     if (leader->broken == LEASE_BROKEN_FAR)
         is_far = false;
-    return leader->since_us + lease_wait_us(lease_total_us(is_far) + point->hold_us);
+    return leader->since_us + drift_most_us(lease_total_us(is_far) + point->hold_us);
 }
 
 static int64_t bound_of_earlier_lives(const struct lease_leader *leader, const struct lease_slot *slot,
@@ -76,7 +72,7 @@ static int64_t bound_of_earlier_lives(const struct lease_leader *leader, const s
 {
     if (leader->broken == LEASE_BROKEN_LIFE || slot->born_us == NEVER)
         return NEVER;
-    return slot->born_us + lease_wait_us(point->hold_us);
+    return slot->born_us + drift_most_us(point->hold_us);
 }
 
 static int64_t bound_of_node_lease(const struct lease_leader *leader, const struct lease_slot *slot,
@@ -86,7 +82,7 @@ static int64_t bound_of_node_lease(const struct lease_leader *leader, const stru
         return NEVER;
     if (leader->broken == LEASE_BROKEN_NODE)
         return slot->grant_us;
-    return slot->grant_us + lease_wait_us(lease_node_max_us(has_far_nodes(leader)) + point->hold_us);
+    return slot->grant_us + drift_most_us(lease_node_max_us(has_far_nodes(leader)) + point->hold_us);
 }
 
 static int64_t bound_at(const struct lease_leader *leader, const struct lease_point *point, uint32_t i)
@@ -96,8 +92,8 @@ static int64_t bound_at(const struct lease_leader *leader, const struct lease_po
         return NEVER;
     if (!slot->complete)
         return bound_of_earlier_terms(leader, point);
-    int64_t bound = later(bound_of_earlier_lives(leader, slot, point), point->bound_us[i]);
-    return point->admitted & 1u << i ? later(bound, bound_of_node_lease(leader, slot, point)) : bound;
+    int64_t bound = max_i64(bound_of_earlier_lives(leader, slot, point), point->bound_us[i]);
+    return point->admitted & 1u << i ? max_i64(bound, bound_of_node_lease(leader, slot, point)) : bound;
 }
 
 /* Promises of nodes that aren't members of this cluster: their last is not over before an operator says that they are
@@ -107,7 +103,7 @@ static int64_t bound_of_earlier_epochs(const struct lease_leader *leader, const 
     if (leader->closed)
         return INT64_MAX;
     return leader->opened_us == NEVER ? NEVER
-                                      : leader->opened_us + lease_wait_us(lease_total_us(true) + point->hold_us);
+                                      : leader->opened_us + drift_most_us(lease_total_us(true) + point->hold_us);
 }
 
 int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_point *point)
@@ -118,10 +114,10 @@ int64_t lease_table_bound(const struct lease_leader *leader, const struct lease_
     if (point->of_earlier_epochs)
         return bound_of_earlier_terms(leader, point);
     int64_t bound = leader->unknown_nodes ? bound_of_earlier_terms(leader, point) : NEVER;
-    bound = later(bound, bound_of_earlier_epochs(leader, point));
-    bound = later(bound, point->floor_us);
+    bound = max_i64(bound, bound_of_earlier_epochs(leader, point));
+    bound = max_i64(bound, point->floor_us);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)
-        bound = later(bound, bound_at(leader, point, i));
+        bound = max_i64(bound, bound_at(leader, point, i));
     return bound;
 }
 
@@ -134,7 +130,7 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
         leader->unknown_nodes = true;
     TAILQ_FOREACH(point, &leader->all, all)
     {
-        point->floor_us = later(point->floor_us, bound_at(leader, point, slot));
+        point->floor_us = max_i64(point->floor_us, bound_at(leader, point, slot));
         if (point->present == 1u << slot)
             lease_watch(leader, point, leader->removed_us); /* it is absent now */
         point->present &= others;
@@ -252,7 +248,7 @@ static void set_unadmitted(struct lease_leader *leader, struct lease_point *poin
     point->admitted &= (uint16_t) ~(1u << slot);
     point->bound_us[slot] = NEVER;
     if (left_us > 0 && leader->broken != LEASE_BROKEN_POINT)
-        point->bound_us[slot] = now_us + lease_wait_us((int64_t)left_us);
+        point->bound_us[slot] = now_us + drift_most_us((int64_t)left_us);
     if (point->watched)
         lease_watch(leader, point, now_us);
 }

@@ -1,6 +1,7 @@
 #include "node/shared/promise_gate.h"
 
 #include "base/check.h"
+#include "base/drift.h"
 
 void promise_source_init(struct promise_source *source, int64_t (*clock_us)(void *arg), void *arg)
 {
@@ -55,9 +56,8 @@ struct promise promise_gate_make(struct promise_gate *gate)
     int64_t now_us = source->clock_us(source->arg);
     CHECK(pthread_mutex_lock(&source->lock) == 0);
     if (gate->ttl_ms > 0 && now_us < source->lease_until_us && source->time_us != 0) {
-        /* Our clock and the leader's may each be wrong by 1 %. */
         int64_t passed_us = now_us > source->time_at_us ? now_us - source->time_at_us : 0;
-        promise = (struct promise){gate->ttl_ms, source->time_us + passed_us + passed_us / 48 + 1};
+        promise = (struct promise){gate->ttl_ms, source->time_us + drift_most_us(passed_us)};
         gate->until_us = now_us + gate->runs_us;
         source->made++;
     }

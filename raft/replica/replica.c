@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 #define DEFAULT_ELECTION_TIMEOUT_MS 150u
 #define DEFAULT_HEARTBEAT_MS 10u
@@ -233,14 +234,9 @@ void replica_watch(struct replica *replica)
 
 /* --- The driver's entry points --- */
 
-static int64_t min64(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-
 int64_t replica_deadline_us(const struct replica *replica, int64_t timeout_ms)
 {
-    return replica->now.boot_us + min64(timeout_ms, LIMIT_MAJORITY_MS) * 1000;
+    return replica->now.boot_us + min_i64(timeout_ms, LIMIT_MAJORITY_MS) * 1000;
 }
 
 int64_t replica_next_due_us(struct replica *replica)
@@ -252,11 +248,11 @@ int64_t replica_next_due_us(struct replica *replica)
     if (replica->more_to_apply || replica->loopback.frames.n > 0)
         return 0;
     int64_t due = consensus_due_ms(replica->core) * 1000;
-    due = min64(due, replica_writes_due_us(replica));
-    due = min64(due, replica_reads_due_us(replica));
-    due = min64(due, replica_batch_due_us(replica));
-    due = min64(due, replica_clock_due_us(replica));
-    return min64(due, replica_sending_due_us(replica));
+    due = min_i64(due, replica_writes_due_us(replica));
+    due = min_i64(due, replica_reads_due_us(replica));
+    due = min_i64(due, replica_batch_due_us(replica));
+    due = min_i64(due, replica_clock_due_us(replica));
+    return min_i64(due, replica_sending_due_us(replica));
 }
 
 /* An election takes two writes of a vote, one after the other, and two round trips; and the nodes have other work. Only
@@ -268,7 +264,7 @@ static void estimate_elections(struct replica *replica)
         return;
     replica->election_is_estimated = true;
     uint32_t n = members_voters(consensus_members(replica->core), voters);
-    int64_t disks_ms = min64(4 * replica->disk_us / 1000, replica->options.election_timeout_ms);
+    int64_t disks_ms = min_i64(4 * replica->disk_us / 1000, replica->options.election_timeout_ms);
     replica->round_trip_us = 0;
     for (uint32_t i = 0; i < n; i++) {
         int64_t trip_us = replica_round_trip_us(replica, voters[i]);

@@ -1,6 +1,7 @@
 #include "raft/time/cluster_clock.h"
 
 #include "base/check.h"
+#include "base/minmax.h"
 
 #define BUCKET_US 1000000
 /* A voter's estimate is taken over for this long; drift makes it wrong by 1 % of that at most. */
@@ -15,16 +16,6 @@
 #define BEHIND_US 10000000
 /* No entry was ever stamped by a clock: nothing can be prolonged, and nothing tells what the wall clocks may say. */
 #define FIRST_US 1000000
-
-static int64_t max64(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
-
-static int64_t min64(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
 
 static const struct clock_bounds no_bounds = {CLOCK_NONE, CLOCK_NONE, CLOCK_NONE};
 
@@ -80,7 +71,7 @@ static void hear_leader(struct cluster_clock *clock, const struct clock_sample *
         clock->current = clock->previous = no_bounds;
     clock->round_trip_us = sample->round_trip_us;
     int64_t upper = sample->echo_us > 0 ? sample->time_us - sample->echo_us : CLOCK_NONE;
-    clock->current.lower = max64(clock->current.lower, sample->time_us - boot_us);
+    clock->current.lower = max_i64(clock->current.lower, sample->time_us - boot_us);
     if (upper != CLOCK_NONE && (clock->current.upper == CLOCK_NONE || upper < clock->current.upper))
         clock->current.upper = upper;
     clock->current.newest_us = boot_us;
@@ -120,9 +111,9 @@ int64_t cluster_clock_observe(struct cluster_clock *clock, const struct clock_sa
 
 void cluster_clock_applied(struct cluster_clock *clock, int64_t time_ms, int64_t boot_us)
 {
-    clock->floor_us = max64(clock->floor_us, time_ms * 1000);
+    clock->floor_us = max_i64(clock->floor_us, time_ms * 1000);
     if (clock->leading && clock->offset != CLOCK_NONE)
-        clock->offset = max64(clock->offset, clock->floor_us - boot_us);
+        clock->offset = max_i64(clock->offset, clock->floor_us - boot_us);
 }
 
 /* An offset after `passed_us` more, of which cluster time before `until_us` took twice as long. Order is kept: what was a
@@ -161,7 +152,7 @@ void cluster_clock_slow(struct cluster_clock *clock, int64_t until_ms, int64_t b
 
 static int64_t lower_offset(const struct cluster_clock *clock)
 {
-    return max64(clock->current.lower, clock->previous.lower);
+    return max_i64(clock->current.lower, clock->previous.lower);
 }
 
 void cluster_clock_begin_leading(struct cluster_clock *clock, uint64_t term, int64_t boot_us)
@@ -211,7 +202,7 @@ static uint64_t common_bounds(const struct cluster_clock *clock, const struct cl
         if (voice->era > era)
             *lower = *upper = CLOCK_NONE;
         era = voice->era;
-        *lower = max64(*lower, voice->lower);
+        *lower = max_i64(*lower, voice->lower);
         *upper = min_known(*upper, voice->upper);
     }
     return era;
@@ -225,12 +216,12 @@ static int64_t running_estimate(struct cluster_clock *clock, const struct clock_
     *era = common_bounds(clock, voters, boot_us, &lower, &upper);
     if (lower == CLOCK_NONE)
         return CLOCK_NONE;
-    clock->floor_us = max64(clock->floor_us, boot_us + lower);
+    clock->floor_us = max_i64(clock->floor_us, boot_us + lower);
     if (upper == CLOCK_NONE)
         return CLOCK_NONE;
-    int64_t way_us = min64(clock->round_trip_us, ROUND_TRIP_US_MAX) / 2;
-    int64_t likely = lower + min64(way_us, (upper - lower) / 2);
-    return upper - likely <= max64(VAGUE_US, way_us + FAR_US) ? likely : upper;
+    int64_t way_us = min_i64(clock->round_trip_us, ROUND_TRIP_US_MAX) / 2;
+    int64_t likely = lower + min_i64(way_us, (upper - lower) / 2);
+    return upper - likely <= max_i64(VAGUE_US, way_us + FAR_US) ? likely : upper;
 }
 
 /* The wall clocks' offsets of the voters heard from, ours included, in ascending order. */
@@ -265,7 +256,7 @@ bool cluster_clock_median_wall(const struct cluster_clock *clock, const struct c
 enum clock_walls cluster_clock_ask_walls(const struct cluster_clock *clock, const struct clock_voters *voters,
                                          int64_t boot_us, int64_t *time_us)
 {
-    int64_t sorted[LIMIT_PEERS], from_us = max64(clock->floor_us, cluster_clock_now(clock, boot_us));
+    int64_t sorted[LIMIT_PEERS], from_us = max_i64(clock->floor_us, cluster_clock_now(clock, boot_us));
     uint32_t count = wall_offsets(clock, voters, boot_us, sorted);
     if (2 * count <= voters->n)
         return CLOCK_WALLS_UNKNOWN;
@@ -289,7 +280,7 @@ static bool start_cold(struct cluster_clock *clock, const struct clock_voters *v
     if (!is_right && clock->floor_us <= FIRST_US)
         return false;
     clock->in_doubt = !is_right;
-    clock->offset = (is_right ? max64(time_us, clock->floor_us) : clock->floor_us) - boot_us;
+    clock->offset = (is_right ? max_i64(time_us, clock->floor_us) : clock->floor_us) - boot_us;
     clock->era = clock->led_term;
     return true;
 }
@@ -305,7 +296,7 @@ bool cluster_clock_establish(struct cluster_clock *clock, const struct clock_vot
     if (offset == CLOCK_NONE)
         return start_cold(clock, voters, boot_us, grace_us);
     clock->era = era;
-    clock->offset = max64(offset, clock->floor_us - boot_us);
+    clock->offset = max_i64(offset, clock->floor_us - boot_us);
     return true;
 }
 
@@ -317,21 +308,21 @@ void cluster_clock_go_on_in_doubt(struct cluster_clock *clock, const struct cloc
         return;
     int64_t offset = running_estimate(clock, voters, boot_us, &era);
     clock->era = offset == CLOCK_NONE ? clock->led_term : era;
-    clock->offset = max64(offset, clock->floor_us - boot_us);
+    clock->offset = max_i64(offset, clock->floor_us - boot_us);
     clock->in_doubt = true;
 }
 
 void cluster_clock_end_doubt(struct cluster_clock *clock, int64_t offset)
 {
     CHECK(clock->leading && clock->offset != CLOCK_NONE);
-    clock->offset = max64(clock->offset, offset);
+    clock->offset = max_i64(clock->offset, offset);
     clock->in_doubt = false;
 }
 
 int64_t cluster_clock_now(const struct cluster_clock *clock, int64_t boot_us)
 {
     int64_t offset = clock->leading ? clock->offset : lower_offset(clock);
-    return offset == CLOCK_NONE ? 0 : max64(boot_us + offset, 1);
+    return offset == CLOCK_NONE ? 0 : max_i64(boot_us + offset, 1);
 }
 
 bool cluster_clock_memory(const struct cluster_clock *clock, struct clock_memory *memory)
@@ -365,13 +356,13 @@ int64_t cluster_clock_upper(const struct cluster_clock *clock, int64_t boot_us)
     if (offset == CLOCK_NONE)
         return 0;
     int64_t age = boot_us - (a->newest_us != CLOCK_NONE ? a->newest_us : b->newest_us) + 2 * BUCKET_US;
-    return max64(boot_us + offset + age / DRIFT_PARTS, clock->floor_us);
+    return max_i64(boot_us + offset + age / DRIFT_PARTS, clock->floor_us);
 }
 
 int64_t cluster_clock_stamp_ms(struct cluster_clock *clock, int64_t boot_us)
 {
     CHECK(clock->leading && clock->offset != CLOCK_NONE);
-    clock->floor_us = max64(clock->floor_us, boot_us + clock->offset);
+    clock->floor_us = max_i64(clock->floor_us, boot_us + clock->offset);
     return clock->floor_us / 1000;
 }
 

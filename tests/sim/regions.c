@@ -218,7 +218,7 @@ static void look_at_point(struct regions *regions, const struct sim_point *point
     bool decides = point->up && guard_state_phase(&point->state, point_boot_us(point)) == GUARD_DECIDING;
     int64_t lease_us = (point->lease_ms + point->lease_ms / 48) * SIM_MILLISECOND;
     /* The longest time for which a node may promise without hearing from a majority. */
-    int64_t node_us = lease_wait_us(lease_total_us(regions->has_far_nodes));
+    int64_t node_us = drift_most_us(lease_total_us(regions->has_far_nodes));
     if (regions->cut[home] && decides && sim->now_us - regions->cut_us[home] > node_us + lease_us) {
         sim_fail(sim, "G6", "point %u decides, %" PRId64 " ms after its region was cut off", point->number,
                  (sim->now_us - regions->cut_us[home]) / 1000);

@@ -274,7 +274,7 @@ static void restore(struct sim *sim)
     run_until(sim, sim->now_us + SIM_SECOND + 2 * sim->profile->point_lease_ms * SIM_MILLISECOND);
     restore_open(sim);
     /* Waits for promises that they may have made on evidence from the end. */
-    run_until(sim, sim->now_us + PUT_BACK_US + lease_wait_us(lease_total_us(true)));
+    run_until(sim, sim->now_us + PUT_BACK_US + drift_most_us(lease_total_us(true)));
     if (!sim->failed) {
         restore_check(sim);
     }

@@ -147,11 +147,11 @@ static void on_admitted(void *owner, uint64_t revision, bool again)
     hear(owner, again ? "again" : "admitted", revision);
 }
 
-static void on_pong(void *owner, uint64_t sequence, uint32_t ttl_ms, int64_t time_us)
+static void on_pong(void *owner, uint64_t sequence, struct promise promise)
 {
     hear(owner, "pong", sequence);
-    hear(owner, "ttl", ttl_ms);
-    expect_eq(time_us, 42000);
+    hear(owner, "ttl", promise.ttl_ms);
+    expect_eq(promise.time_us, 42000);
 }
 
 static void on_ended(void *owner, enum lease_end why)

@@ -155,7 +155,7 @@ Test(point_reports, a_pong_tells_how_long_all_points_of_the_node_take_to_return)
 {
     be_served();
     metric_add(METRIC_POINT_STREAMS, 6699);
-    f.point->on_pong(f.owner, 1, 3000, 1);
+    f.point->on_pong(f.owner, 1, (struct promise){3000, 1});
     fixture_run();
     metric_add(METRIC_POINT_STREAMS, -6699);
     expect_eq(last_seen(KIND(pong))->return_ms, 16750);

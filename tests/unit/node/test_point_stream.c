@@ -534,7 +534,7 @@ Test(point_stream, a_mark_comes_every_second_when_nothing_is_sent_whatever_the_p
     uint64_t revision = append_event(STORE_EVENT_REQUESTED, GRANT_PENDING, "db/prod/a");
     for (int i = 0; i < 4; i++) {
         f.now_ms += 300;
-        f.point->on_pong(f.owner, (uint64_t)i, 3000, 5);
+        f.point->on_pong(f.owner, (uint64_t)i, (struct promise){3000, 5});
         fixture_tick();
         fixture_run();
     }
@@ -573,7 +573,7 @@ Test(point_stream, P3_a_ping_is_answered_as_the_leases_say)
     expect_eq(f.n_told, 1);
     expect_eq(f.told[0].word, POINT_PING);
     expect_eq(f.told[0].sequence, 41);
-    f.point->on_pong(f.owner, 41, 2900, 123456789);
+    f.point->on_pong(f.owner, 41, (struct promise){2900, 123456789});
     fixture_run();
     expect_eq(last_seen(KIND(pong))->revision, 41);
     expect_eq(last_seen(KIND(pong))->number, 2900);
@@ -679,7 +679,7 @@ Test(point_stream, G8_bounded_pongs_do_not_pile_up_for_a_point_that_does_not_rea
     be_served();
     stop_reading();
     for (uint64_t sequence = 1; sequence <= 1000; sequence++)
-        f.point->on_pong(f.owner, sequence, 3000, 1);
+        f.point->on_pong(f.owner, sequence, (struct promise){3000, 1});
     grpc_request_pause(f.request, false);
     fixture_run();
     expect_eq(count_seen(KIND(pong)), 1);

@@ -265,7 +265,7 @@ Test(lease_node, what_is_left_of_the_last_promise_is_told_when_a_stream_goes)
     lease_node_close(desk->node, desk->stream, START_US + 1000000);
     lease_node_flush(desk->node, START_US + 1000000);
     expect_eq(desk->item.state, LEASE_GONE);
-    expect_eq((int64_t)desk->item.left_us, lease_wait_us(3000000) - 1000000);
+    expect_eq((int64_t)desk->item.left_us, drift_most_us(3000000) - 1000000);
     desk_free(desk);
 }
 
@@ -329,7 +329,7 @@ Test(lease_node, G6_the_edge_promises_no_longer_than_the_node_lease_lasts_and_te
     struct desk *desk = with_open_gate();
     struct promise last = on_edge(desk, START_US + LEASE_NODE_US - 1);
     expect_eq(last.ttl_ms, 3000);
-    expect_eq(last.time_us, TIME_US + lease_wait_us(LEASE_NODE_US - 1));
+    expect_eq(last.time_us, TIME_US + drift_most_us(LEASE_NODE_US - 1));
     expect_eq(on_edge(desk, START_US + LEASE_NODE_US).ttl_ms, 0);
     desk_free(desk);
 }
@@ -342,7 +342,7 @@ Test(lease_node, G5_a_cut_closes_the_gate_and_its_report_has_the_edges_last_prom
     expect_eq(on_edge(desk, START_US + 200000).ttl_ms, 0);
     lease_node_flush(desk->node, START_US + 300000);
     expect_eq(desk->item.state, LEASE_CUT);
-    expect_eq((int64_t)desk->item.left_us, lease_wait_us(3000000) - 200000);
+    expect_eq((int64_t)desk->item.left_us, drift_most_us(3000000) - 200000);
     lease_node_ack(desk->node, desk->stream, store_revision(desk->store), 0);
     expect_eq(on_edge(desk, START_US + 300000).ttl_ms, 0, "not before it is admitted anew");
     desk_free(desk);
@@ -405,7 +405,7 @@ Test(lease_node, G5_a_report_covers_every_promise_of_an_edge_that_runs_beside_it
         lease_node_close(desk->node, desk->stream, START_US);
         lease_node_flush(desk->node, START_US);
         expect_eq(pthread_join(edge, (void **)&last_us), 0);
-        expect_eq(START_US + (int64_t)desk->item.left_us, *last_us + lease_wait_us(3000000));
+        expect_eq(START_US + (int64_t)desk->item.left_us, *last_us + drift_most_us(3000000));
         free(last_us);
         desk_free(desk);
     }
