@@ -83,6 +83,9 @@ struct tls_options {
     /* 0: 10000: queued bytes that do not move for this long (up to a quarter more) end the stream; an accepted
      * connection's TCP_USER_TIMEOUT too; keepalive probes start after half of it. */
     uint32_t stall_timeout_ms;
+    /* The owner finds a dead peer by pings of its own, so the kernel sends no keepalive probes. With a short
+     * TCP_USER_TIMEOUT one lost probe would end a healthy connection. */
+    bool owner_pings;
     uint32_t drain_timeout_ms; /* for what is still queued when the owner closes; 0: as long as it moves */
     size_t send_max;           /* 0: 8 MiB */
     /* The most accepted connections that the owner has not welcomed yet (tls_stream_welcome), handshakes included. One
@@ -115,12 +118,15 @@ lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum t
                         void *arg, struct tls_listener **listener, struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t tls_listener_port(const struct tls_listener *listener);
 void tls_listener_set_identity(struct tls_listener *listener, struct tls_identity *identity);
+/* Many known clients are about to connect, as when another server has ended: for some seconds slow handshakes are not
+ * evicted as soon as usual. After that it lasts as long as many are welcomed. */
+void tls_listener_expect_crowd(struct tls_listener *listener);
 /* Stops accepting; streams live on. `closed` from the loop. */
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg);
 
-/* The two ends talk at least every `ms`, so the kernel sends no keepalive probes before that. When both ends probe, Linux
- * may leave a probe unanswered, and TCP_USER_TIMEOUT then ends a healthy connection. Never makes probes earlier; does
- * nothing to a stream that is not connected, or not of this kind. */
+/* The two ends talk at least every `ms`, so the kernel sends no keepalive probes before that. They have as long to be
+ * answered as usual: TCP_USER_TIMEOUT grows, too. Never makes probes earlier; does nothing to a stream that is not
+ * connected, or not of this kind. */
 void tls_stream_probe_after(struct stream *stream, uint32_t ms);
 
 /* Returns the socket, for queries to the kernel. The stream still owns it. */

@@ -116,7 +116,7 @@ static int dial_address(struct tls_stream *stream, const struct sockaddr *addres
     }
     stream->tcp.data = stream;
     stream->handles++;
-    tls_stream_tune(stream, stream->settings.connect_timeout_ms);
+    tls_stream_tune(stream, stream->settings.stall_timeout_ms / 2, stream->settings.connect_timeout_ms);
     /* One SYN and one retry at most; the connect deadline is usually earlier. */
     uv_os_fd_t fd;
     int count = 1;

@@ -43,7 +43,7 @@ struct tls_settings {
     uint32_t drain_timeout_ms;
     size_t send_max;
     uint32_t strangers_max, stranger_talk_ms;
-    bool urgent;
+    bool urgent, owner_pings;
     tls_opening_cb opening;
     bool foreign_clients;
 };
@@ -125,6 +125,7 @@ TAILQ_HEAD(tls_stream_list, tls_stream);
 struct tls_strangers {
     struct tls_stream_list all; /* oldest first */
     uint32_t n, max, talk_ms;
+    uint64_t crowd_until;               /* uv_now; each welcome puts it off */
     uint32_t by_network[PEER_NETWORKS]; /* connections per network; networks that share a slot are summed */
 };
 
@@ -200,7 +201,7 @@ void tls_stream_set_deadline(struct tls_stream *stream, uint64_t delay_ms); /* 0
 lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_options *options,
                                struct lapse_error *error) LAPSE_MUST_USE;
 /* Socket options and the printable address. */
-void tls_stream_tune(struct tls_stream *stream, uint32_t user_timeout_ms);
+void tls_stream_tune(struct tls_stream *stream, uint32_t probe_after_ms, uint32_t user_timeout_ms);
 void tls_address_print(const struct sockaddr *address, char *out, size_t size);
 
 /* tls_strangers.c */

@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define BACKLOG 1024
+/* Linux's usual most (somaxconn). Who finds the queue full tries again after a second, behind all who have come since. */
+#define BACKLOG 4096
 
 static void refuse(struct tls_stream *stream)
 {
@@ -27,7 +28,7 @@ static void accept_one(struct tls_listener *listener)
         refuse(stream);
         return;
     }
-    tls_stream_tune(stream, listener->settings.stall_timeout_ms);
+    tls_stream_tune(stream, listener->settings.stall_timeout_ms / 2, listener->settings.stall_timeout_ms);
     int len = sizeof address;
     (void)uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&address, &len);
     tls_address_print((struct sockaddr *)&address, stream->peer.address, sizeof stream->peer.address);

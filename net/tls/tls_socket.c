@@ -27,6 +27,7 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
         .strangers_max = options->strangers_max,
         .stranger_talk_ms = or_default(options->stranger_talk_ms, STRANGER_TALK_MS),
         .urgent = options->urgent,
+        .owner_pings = options->owner_pings,
         .opening = options->opening,
         .foreign_clients = options->foreign_clients,
     };
@@ -37,14 +38,14 @@ lapse_result tls_settings_fill(struct tls_settings *settings, const struct tls_o
     return lapse_ok();
 }
 
-void tls_stream_tune(struct tls_stream *stream, uint32_t user_timeout_ms)
+void tls_stream_tune(struct tls_stream *stream, uint32_t probe_after_ms, uint32_t user_timeout_ms)
 {
     uv_os_fd_t fd;
     unsigned timeout = user_timeout_ms;
-    unsigned idle_s = stream->settings.stall_timeout_ms / 2000;
+    unsigned idle_s = probe_after_ms / 1000;
     /* Best effort: a connection without them works, it only notices a dead peer later. */
     (void)uv_tcp_nodelay(&stream->tcp, 1);
-    (void)uv_tcp_keepalive(&stream->tcp, 1, idle_s == 0 ? 1 : idle_s);
+    (void)uv_tcp_keepalive(&stream->tcp, !stream->settings.owner_pings, idle_s == 0 ? 1 : idle_s);
     if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
 }

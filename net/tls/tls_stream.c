@@ -670,7 +670,7 @@ void tls_stream_probe_after(struct stream *stream, uint32_t ms)
 {
     struct tls_stream *tls = (struct tls_stream *)stream;
     if (stream != NULL && stream->ops == &tls_ops && tls->state == TLS_OPEN && ms > tls->settings.stall_timeout_ms / 2)
-        (void)uv_tcp_keepalive(&tls->tcp, 1, (ms + 999) / 1000);
+        tls_stream_tune(tls, ms + 999, ms + 999 + tls->settings.stall_timeout_ms / 2);
 }
 
 int tls_stream_socket(const struct stream *stream)

@@ -120,7 +120,7 @@ struct core {
     void *closed_arg;
 
     _Atomic(int64_t) time_ms;
-    _Atomic(uint32_t) level;
+    _Atomic(uint32_t) level, peers_gone;
 };
 
 /* housekeeping.c: gauges, readiness, watchdog, newcomers: everything that is looked at every now and then. */

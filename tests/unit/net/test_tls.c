@@ -618,3 +618,30 @@ Test(tls, clients_that_come_all_at_once_do_not_push_each_other_out)
         RUN_UNTIL(clients[i].closed);
     }
 }
+
+Test(tls, in_a_crowd_slow_clients_have_more_time_and_only_known_ones_make_it_last)
+{
+    struct end client = {0};
+    int silent[STRANGERS + 1];
+    options.strangers_max = STRANGERS;
+    options.stranger_talk_ms = 600; /* a silent one has 50 ms, and 400 in a crowd */
+    listen_as("node", NULL);
+    connect_as("user", NULL, &client);
+    RUN_UNTIL(client.opened && server.opened);
+    expect_eq(listener->strangers.crowd_until, 0, "a handshake earns nothing");
+    tls_stream_welcome(server.stream);
+    expect_eq(listener->strangers.crowd_until, uv_now(&loop) + 600);
+    tls_listener_expect_crowd(listener);
+    tls_listener_expect_crowd(listener);
+    uint64_t began = uv_now(&loop);
+    crowded = true;
+    for (int i = 0; i <= STRANGERS; i++)
+        silent[i] = come_silently(1);
+    expect(was_sent_away(silent[0]));
+    expect_geq(uv_now(&loop) - began, 400);
+    expect_eq(listener->strangers.crowd_until, began + 16 * 600);
+    crowded = false;
+    close_both(&client);
+    for (int i = 0; i <= STRANGERS; i++)
+        (void)close(silent[i]);
+}

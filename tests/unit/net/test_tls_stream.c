@@ -49,24 +49,28 @@ Test(tls_stream, many_small_writes_of_one_turn_leave_as_one_record)
     close_both(&client);
 }
 
-static int probes_after_s(const struct stream *stream)
+static int option_of(const struct stream *stream, int level, int name)
 {
-    int idle_s = 0;
-    expect_eq(getsockopt(tls_stream_socket(stream), IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, &(socklen_t){sizeof idle_s}),
-              0);
-    return idle_s;
+    int value = 0;
+    expect_eq(getsockopt(tls_stream_socket(stream), level, name, &value, &(socklen_t){sizeof value}), 0);
+    return value;
 }
 
-Test(tls_stream, the_kernel_probes_no_peer_that_is_going_to_talk)
+Test(tls_stream, the_kernel_probes_no_peer_that_is_going_to_talk_and_one_lost_probe_ends_nothing)
 {
     struct end client = {0};
     listen_as("node", NULL);
+    options.owner_pings = true;
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    tls_stream_probe_after(server.stream, 1500);
-    expect_eq(probes_after_s(server.stream), 5);
-    tls_stream_probe_after(server.stream, 30000);
-    expect_eq(probes_after_s(server.stream), 30);
+    expect(option_of(server.stream, SOL_SOCKET, SO_KEEPALIVE) && !option_of(client.stream, SOL_SOCKET, SO_KEEPALIVE));
+    for (uint32_t ms = 1500; ms <= 30000; ms += 28500) {
+        tls_stream_probe_after(server.stream, ms);
+        int idle_s = option_of(server.stream, IPPROTO_TCP, TCP_KEEPIDLE);
+        expect_eq(idle_s, ms < 5000 ? 5 : 30);
+        expect_geq(option_of(server.stream, IPPROTO_TCP, TCP_USER_TIMEOUT),
+                   1000 * (idle_s + 3 * option_of(server.stream, IPPROTO_TCP, TCP_KEEPINTVL)));
+    }
     close_both(&client);
 }
 
