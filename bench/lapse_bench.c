@@ -25,8 +25,8 @@
  * some elections. */
 #define ITEM_MS_MIN 120000u
 #define ITEM_MS_MAX (24u * 3600 * 1000)
-/* A guard has a loop of its own. */
-#define DESCRIPTORS_POINT 8u
+/* Its connection, and one that it is leaving. */
+#define DESCRIPTORS_POINT 2u
 
 static const struct scenario *const scenarios[] = {
     &scenario_revocation, &scenario_fanout, &scenario_expiry,  &scenario_failover, &scenario_overrun,
@@ -504,3 +504,7 @@ int main(int argc, char **argv)
     bench_catch_signals();
     return run(&line);
 }
+
+/* Read by jemalloc before main(). Thousands of clients in one process miss the processor's cache of pages at each step,
+ * unless the pages are huge. */
+const char *malloc_conf = "thp:always,metadata_thp:auto,narenas:1,dirty_decay_ms:-1";

@@ -39,5 +39,5 @@ endif
 bench_lib = static_library('lapse-bench', 'systems.c', harness_sources, report_sources, lapse_sources, peer_sources,
   database_sources, scenario_sources, dependencies: bench_deps)
 bench_dep = declare_dependency(link_with: bench_lib, dependencies: bench_deps)
-lapse_bench = executable('lapse-bench', 'lapse_bench.c', dependencies: bench_dep, install: true)
+lapse_bench = executable('lapse-bench', 'lapse_bench.c', dependencies: [bench_dep, jemalloc_dep], install: true)
 install_man('../docs/man/lapse-bench.1')

@@ -10,7 +10,7 @@ schema_tables = custom_target('schema tables',
 # The room's own library: what the command, the benchmark and the tests link with.
 client_lib = static_library('lapse-client',
   files(
-  'lib/api.c', 'lib/audit_api.c', 'lib/call.c', 'lib/client.c', 'lib/codec.c',
+  'lib/api.c', 'lib/audit_api.c', 'lib/call.c', 'lib/client.c', 'lib/client_thread.c', 'lib/codec.c',
   'lib/link.c', 'lib/link_near.c', 'lib/watch.c'),
   files(
   'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_find.c',

@@ -6,11 +6,15 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "bench/lapse/points_host.h"
-#include "client/include/lapse_guard.h"
+#include "client/guard/guard_internal.h"
 
 #define READY_MS 120000
 /* How many points of a process register at a time. Thousands of real hosts do so at once, but they don't share a processor. */
 #define AT_ONCE 16u
+/* More points share one thread. Real ones each have a machine; here they would pay for each other's cold caches. */
+#define THREADS_MAX 9u
+/* There are no sessions to end. Nodes take this time off a lease that is as long as they allow. */
+#define END_MS 1u
 #define LOOK_MS 50
 
 struct point {
@@ -43,8 +47,8 @@ static void on_state(void *arg, enum lapse_guard_state state, const char *messag
     point->deciding = deciding;
 }
 
-static lapse_result point_open(const struct cluster_user *user, uint32_t i, uint32_t lease_ms, struct point *point,
-                               struct lapse_error *error)
+static lapse_result point_open(struct client_thread *thread, const struct cluster_user *user, uint32_t i,
+                               uint32_t lease_ms, struct point *point, struct lapse_error *error)
 {
     static const char *const scope[] = {CLUSTER_RESOURCES "*"};
     static const struct lapse_guard_callbacks callbacks = {.on_state = on_state, .on_end_session = on_end_session};
@@ -53,11 +57,22 @@ static lapse_result point_open(const struct cluster_user *user, uint32_t i, uint
                                           .scope = scope,
                                           .n_scope = ARRAY_LEN(scope),
                                           .ends = LAPSE_POINT_ENDS_ALWAYS,
+                                          .session_end_ms = END_MS,
                                           .lease_ms = lease_ms,
                                           .client = user->options};
     options.client.backoff_max_ms = 0; /* as real ones: thousands that try again at once keep each other out */
     snprintf(id, sizeof id, "bench-%u", i + 1);
-    return lapse_guard_open(&options, &callbacks, point, &point->guard, error);
+    return guard_open_on(thread, &options, &callbacks, point, &point->guard, error);
+}
+
+static lapse_result wait_ready(struct lapse_guard *guard, uint32_t lease_ms, struct lapse_error *error)
+{
+    lapse_result result = lapse_guard_wait_ready(guard, READY_MS, error);
+    if (lapse_is_ok(result) && guard->lease_ms + END_MS < lease_ms)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "the nodes give leases of %u ms, not %u: add --node-flag=--limits-lease-ms-max=%u",
+                          guard->lease_ms, lease_ms, lease_ms);
+    return result;
 }
 
 lapse_result lapse_points_open_here(const struct cluster_user *user, uint32_t first, uint32_t n, uint32_t lease_ms,
@@ -65,18 +80,21 @@ lapse_result lapse_points_open_here(const struct cluster_user *user, uint32_t fi
                                     struct lapse_error *error)
 {
     struct lapse_points *points = *out = mem_calloc(1, sizeof *points);
-    lapse_result result = lapse_ok();
+    struct client_thread *thread = NULL;
+    lapse_result result = n > THREADS_MAX || counts != NULL ? client_thread_new(&thread, error) : lapse_ok();
     points->here = mem_calloc(n, sizeof *points->here);
     while (points->n < n && lapse_is_ok(result)) {
         points->here[points->n].counts = counts != NULL ? counts : &points->counts;
         if (points->n >= AT_ONCE)
-            result = lapse_guard_wait_ready(points->here[points->n - AT_ONCE].guard, READY_MS, error);
+            result = wait_ready(points->here[points->n - AT_ONCE].guard, lease_ms, error);
         if (lapse_is_ok(result))
-            result = point_open(user, first + points->n, lease_ms, &points->here[points->n], error);
+            result = point_open(thread, user, first + points->n, lease_ms, &points->here[points->n], error);
         points->n += lapse_is_ok(result);
     }
+    if (thread != NULL)
+        client_thread_unref(thread);
     for (uint32_t i = 0; i < points->n && lapse_is_ok(result); i++)
-        result = lapse_guard_wait_ready(points->here[i].guard, READY_MS, error);
+        result = wait_ready(points->here[i].guard, lease_ms, error);
     return result;
 }
 

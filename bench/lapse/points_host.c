@@ -1,7 +1,6 @@
 #include "bench/lapse/points_host.h"
 
 #include <errno.h>
-#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -100,7 +99,6 @@ int points_host_main(int argc, char **argv)
     void *shared =
         mmap(NULL, sizeof(struct lapse_points_counts), PROT_READ | PROT_WRITE, MAP_SHARED, (int)numbers[0], 0);
     CHECK(shared != MAP_FAILED);
-    CHECK(sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){0}) == 0);
     const struct cluster_user user = {
         .options = {.endpoints = argv[6], .certificate = argv[7], .key = argv[8], .authorities = argv[9]}};
     if (!lapse_is_ok(lapse_points_open_here(&user, numbers[1], numbers[2], numbers[3], shared, &points, &error))) {

@@ -1,18 +1,16 @@
 /* Thousands of enforcement points need more descriptors than one process may have: hosts are processes of this program
- * with some of them each.
+ * with those of one principal each.
  *
- *   lapse-bench points --points 10000 --> lapse-bench host-points FD ... --> 2,000 guards each
+ *   lapse-bench points --points 10000 --> lapse-bench host-points FD ... --> 4,000 guards each
  *                                    <--- a shared page: how many decide, and how many stopped ---'
  *
- * They take what the nodes leave them of the processors (SCHED_IDLE): thousands of threads in front of a node's would
- * keep it from its heartbeats, as no other machine can. A host ends with the benchmark, by SIGKILL, as a machine with a
- * proxy would. */
+ * A host ends with the benchmark, by SIGKILL, as a machine with a proxy would. */
 #ifndef LAPSE_BENCH_LAPSE_POINTS_HOST_H
 #define LAPSE_BENCH_LAPSE_POINTS_HOST_H
 
 #include "bench/lapse/points.h"
 
-#define POINTS_HOST_MAX 2000u
+#define POINTS_HOST_MAX CLUSTER_POINTS_EACH
 #define POINTS_HOST_COMMAND "host-points"
 
 struct points_host;

@@ -349,8 +349,9 @@ static void look(struct lapse_guard *guard)
     due_us = min_i64(due_us, guard_stream_doubt(guard, now_us));
     due_us = min_i64(due_us, guard_speak(guard, now_us));
     due_us = min_i64(due_us, guard_history_tell(guard, now_us));
+    if (due_us != guard->due_us || !uv_is_active((uv_handle_t *)&guard->timer))
+        arm(guard, due_us);
     guard->due_us = max_i64(due_us, now_us);
-    arm(guard, due_us);
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -362,11 +363,6 @@ static void on_timer(uv_timer_t *timer)
         guard_stream_leave(guard, "the guard is closed");
     else if (guard->stream.request != NULL)
         arm(guard, guard->close_by_us);
-}
-
-void guard_look_soon(struct lapse_guard *guard)
-{
-    CHECK(uv_timer_start(&guard->timer, on_timer, 0, 0) == 0);
 }
 
 static void run_look(struct client_task *task)
@@ -429,7 +425,7 @@ lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *e
 static void run_start(struct client_task *task)
 {
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
-    CHECK(uv_timer_init(&guard->client->loop, &guard->timer) == 0);
+    CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
     guard->timer.data = guard;
     guard->client->on_nearer = guard_stream_on_nearer;
     guard->client->on_nearer_arg = guard;
@@ -557,8 +553,9 @@ static void guard_free(struct lapse_guard *guard)
     free(guard);
 }
 
-lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
-                              void *arg, struct lapse_guard **out, struct lapse_error *error)
+lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
+                           const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
+                           struct lapse_error *error)
 {
     struct guard_settings settings = {0};
     struct guard_head head = {0};
@@ -587,7 +584,7 @@ lapse_result lapse_guard_open(const struct lapse_guard_options *options, const s
     if (client.keepalive_ms == 0 && settings.lease_ms > LONG_LEASE_MS)
         client.keepalive_ms = settings.lease_ms / 5 * 2;
     if (lapse_is_ok(result))
-        result = lapse_client_new(&client, &guard->client, error);
+        result = client_new_on(thread, &client, &guard->client, error);
     if (!lapse_is_ok(result)) {
         guard_free(guard);
         return result;
@@ -598,6 +595,12 @@ lapse_result lapse_guard_open(const struct lapse_guard_options *options, const s
     (void)client_post(guard->client, &guard->start_task);
     *out = guard;
     return result;
+}
+
+lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
+                              void *arg, struct lapse_guard **out, struct lapse_error *error)
+{
+    return guard_open_on(NULL, options, callbacks, arg, out, error);
 }
 
 /* ---- Closing */

@@ -140,7 +140,7 @@ static void run_last(struct client_task *task)
     /* Between two streams it is worth waiting for the next one only if there is use to report. */
     if (guard->stream.admitted ? !guard->stream.takes_use : !has_uses || guard->state.fenced || guard->failed)
         finish(guard);
-    guard_look_soon(guard);
+    guard_wake(guard);
 }
 
 void guard_batches_send_last(struct lapse_guard *guard)

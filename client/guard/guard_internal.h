@@ -1,4 +1,4 @@
-/* Inside of a guard: what its parts share. Nobody else includes this but their tests.
+/* Inside of a guard: what its parts share. Nobody else includes this but their tests and benchmarks.
  *
  *   any thread                           the guard's thread (its client's: client/lib/client.h)
  *   ----------                           --------------------------------------------------
@@ -256,8 +256,6 @@ void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told);
 void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event);
 /* Reads a SignedHead; false: it is malformed. */
 bool guard_head_read(struct slice bytes, struct guard_head *head);
-/* Something happened: the guard looks after everything in the loop's next turn. */
-void guard_look_soon(struct lapse_guard *guard);
 /* A new instance (or none, when it is fenced): denies everything from here on. */
 void guard_begin_anew(struct lapse_guard *guard, bool fenced);
 void guard_set_message(struct lapse_guard *guard, const char *message);
@@ -270,10 +268,14 @@ static inline bool guard_ends_stale(const struct lapse_guard *guard, const struc
 }
 /* This moment, by what any instance of this guard has heard; the cluster's time is 0 before that, when no session can
  * be. Any thread, under the lock. */
+/* As lapse_guard_open, on a thread that may have other guards; NULL: on one of its own. */
+lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
+                           const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,
+                           struct lapse_error *error) LAPSE_MUST_USE;
 struct session_time guard_session_time(const struct lapse_guard *guard);
 /* Any thread, under the lock: sessions whose time is over, by this moment's clock, begin to end. */
 void guard_end_overdue(struct lapse_guard *guard);
-/* The same from any thread, without the lock. */
+/* Something happened: the guard looks after everything in the loop's next turn. Any thread. */
 void guard_wake(struct lapse_guard *guard);
 
 /* ---- guard_stream.c: the guard's thread */

@@ -3,7 +3,7 @@
  *
  *   any thread            guard_read_begin ... reads ... guard_read_end
  *   the guard's thread    unlinks, then guard_reaper_defer
- *   the reaper's thread   every few milliseconds: waits for the checks of that moment to end, frees
+ *   the reaper's thread   twenty times a second: waits for the checks of that moment to end, frees
  *
  * The flavour is liburcu-bp, whose readers need not register (docs/decisions/0011-guard-cache.md). A thread of our own
  * instead of call_rcu's: that one can't be ended, and a library must be able to leave its process. */

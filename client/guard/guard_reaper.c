@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 
-#define PAUSE_MS 10
+#define PAUSE_MS 50
 
 struct guard_reaper {
     pthread_t thread;

@@ -390,14 +390,14 @@ static void on_message(struct grpc_request *request, struct slice bytes)
         guard_stream_leave(guard, error.message);
     }
     guard->changed_view = true;
-    guard_look_soon(guard);
+    guard_wake(guard);
 }
 
 static void on_writable(struct grpc_request *request)
 {
     struct lapse_guard *guard = grpc_request_owner(request);
     guard->stream.full = false;
-    guard_look_soon(guard);
+    guard_wake(guard);
 }
 
 /* ---- Beginning and end of a stream */
@@ -483,7 +483,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
         try_again(guard, was_admitted, return_ms, left ? LAPSE_INTERNAL : code);
     guard->changed_view = true;
     if (!guard->closing)
-        guard_look_soon(guard);
+        guard_wake(guard);
     client_look(guard->client);
 }
 
@@ -510,7 +510,7 @@ static void start(struct pending *pending)
     CHECK(slice_to_cstr(slice_str(link_connection_endpoint(stream->connection)), guard->endpoint,
                         sizeof guard->endpoint));
     pthread_mutex_unlock(&guard->lock);
-    guard_look_soon(guard);
+    guard_wake(guard);
 }
 
 static void on_failure(struct pending *pending, const struct lapse_error *why)
@@ -525,7 +525,7 @@ static void give_up(struct pending *pending, const struct lapse_error *why)
     guard_set_message(guard, why->message);
     guard->changed_view = true;
     wait_long(guard);
-    guard_look_soon(guard);
+    guard_wake(guard);
 }
 
 const struct pending_ops guard_pending_ops = {start, give_up, on_failure};

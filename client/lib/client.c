@@ -1,12 +1,12 @@
-/* The client's life and thread, and the queue of what waits for a connection. See client.h. */
+/* The client's life, and the queue of what waits for a connection. See client.h. */
 #include "client/lib/client.h"
 
+#include <errno.h>
 #include <openssl/rand.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/thread.h"
 
 #define CALLS_MAX_DEFAULT 1024
 #define AGAIN_MIN_MS 10
@@ -39,7 +39,7 @@ bool client_post(struct lapse_client *client, struct client_task *task)
         client->tasks_tail = &task->next;
     }
     pthread_mutex_unlock(&client->lock);
-    async_notify_send(&client->wake);
+    client_thread_ask(client->thread, &client->turn);
     return fresh;
 }
 
@@ -66,7 +66,7 @@ void lapse_client_on_call_end(struct lapse_client *client, lapse_call_end_cb cal
 
 bool client_is_own_thread(const struct lapse_client *client)
 {
-    return pthread_equal(pthread_self(), client->thread);
+    return client_thread_is_self(client->thread);
 }
 
 static void run_renew(struct client_task *task)
@@ -226,14 +226,20 @@ static void run_tasks(struct lapse_client *client, bool *stop)
         task->run(task);
 }
 
+static void on_timer_closed(uv_handle_t *handle)
+{
+    struct lapse_client *client = handle->data;
+    client_thread_forget(client->thread, &client->turn);
+    CHECK(sem_post(&client->closed) == 0);
+}
+
 /* Everything has ended. Tasks posted by the last callbacks find that out. */
 static void on_link_closed(void *arg)
 {
     struct lapse_client *client = arg;
     bool stop;
     run_tasks(client, &stop);
-    uv_close((uv_handle_t *)&client->timer, NULL);
-    async_notify_close(&client->wake, NULL);
+    uv_close((uv_handle_t *)&client->timer, on_timer_closed);
 }
 
 static const struct link_handler link_handler = {on_link_ready, on_link_failure, on_link_asks, on_link_nearer,
@@ -242,10 +248,17 @@ static const struct link_handler link_handler = {on_link_ready, on_link_failure,
 /* ---- Life */
 
 /* What the tasks have begun starts now, not with the next iteration. */
-static void on_wake(struct async_notify *notify)
+static void on_turn(struct client_turn *turn)
 {
-    struct lapse_client *client = CONTAINER_OF(notify, struct lapse_client, wake);
+    struct lapse_client *client = CONTAINER_OF(turn, struct lapse_client, turn);
     bool stop;
+    if (client->timer.loop == NULL) {
+        uv_loop_t *loop = client_thread_loop(client->thread);
+        CHECK(uv_timer_init(loop, &client->timer) == 0);
+        link_start(client->link, loop);
+    } else if (uv_is_closing((uv_handle_t *)&client->timer)) {
+        return;
+    }
     run_tasks(client, &stop);
     if (!TAILQ_EMPTY(&client->waiting)) {
         CHECK(uv_timer_stop(&client->timer) == 0);
@@ -264,71 +277,37 @@ static void on_wake(struct async_notify *notify)
     }
 }
 
-static void *thread_main(void *arg)
+lapse_result client_new_on(struct client_thread *thread, const struct lapse_client_options *options,
+                           struct lapse_client **out, struct lapse_error *error)
 {
-    struct lapse_client *client = arg;
-    thread_set_name("lapse-client");
-    CHECK(uv_run(&client->loop, UV_RUN_DEFAULT) == 0);
-    return NULL;
-}
-
-static lapse_result start_thread(struct lapse_client *client, struct lapse_error *error)
-{
-    int failed = thread_start(&client->thread, thread_main, client);
-    if (failed != 0)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start a thread: %s", strerror(failed));
-    return lapse_ok();
-}
-
-static void client_release(struct lapse_client *client)
-{
-    CHECK(uv_run(&client->loop, UV_RUN_DEFAULT) == 0);
-    CHECK(uv_loop_close(&client->loop) == 0);
-    pthread_mutex_destroy(&client->lock);
-    free(client);
-}
-
-static lapse_result client_init(struct lapse_client *client, struct lapse_error *error)
-{
-    int failed = uv_loop_init(&client->loop);
-    if (failed != 0)
-        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start an event loop: %s", uv_strerror(failed));
-    CHECK(async_notify_init(&client->wake, &client->loop, on_wake));
-    CHECK(uv_timer_init(&client->loop, &client->timer) == 0);
-    CHECK(pthread_mutex_init(&client->lock, NULL) == 0);
+    struct lapse_client *client = mem_calloc(1, sizeof *client);
+    lapse_result result = link_new(options, &link_handler, client, &client->link, error);
+    if (lapse_is_ok(result) && thread == NULL)
+        result = client_thread_new(&client->thread, error);
+    if (!lapse_is_ok(result)) {
+        link_free(client->link);
+        free(client);
+        return result;
+    }
+    if (thread != NULL)
+        client->thread = client_thread_ref(thread);
+    CHECK(pthread_mutex_init(&client->lock, NULL) == 0 && sem_init(&client->closed, 0, 0) == 0);
+    client->turn.run = on_turn;
     client->timer.data = client;
     client->tasks_tail = &client->tasks;
     client->renew_task.run = run_renew;
+    client->calls_max = options->calls_max == 0 ? CALLS_MAX_DEFAULT : options->calls_max;
     TAILQ_INIT(&client->waiting);
     TAILQ_INIT(&client->watches);
     TAILQ_INIT(&client->running);
-    return lapse_ok();
+    *out = client;
+    return result;
 }
 
 lapse_result lapse_client_new(const struct lapse_client_options *options, struct lapse_client **out,
                               struct lapse_error *error)
 {
-    struct lapse_client *client = mem_calloc(1, sizeof *client);
-    lapse_result result = client_init(client, error);
-    if (!lapse_is_ok(result)) {
-        free(client);
-        return result;
-    }
-    client->calls_max = options->calls_max == 0 ? CALLS_MAX_DEFAULT : options->calls_max;
-    result = link_new(&client->loop, options, &link_handler, client, &client->link, error);
-    if (!lapse_is_ok(result)) {
-        on_link_closed(client);
-        client_release(client);
-        return result;
-    }
-    result = start_thread(client, error);
-    if (!lapse_is_ok(result)) {
-        link_close(client->link);
-        client_release(client);
-        return result;
-    }
-    *out = client;
-    return result;
+    return client_new_on(NULL, options, out, error);
 }
 
 void lapse_client_free(struct lapse_client *client)
@@ -336,10 +315,15 @@ void lapse_client_free(struct lapse_client *client)
     if (client == NULL)
         return;
     CHECK(!client_is_own_thread(client));
+    /* Under the lock, or an earlier turn might end the client before this one is asked for. */
     pthread_mutex_lock(&client->lock);
     client->stop = true;
+    client_thread_ask(client->thread, &client->turn);
     pthread_mutex_unlock(&client->lock);
-    async_notify_send(&client->wake);
-    CHECK(pthread_join(client->thread, NULL) == 0);
-    client_release(client);
+    while (sem_wait(&client->closed) != 0)
+        CHECK(errno == EINTR);
+    client_thread_unref(client->thread);
+    sem_destroy(&client->closed);
+    pthread_mutex_destroy(&client->lock);
+    free(client);
 }

@@ -1,4 +1,4 @@
-/* Inside a client: its thread, and what waits for the link.
+/* Inside a client: its tasks, and what waits for the link.
  *
  *   any thread  --client_post(task)-->  the client's thread: calls, watches, link
  *
@@ -9,12 +9,13 @@
 #define LAPSE_CLIENT_LIB_CLIENT_H
 
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 #include <sys/queue.h>
 #include <uv.h>
 
-#include "base/async_notify.h"
 #include "client/include/lapse.h"
+#include "client/lib/client_thread.h"
 #include "client/lib/link.h"
 
 /* Work for the client's thread, embedded in what it is about. `queued` keeps one task from being posted twice at once.
@@ -51,18 +52,18 @@ struct lapse_watch;
 TAILQ_HEAD(watch_list, lapse_watch);
 
 struct lapse_client {
-    uv_loop_t loop;
-    struct async_notify wake;
+    struct client_thread *thread;
+    struct client_turn turn;
     struct client_task renew_task;
     uv_timer_t timer; /* for the earliest moment at which something waiting has to be looked at */
-    pthread_t thread;
     struct link *link;
     struct pending_queue waiting;
     struct watch_list watches; /* all that have not ended */
     TAILQ_HEAD(, lapse_call) running;
     _Atomic bool ending; /* written here, read anywhere: nothing new begins */
+    sem_t closed;        /* its thread has nothing of it any more */
 
-    pthread_mutex_t lock; /* the four below */
+    pthread_mutex_t lock; /* the three below */
     struct client_task *tasks;
     struct client_task **tasks_tail;
     bool stop;
@@ -74,6 +75,10 @@ struct lapse_client {
     _Atomic uint32_t calls_open;
     uint32_t calls_max;
 };
+
+/* As lapse_client_new, on a thread that may have other clients; NULL: on one of its own. */
+lapse_result client_new_on(struct client_thread *thread, const struct lapse_client_options *options,
+                           struct lapse_client **client, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* From any thread: runs `task` on the client's thread, in order, never on this stack. A task that is already queued is
  * not queued again, and false tells so. */

@@ -6,14 +6,11 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/minmax.h"
 #include "client/include/lapse.h"
 #include "proto/api/metadata.h"
 
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define SHARE_MS_MIN 500
-#define STALL_MS_MIN 10000
-#define STALL_MS_MAX 120000
 
 static void dial(struct link *link);
 
@@ -105,7 +102,7 @@ static uint32_t or_default(uint32_t value, uint32_t fallback)
     return value == 0 ? fallback : value;
 }
 
-static void link_free(struct link *link)
+void link_free(struct link *link)
 {
     if (link == NULL)
         return;
@@ -153,8 +150,8 @@ static lapse_result settings_take(struct link *link, const struct lapse_client_o
     return endpoints_parse(link, options->endpoints, error);
 }
 
-lapse_result link_new(uv_loop_t *loop, const struct lapse_client_options *options, const struct link_handler *handler,
-                      void *arg, struct link **out, struct lapse_error *error)
+lapse_result link_new(const struct lapse_client_options *options, const struct link_handler *handler, void *arg,
+                      struct link **out, struct lapse_error *error)
 {
     struct link *link = mem_calloc(1, sizeof *link);
     lapse_result result = settings_take(link, options, error);
@@ -164,7 +161,6 @@ lapse_result link_new(uv_loop_t *loop, const struct lapse_client_options *option
         link_free(link);
         return result;
     }
-    link->loop = loop;
     link->handler = *handler;
     link->arg = arg;
     /* So clients spread over equal nodes, at the start and when their node dies. */
@@ -175,12 +171,17 @@ lapse_result link_new(uv_loop_t *loop, const struct lapse_client_options *option
     }
     link->survey_ms = 10 * (link->backoff_max_ms < 60000 ? link->backoff_max_ms : 60000);
     TAILQ_INIT(&link->connections);
+    *out = link;
+    return result;
+}
+
+void link_start(struct link *link, uv_loop_t *loop)
+{
+    link->loop = loop;
     CHECK(uv_timer_init(loop, &link->pause) == 0);
     CHECK(uv_timer_init(loop, &link->near) == 0);
     link->pause.data = link->near.data = link;
     link->timers_open = 2;
-    *out = link;
-    return result;
 }
 
 static void connection_close(struct link_connection *connection)
@@ -366,10 +367,8 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
                           struct lapse_error *error)
 {
     struct link_connection *connection = mem_calloc(1, sizeof *connection);
-    /* The kernel's probes begin after half of it: not before our own keepalive (tls_stream_probe_after says why). */
-    int64_t stall_ms = 2 * ((int64_t)link->keepalive_ms + link->keepalive_timeout_ms);
     struct tls_options tls = {.alpn = "h2",
-                              .stall_timeout_ms = (uint32_t)min_i64(max_i64(stall_ms, STALL_MS_MIN), STALL_MS_MAX),
+                              .owner_pings = true,
                               .connect_timeout_ms = share(link, 2, link->connect_timeout_ms),
                               .handshake_timeout_ms = share(link, 2, HANDSHAKE_TIMEOUT_MS),
                               .on_connected = link_near_connected,

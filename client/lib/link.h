@@ -40,9 +40,13 @@ struct link_handler {
     void (*on_closed)(void *arg);
 };
 
-/* Parses the endpoints and reads the certificate files. Any thread; the loop need not run yet. */
-lapse_result link_new(uv_loop_t *loop, const struct lapse_client_options *options, const struct link_handler *handler,
-                      void *arg, struct link **link, struct lapse_error *error) LAPSE_MUST_USE;
+/* Parses the endpoints and reads the certificate files. Any thread. */
+lapse_result link_new(const struct lapse_client_options *options, const struct link_handler *handler, void *arg,
+                      struct link **link, struct lapse_error *error) LAPSE_MUST_USE;
+/* For a link that was not started. Accepts NULL. */
+void link_free(struct link *link);
+/* On the loop's thread, before all that follows. */
+void link_start(struct link *link, uv_loop_t *loop);
 /* Closes every connection (their calls end first); on_closed follows from the loop. Once. */
 void link_close(struct link *link);
 

@@ -333,7 +333,7 @@ static void run_start(struct client_task *task)
 {
     struct lapse_watch *watch = CONTAINER_OF(task, struct lapse_watch, start_task);
     struct lapse_client *client = watch->client;
-    CHECK(uv_timer_init(&client->loop, &watch->silence) == 0);
+    CHECK(uv_timer_init(client_thread_loop(client->thread), &watch->silence) == 0);
     watch->silence.data = watch;
     TAILQ_INSERT_TAIL(&client->watches, watch, entry);
     if (client->ending)

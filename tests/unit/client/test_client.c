@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "client/lib/call.h"
+#include "client/lib/client.h"
 #include "client/lib/schema.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
@@ -16,7 +17,8 @@
 
 #define LONG_MS 60000 /* longer than any test runs: outcomes must not depend on it */
 
-static struct lapse_client *connect_to(struct fake_cluster *cluster, const char *endpoints)
+static struct lapse_client *connect_on(struct client_thread *thread, struct fake_cluster *cluster,
+                                       const char *endpoints)
 {
     struct tls_files files = fixture_files(cluster->pki, "dev1");
     struct lapse_client_options options = {.endpoints = endpoints,
@@ -26,8 +28,13 @@ static struct lapse_client *connect_to(struct fake_cluster *cluster, const char 
                                            .backoff_max_ms = 50};
     struct lapse_client *client = NULL;
     struct lapse_error error = {0};
-    expect(lapse_is_ok(lapse_client_new(&options, &client, &error)), "%s", error.message);
+    expect(lapse_is_ok(client_new_on(thread, &options, &client, &error)), "%s", error.message);
     return client;
+}
+
+static struct lapse_client *connect_to(struct fake_cluster *cluster, const char *endpoints)
+{
+    return connect_on(NULL, cluster, endpoints);
 }
 
 static void wait_for(bool (*condition)(void *arg), void *arg)
@@ -68,6 +75,27 @@ Test(client, a_call_returns_what_the_node_answers)
     expect_str_eq(done.grant.ended_by, "", "strings of results are never NULL");
     lapse_mutation_free(&done);
     lapse_client_free(client);
+    fake_cluster_free(cluster);
+}
+
+Test(client, clients_that_share_a_thread_come_and_go_while_the_others_work)
+{
+    struct fake_cluster *cluster = fake_cluster_new();
+    struct client_thread *thread;
+    struct lapse_error error;
+    fake_node_start(cluster, 0);
+    expect(lapse_is_ok(client_thread_new(&thread, &error)));
+    struct lapse_client *staying = connect_on(thread, cluster, fake_endpoints(cluster));
+    for (int i = 0; i < 10; i++) {
+        struct lapse_client *passing = connect_on(thread, cluster, fake_endpoints(cluster));
+        if (i % 2 == 0)
+            expect_eq(revoke_now(passing, LONG_MS, &error), LAPSE_OK);
+        lapse_client_free(passing);
+        expect_eq(revoke_now(staying, LONG_MS, &error), LAPSE_OK);
+    }
+    client_thread_unref(thread);
+    expect_eq(revoke_now(staying, LONG_MS, &error), LAPSE_OK, "the thread lives as long as its last client");
+    lapse_client_free(staying);
     fake_cluster_free(cluster);
 }
 

@@ -1,0 +1,152 @@
+#include "client/lib/client_thread.h"
+
+#include <stdlib.h>
+
+#include "base/async_notify.h"
+#include "base/bytes.h"
+#include "base/check.h"
+#include "base/thread.h"
+
+struct client_thread {
+    uv_loop_t loop;
+    struct async_notify wake; /* from other threads */
+    uv_timer_t soon;          /* from this one: no system call */
+    pthread_t id;
+    pthread_mutex_t lock; /* the three below, and the turns' `entry` and `is_due` */
+    TAILQ_HEAD(, client_turn) due;
+    uint32_t n_due;
+    uint32_t refs;
+};
+
+static void take_back(struct client_thread *thread, struct client_turn *turn)
+{
+    TAILQ_REMOVE(&thread->due, turn, entry);
+    thread->n_due--;
+    turn->is_due = false;
+}
+
+/* What is asked for meanwhile has woken the loop again. */
+static void run_turns(struct client_thread *thread)
+{
+    struct client_turn *turn;
+    pthread_mutex_lock(&thread->lock);
+    for (uint32_t left = thread->n_due; left > 0 && (turn = TAILQ_FIRST(&thread->due)) != NULL; left--) {
+        take_back(thread, turn);
+        pthread_mutex_unlock(&thread->lock);
+        turn->run(turn);
+        pthread_mutex_lock(&thread->lock);
+    }
+    bool is_over = thread->refs == 0;
+    pthread_mutex_unlock(&thread->lock);
+    if (is_over) {
+        async_notify_close(&thread->wake, NULL);
+        uv_close((uv_handle_t *)&thread->soon, NULL);
+    }
+}
+
+static void on_wake(struct async_notify *wake)
+{
+    run_turns(CONTAINER_OF(wake, struct client_thread, wake));
+}
+
+static void on_soon(uv_timer_t *soon)
+{
+    run_turns(CONTAINER_OF(soon, struct client_thread, soon));
+}
+
+static void *thread_main(void *arg)
+{
+    struct client_thread *thread = arg;
+    thread_set_name("lapse-client");
+    CHECK(uv_run(&thread->loop, UV_RUN_DEFAULT) == 0);
+    return NULL;
+}
+
+static void release(struct client_thread *thread)
+{
+    CHECK(uv_run(&thread->loop, UV_RUN_DEFAULT) == 0 && uv_loop_close(&thread->loop) == 0);
+    pthread_mutex_destroy(&thread->lock);
+    free(thread);
+}
+
+lapse_result client_thread_new(struct client_thread **out, struct lapse_error *error)
+{
+    struct client_thread *thread = mem_calloc(1, sizeof *thread);
+    int failed = uv_loop_init(&thread->loop);
+    if (failed != 0) {
+        free(thread);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start an event loop: %s", uv_strerror(failed));
+    }
+    CHECK(pthread_mutex_init(&thread->lock, NULL) == 0);
+    TAILQ_INIT(&thread->due);
+    thread->refs = 1;
+    if (!async_notify_init(&thread->wake, &thread->loop, on_wake)) {
+        release(thread);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start an event loop: too many open files");
+    }
+    CHECK(uv_timer_init(&thread->loop, &thread->soon) == 0);
+    failed = thread_start(&thread->id, thread_main, thread);
+    if (failed != 0) {
+        thread->refs = 0;
+        run_turns(thread);
+        release(thread);
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start a thread: %s", strerror(failed));
+    }
+    *out = thread;
+    return lapse_ok();
+}
+
+struct client_thread *client_thread_ref(struct client_thread *thread)
+{
+    pthread_mutex_lock(&thread->lock);
+    thread->refs++;
+    pthread_mutex_unlock(&thread->lock);
+    return thread;
+}
+
+void client_thread_unref(struct client_thread *thread)
+{
+    CHECK(!client_thread_is_self(thread));
+    pthread_mutex_lock(&thread->lock);
+    bool is_last = --thread->refs == 0;
+    if (is_last)
+        async_notify_send(&thread->wake); /* under the lock, or the thread might have closed it already */
+    pthread_mutex_unlock(&thread->lock);
+    if (!is_last)
+        return;
+    CHECK(pthread_join(thread->id, NULL) == 0);
+    release(thread);
+}
+
+uv_loop_t *client_thread_loop(struct client_thread *thread)
+{
+    return &thread->loop;
+}
+
+bool client_thread_is_self(const struct client_thread *thread)
+{
+    return pthread_equal(pthread_self(), thread->id);
+}
+
+void client_thread_ask(struct client_thread *thread, struct client_turn *turn)
+{
+    pthread_mutex_lock(&thread->lock);
+    if (!turn->is_due) {
+        TAILQ_INSERT_TAIL(&thread->due, turn, entry);
+        thread->n_due++;
+        turn->is_due = true;
+    }
+    pthread_mutex_unlock(&thread->lock);
+    if (!client_thread_is_self(thread))
+        async_notify_send(&thread->wake);
+    else if (!uv_is_active((uv_handle_t *)&thread->soon))
+        CHECK(uv_timer_start(&thread->soon, on_soon, 0, 0) == 0);
+}
+
+void client_thread_forget(struct client_thread *thread, struct client_turn *turn)
+{
+    pthread_mutex_lock(&thread->lock);
+    if (turn->is_due)
+        take_back(thread, turn);
+    pthread_mutex_unlock(&thread->lock);
+}
