@@ -361,7 +361,7 @@ Test(guard_patience, the_points_of_a_failed_node_return_at_a_limited_rate_and_th
 Test(guard_patience, no_node_makes_a_point_wait_for_the_last_third_of_its_lease_or_the_time_it_needs_to_get_in)
 {
     expect_eq(guard_patience_return_us(&(struct guard_patience){0}, 60 * SECOND, 60 * SECOND, 99 * SECOND, 255),
-              57 * SECOND, "of a long lease 3 s are enough");
+              48 * SECOND, "of a long lease a fifth is enough");
     for (int64_t took_us = 0; took_us <= 4 * SECOND; took_us += SECOND / 4)
         for (int64_t left_us = -SECOND; left_us <= 3 * SECOND; left_us += SECOND / 10) {
             const struct guard_patience patience = {.took_us = took_us};
