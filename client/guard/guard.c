@@ -22,6 +22,7 @@
 #define LOOK_AGAIN_MS 60000 /* at deadlines that are far away */
 #define DEREGISTER_MS 1000  /* how long lapse_guard_close waits for the stream to end */
 #define LATE_US 100000      /* a turn that is later was kept from the processor */
+#define TIMER_SLACK_MS 2    /* rounding */
 #define LONG_LEASE_MS 5000  /* from here on a link may be silent for longer than usual */
 
 _Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD, "what is told can be kept");
@@ -349,7 +350,10 @@ static void look(struct lapse_guard *guard)
     due_us = min_i64(due_us, guard_stream_doubt(guard, now_us));
     due_us = min_i64(due_us, guard_speak(guard, now_us));
     due_us = min_i64(due_us, guard_history_tell(guard, now_us));
-    if (due_us != guard->due_us || !uv_is_active((uv_handle_t *)&guard->timer))
+    /* The timer's clock stands still while the machine is suspended. */
+    int64_t armed_ms = (int64_t)uv_timer_get_due_in(&guard->timer);
+    if (due_us != guard->due_us || !uv_is_active((uv_handle_t *)&guard->timer) ||
+        armed_ms > (due_us - now_us) / 1000 + TIMER_SLACK_MS)
         arm(guard, due_us);
     guard->due_us = max_i64(due_us, now_us);
 }

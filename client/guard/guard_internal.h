@@ -266,12 +266,12 @@ static inline bool guard_ends_stale(const struct lapse_guard *guard, const struc
 {
     return guard->settings.end_sessions_when_stale && guard_view_state(view, now_us) != LAPSE_GUARD_DECIDING;
 }
-/* This moment, by what any instance of this guard has heard; the cluster's time is 0 before that, when no session can
- * be. Any thread, under the lock. */
 /* As lapse_guard_open, on a thread that may have other guards; NULL: on one of its own. */
 lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
                            const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,
                            struct lapse_error *error) LAPSE_MUST_USE;
+/* This moment, by what any instance of this guard has heard; the cluster's time is 0 before that, when no session can
+ * be. Any thread, under the lock. */
 struct session_time guard_session_time(const struct lapse_guard *guard);
 /* Any thread, under the lock: sessions whose time is over, by this moment's clock, begin to end. */
 void guard_end_overdue(struct lapse_guard *guard);

@@ -11,6 +11,9 @@
 
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define SHARE_MS_MIN 500
+/* The kernel's probes find a dead node while no call is open. With a longer keepalive they would also come during calls,
+ * and a lost one would end them. */
+#define PROBES_UP_TO_MS 3000
 
 static void dial(struct link *link);
 
@@ -368,7 +371,7 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
 {
     struct link_connection *connection = mem_calloc(1, sizeof *connection);
     struct tls_options tls = {.alpn = "h2",
-                              .owner_pings = true,
+                              .owner_pings = link->keepalive_ms > PROBES_UP_TO_MS,
                               .connect_timeout_ms = share(link, 2, link->connect_timeout_ms),
                               .handshake_timeout_ms = share(link, 2, HANDSHAKE_TIMEOUT_MS),
                               .on_connected = link_near_connected,

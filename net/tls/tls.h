@@ -118,9 +118,10 @@ lapse_result tls_listen(uv_loop_t *loop, const char *host, uint16_t port, enum t
                         void *arg, struct tls_listener **listener, struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t tls_listener_port(const struct tls_listener *listener);
 void tls_listener_set_identity(struct tls_listener *listener, struct tls_identity *identity);
-/* Many known clients are about to connect, as when another server has ended: for some seconds slow handshakes are not
- * evicted as soon as usual. After that it lasts as long as many are welcomed. */
-void tls_listener_expect_crowd(struct tls_listener *listener);
+/* One more of a crowd of known clients has got in. As long as enough of them do, slots become free anyway, and slow
+ * handshakes are evicted later than usual. Strangers can then hold the port for longer: call it only for a crowd that no
+ * client can bring about. For a listener with `strangers_max`. */
+void tls_listener_crowd_goes_on(struct tls_listener *listener);
 /* Stops accepting; streams live on. `closed` from the loop. */
 void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg), void *arg);
 

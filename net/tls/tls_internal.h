@@ -125,7 +125,7 @@ TAILQ_HEAD(tls_stream_list, tls_stream);
 struct tls_strangers {
     struct tls_stream_list all; /* oldest first */
     uint32_t n, max, talk_ms;
-    uint64_t crowd_until;               /* uv_now; each welcome puts it off */
+    uint64_t crowd_until;               /* uv_now */
     uint32_t by_network[PEER_NETWORKS]; /* connections per network; networks that share a slot are summed */
 };
 

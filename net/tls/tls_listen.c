@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Linux's usual most (somaxconn). Who finds the queue full tries again after a second, behind all who have come since. */
-#define BACKLOG 4096
+/* What strangers can put in front of a known client: a second's worth (tls_strangers.c). */
+#define BACKLOG 1024
 
 static void refuse(struct tls_stream *stream)
 {

@@ -77,8 +77,8 @@ static void on_check(uv_check_t *check)
         if (tls_listener_go_on(listener))
             tls_loop_wait_no_more(listener);
     }
-    if (!TAILQ_EMPTY(&loop->listeners))
-        CHECK(uv_timer_start(&loop->look_again, on_look_again, LOOK_AGAIN_MS, 0) == 0);
+    if (TAILQ_EMPTY(&loop->listeners))
+        CHECK(uv_timer_stop(&loop->look_again) == 0);
     loop->read_ns = 0;
     while (!fair_queue_is_empty(&loop->queue) && loop->read_ns < LIMIT_TURN_NS)
         tls_stream_take_turn(CONTAINER_OF(fair_queue_take(&loop->queue), struct tls_stream, queue_entry));
@@ -181,7 +181,8 @@ void tls_loop_wait(struct tls_listener *listener)
     CHECK(!listener->waits);
     listener->waits = true;
     TAILQ_INSERT_TAIL(&loop->listeners, listener, waiting);
-    CHECK(uv_timer_start(&loop->look_again, on_look_again, 0, 0) == 0);
+    /* It repeats: one that is due before the loop polls ends no wait. */
+    CHECK(uv_timer_start(&loop->look_again, on_look_again, LOOK_AGAIN_MS, LOOK_AGAIN_MS) == 0);
 }
 
 void tls_loop_wait_no_more(struct tls_listener *listener)

@@ -9,17 +9,19 @@
  * the oldest.
  *
  * When all clients of a dead node arrive at once, they must not evict each other: a connection that has sent something
- * is safe for a moment, and so is one that waits for us. Meanwhile the others wait in the kernel, unaccepted. As long as
- * many are welcomed, slots become free anyway, and everybody is safe for longer: an evicted client begins again, so a
- * crowd of slow ones would use up the processors, and nobody would get in. Only a known peer earns that time. */
+ * is safe for a moment, and so is one that waits for us. Meanwhile the others wait in the kernel, unaccepted. In a
+ * crowd (tls_listener_crowd_goes_on) that moment is longer: an evicted client begins again, so many slow ones would use up
+ * the processors, and nobody would get in. */
 #include "net/tls/tls_internal.h"
 
 #include "base/minmax.h"
 
 /* The first word comes right behind the connection: it has this part of the time to talk. */
 #define BEGIN_PART 12u
-/* In a crowd everybody has so many times as long. It is a crowd while all slots are turned over within that time. */
+/* In a crowd everybody has so many times as long. It is a crowd while it turns all slots over within that time. */
 #define CROWD_TIMES 8u
+/* A crowd that stops coming is over after so many times the usual moment, at most. */
+#define CROWD_AHEAD 4u
 
 void tls_strangers_init(struct tls_strangers *strangers, const struct tls_settings *settings)
 {
@@ -32,10 +34,10 @@ enum shown { SHOWN_NOTHING, SHOWN_WORDS, SHOWN_CERTIFICATE, SHOWN_LATELY };
 /* What has arrived is seen a turn after it was accepted. */
 static bool had_its_time(const struct tls_stream *stream)
 {
-    uint64_t now = uv_now(stream->loop->loop);
-    uint32_t talk_ms = stream->strangers->talk_ms, has_ms = stream->heard ? talk_ms : talk_ms / BEGIN_PART;
+    uint64_t now = uv_now(stream->loop->loop), age_ms = now - stream->accepted_at;
+    uint32_t talk_ms = stream->strangers->talk_ms * (now < stream->strangers->crowd_until ? CROWD_TIMES : 1);
     return stream->held.len == 0 && stream->loop->turn > stream->accepted_turn + 1 &&
-           now - stream->accepted_at >= (now < stream->strangers->crowd_until ? CROWD_TIMES * has_ms : has_ms);
+           age_ms >= (stream->heard ? talk_ms : talk_ms / BEGIN_PART);
 }
 
 static enum shown shown_by(const struct tls_stream *stream)
@@ -98,24 +100,19 @@ void tls_strangers_close(struct tls_strangers *strangers)
         tls_strangers_leave(TAILQ_FIRST(&strangers->all));
 }
 
-static void prolong_crowd(struct tls_strangers *strangers, const struct tls_loop *loop, uint32_t ms)
+void tls_listener_crowd_goes_on(struct tls_listener *listener)
 {
-    int64_t now = (int64_t)uv_now(loop->loop), most_ms = 2 * CROWD_TIMES * (int64_t)strangers->talk_ms;
-    strangers->crowd_until = (uint64_t)min_i64(max_i64((int64_t)strangers->crowd_until, now) + ms, now + most_ms);
-}
-
-void tls_listener_expect_crowd(struct tls_listener *listener)
-{
-    prolong_crowd(&listener->strangers, listener->loop, UINT32_MAX);
+    struct tls_strangers *strangers = &listener->strangers;
+    int64_t now = (int64_t)uv_now(listener->loop->loop), talk_ms = strangers->talk_ms;
+    int64_t until = max_i64((int64_t)strangers->crowd_until, now) + CROWD_TIMES * talk_ms / strangers->max;
+    strangers->crowd_until = (uint64_t)min_i64(until, now + CROWD_AHEAD * talk_ms);
 }
 
 void tls_stream_welcome(struct stream *stream)
 {
     struct tls_stream *tls = (struct tls_stream *)stream;
-    struct tls_strangers *strangers = tls->strangers;
-    if (strangers == NULL || tls->state != TLS_OPEN)
+    if (tls->strangers == NULL || tls->state != TLS_OPEN)
         return;
-    prolong_crowd(strangers, tls->loop, CROWD_TIMES * strangers->talk_ms / strangers->max);
     tls_strangers_leave(tls);
     tls_stream_set_deadline(tls, 0);
 }

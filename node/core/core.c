@@ -297,7 +297,7 @@ static void on_gone(void *arg, uint64_t id)
 {
     struct core *core = arg;
     log_warn("peer's process is gone", LOG_U64("peer", id));
-    atomic_fetch_add_explicit(&core->peers_gone, 1, memory_order_relaxed);
+    atomic_store_explicit(&core->peer_gone_ms, clock_boot_ms(), memory_order_relaxed);
     replica_peer_gone(core->replica, id);
 }
 
@@ -623,9 +623,9 @@ struct ring *core_ring(struct core *core)
     return core->ring;
 }
 
-uint32_t core_peers_gone(const struct core *core)
+int64_t core_peer_gone_ms(const struct core *core)
 {
-    return atomic_load_explicit(&core->peers_gone, memory_order_relaxed);
+    return atomic_load_explicit(&core->peer_gone_ms, memory_order_relaxed);
 }
 
 int64_t core_time_ms(const struct core *core)

@@ -35,8 +35,8 @@ struct ring *core_ring(struct core *core);
 /* Any thread: an upper bound of cluster time, refreshed with every event and at least every 100 ms; 0: not known yet.
  */
 int64_t core_time_ms(const struct core *core);
-/* Any thread: how often the process of another node has ended. */
-uint32_t core_peers_gone(const struct core *core);
+/* Any thread: when the process of another node has last ended, by clock_boot_ms(); 0: never. */
+int64_t core_peer_gone_ms(const struct core *core);
 /* Any thread: the cluster's feature level, as this node has last seen it. */
 uint32_t core_level(const struct core *core);
 /* Any thread: updates a copy (zeroed at first) to the current list of own domains. Cheap if it is up to date. */

@@ -119,8 +119,8 @@ struct core {
     void (*closed)(void *arg);
     void *closed_arg;
 
-    _Atomic(int64_t) time_ms;
-    _Atomic(uint32_t) level, peers_gone;
+    _Atomic(int64_t) time_ms, peer_gone_ms;
+    _Atomic(uint32_t) level;
 };
 
 /* housekeeping.c: gauges, readiness, watchdog, newcomers: everything that is looked at every now and then. */

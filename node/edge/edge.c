@@ -229,10 +229,6 @@ static void on_tick(uv_timer_t *timer)
 {
     struct edge *edge = timer->data;
     subscription_scheduler_tick(&edge->scheduler, clock_boot_ms());
-    uint32_t peers_gone = core_peers_gone(edge->core);
-    if (peers_gone != edge->peers_gone && !edge->draining)
-        tls_listener_expect_crowd(edge->listener);
-    edge->peers_gone = peers_gone;
     edge_places_look(edge);
     verify_some(edge);
 }

@@ -72,7 +72,6 @@ struct edge {
     struct own_domains own; /* a copy of the core's */
     bool draining;
     bool listener_closed;
-    uint32_t peers_gone; /* core_peers_gone() at the last tick */
     void (*drained)(void *arg);
     void *drained_arg;
 };

@@ -43,6 +43,13 @@ static void join_line(struct edge_connection *connection)
         TAILQ_INSERT_TAIL(&connection->edge->placed, connection, placed);
 }
 
+/* Those of a node that has ended, within their leases (decision 0078). */
+static bool do_points_return(const struct edge *edge)
+{
+    int64_t gone_ms = core_peer_gone_ms(edge->core);
+    return !edge->draining && gone_ms != 0 && clock_boot_ms() - gone_ms < edge->config->lease_ms_max;
+}
+
 static void take_place(struct edge_connection *connection, enum place wanted)
 {
     struct lapse_error error;
@@ -54,6 +61,8 @@ static void take_place(struct edge_connection *connection, enum place wanted)
     if (connection->place != PLACE_NONE) {
         const struct stream_peer *peer = grpc_connection_peer(connection->grpc);
         tls_stream_welcome(grpc_connection_stream(connection->grpc));
+        if (!had && connection->place == PLACE_ENFORCER && do_points_return(connection->edge))
+            tls_listener_crowd_goes_on(connection->edge->listener);
         if (!peer->login) /* those end every day, and people log in again */
             expiry_look(EXPIRY_CLIENT, peer->principal, peer->validity);
     } else if (!lapse_is_ok(result)) {

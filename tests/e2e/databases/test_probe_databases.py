@@ -33,7 +33,7 @@ class Finds:
     def raises_no_alarm(self, **doors):
         prober = Prober(self.cluster, {name: {**door, "late-ms": 3000} for name, door in doors.items()}).start()
         self.addCleanup(prober.stop)
-        prober.raises_no_alarm(self, rounds(4, 1000))
+        prober.raises_no_alarm(self, rounds(4, 100))
         self.assertEqual(prober.stop(), 0)
 
 

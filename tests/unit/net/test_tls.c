@@ -533,16 +533,22 @@ Test(tls, a_taken_port_is_an_error_and_a_shared_one_is_not)
 #define STRANGERS 8
 
 /* A connection from 127.0.0.`host` that says nothing. */
-static int come_silently(uint8_t host)
+static int connect_silently(uint8_t host)
 {
     struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK - 1 + host)};
     const struct sockaddr_in to = {.sin_family = AF_INET,
                                    .sin_addr.s_addr = htonl(INADDR_LOOPBACK),
                                    .sin_port = htons(tls_listener_port(listener))};
-    unsigned before = accepted;
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     expect(fd >= 0 && bind(fd, (struct sockaddr *)&from, sizeof from) == 0);
     expect_eq(connect(fd, (const struct sockaddr *)&to, sizeof to), 0);
+    return fd;
+}
+
+static int come_silently(uint8_t host)
+{
+    unsigned before = accepted;
+    int fd = connect_silently(host);
     RUN_UNTIL(accepted > before);
     return fd;
 }
@@ -578,6 +584,24 @@ Test(tls, G8_silent_strangers_keep_nobody_out_and_make_place_for_each_other)
     for (int i = 0; i < 3 * STRANGERS; i++)
         (void)close(silent[i]);
     (void)close(other);
+}
+
+Test(tls, who_waits_for_a_place_gets_it_also_when_the_loop_is_late_and_nothing_else_happens)
+{
+    int silent[2];
+    options.strangers_max = 1;
+    options.stranger_talk_ms = 2400;
+    listen_as("node", NULL);
+    crowded = true;
+    silent[0] = come_silently(1);
+    silent[1] = connect_silently(1);
+    while (accepted < 2) {
+        (void)uv_run(&loop, UV_RUN_ONCE);
+        (void)usleep(20 * 1000);
+    }
+    expect_eq(crowd_timed_out, 0);
+    (void)close(silent[0]);
+    (void)close(silent[1]);
 }
 
 Test(tls, of_two_strangers_from_one_address_the_one_with_a_certificate_stays)
@@ -619,7 +643,7 @@ Test(tls, clients_that_come_all_at_once_do_not_push_each_other_out)
     }
 }
 
-Test(tls, in_a_crowd_slow_clients_have_more_time_and_only_known_ones_make_it_last)
+Test(tls, in_a_crowd_slow_clients_have_more_time_and_no_client_makes_it_last)
 {
     struct end client = {0};
     int silent[STRANGERS + 1];
@@ -628,18 +652,17 @@ Test(tls, in_a_crowd_slow_clients_have_more_time_and_only_known_ones_make_it_las
     listen_as("node", NULL);
     connect_as("user", NULL, &client);
     RUN_UNTIL(client.opened && server.opened);
-    expect_eq(listener->strangers.crowd_until, 0, "a handshake earns nothing");
     tls_stream_welcome(server.stream);
-    expect_eq(listener->strangers.crowd_until, uv_now(&loop) + 600);
-    tls_listener_expect_crowd(listener);
-    tls_listener_expect_crowd(listener);
+    expect_eq(listener->strangers.crowd_until, 0);
+    for (int i = 0; i < 1000; i++)
+        tls_listener_crowd_goes_on(listener);
     uint64_t began = uv_now(&loop);
     crowded = true;
     for (int i = 0; i <= STRANGERS; i++)
         silent[i] = come_silently(1);
     expect(was_sent_away(silent[0]));
     expect_geq(uv_now(&loop) - began, 400);
-    expect_eq(listener->strangers.crowd_until, began + 16 * 600);
+    expect_eq(listener->strangers.crowd_until, began + 4 * 600, "it can't be saved up");
     crowded = false;
     close_both(&client);
     for (int i = 0; i <= STRANGERS; i++)

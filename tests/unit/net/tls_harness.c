@@ -80,7 +80,7 @@ static void on_close(struct stream *stream, const struct lapse_error *why)
 const struct stream_handler handler = {on_open, on_data, on_drain, on_close};
 
 bool crowded;
-unsigned crowd_opened, crowd_closed;
+unsigned crowd_opened, crowd_closed, crowd_timed_out;
 
 static void crowd_open(struct stream *stream, const struct stream_peer *peer)
 {
@@ -91,8 +91,9 @@ static void crowd_open(struct stream *stream, const struct stream_peer *peer)
 
 static void crowd_close(struct stream *stream, const struct lapse_error *why)
 {
-    (void)stream, (void)why;
+    (void)stream;
     crowd_closed++;
+    crowd_timed_out += why->code == LAPSE_DEADLINE_EXCEEDED;
 }
 
 bool on_accept(void *arg, struct stream *stream, const char *address)

@@ -46,7 +46,7 @@ extern struct tls_options options;
 extern bool refuse_all;
 extern bool close_on_accept;
 extern bool crowded;
-extern unsigned crowd_opened, crowd_closed;
+extern unsigned crowd_opened, crowd_closed, crowd_timed_out;
 extern const struct stream_handler handler; /* its owner is a struct end */
 
 void set_up(void);

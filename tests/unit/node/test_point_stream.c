@@ -499,6 +499,16 @@ Test(point_stream, a_mark_tells_of_a_revocation_whose_beginning_the_stream_has_n
     expect_eq(f.told[0].received, revision);
 }
 
+Test(point_stream, a_mark_tells_of_an_expiry_that_may_be_the_rest_of_a_revocation_before_the_stream)
+{
+    be_served();
+    f.n_seen = 0;
+    uint64_t revision = append_event(STORE_EVENT_EXPIRED, GRANT_EXPIRED, "db/test/a");
+    fixture_run();
+    expect_eq(f.n_seen, 1);
+    expect_eq(f.seen[0].revision, revision);
+}
+
 Test(point_stream, a_mark_tells_when_a_revocation_ended_others_below_it_out_of_scope)
 {
     be_served();
