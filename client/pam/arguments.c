@@ -145,7 +145,7 @@ static lapse_result add_fact(struct writing *to, char letter)
 static lapse_result check(enum pam_text kind, struct slice text, struct lapse_error *error)
 {
     switch (kind) {
-    case PAM_TEXT_SUBJECT:
+    case PAM_TEXT_SUBJECT: {
         /* On machines that call people NAME@DOMAIN the line needs no domain of its own. */
         const uint8_t *at = text.len == 0 ? NULL : memchr(text.data, '@', text.len);
         if (at != NULL && memchr(at + 1, '@', (size_t)(text.data + text.len - at - 1)) != NULL)
@@ -155,6 +155,7 @@ static lapse_result check(enum pam_text kind, struct slice text, struct lapse_er
                 "domain out, as in subject=user:%%u",
                 text.len > 100 ? 100 : (int)text.len, (const char *)text.data);
         return principal_validate(text, "it", error);
+    }
     case PAM_TEXT_RESOURCE:
         return resource_validate(text, false, error);
     default:

@@ -260,12 +260,13 @@ static enum tls_opening on_first_packet(struct session *session, const struct pg
     case PG_ASKS_CANCEL:
         on_cancel(session->host, opening);
         return TLS_OPENING_REFUSED;
-    case PG_STARTUP:
+    case PG_STARTUP: {
         lapse_result written =
             pg_write_complaint(answer, &(struct pg_complaint){"FATAL", "28000", "the proxy speaks TLS only",
                                                               "Connect with sslmode=verify-ca."});
         (void)written; /* without room for it the connection ends all the same */
         return TLS_OPENING_REFUSED;
+    }
     default:
         CHECK(lapse_is_ok(buf_append(answer, "S", 1)));
         return TLS_OPENING_IS_OVER;
