@@ -10,6 +10,8 @@
 #define CONTAINER_OF(pointer, type, member) ((type *)((char *)(pointer)-offsetof(type, member)))
 
 #define ARRAY_LEN(array) (sizeof(array) / sizeof((array)[0]))
+/* Behind the last of `n` elements. An empty array may be NULL, and C11 allows no sum with that. */
+#define ARRAY_END(array, n) ((n) == 0 ? (array) : (array) + (n))
 
 _Noreturn void check_failed(const char *condition, const char *file, int line);
 

@@ -216,7 +216,7 @@ static void note_end(void *arg, const struct lapse_audit_record *record)
     const char *ended = of_roles ? event.role_term.ended : event.eligibility.ended;
     const int64_t was_ms = of_roles ? event.role_term.ends_ms : event.eligibility.expires_ms;
     const bool by_itself = strcmp(ended, "NOT_CERTIFIED") == 0 || strcmp(ended, "EXPIRED") == 0;
-    for (struct change *change = changes->all; change < changes->all + changes->n; change++)
+    for (struct change *change = changes->all; change < ARRAY_END(changes->all, changes->n); change++)
         if (change->item.kind == (of_roles ? ITEM_ROLES : ITEM_ELIGIBILITY) && slice_equal(change->item.name, name) &&
             (change->left_out == lapsed || gives(change, POWER_ROLES)))
             change->left_out = by_itself && change->wanted->until_ms <= was_ms ? lapsed : NULL;
@@ -317,7 +317,7 @@ lapse_result changes_find(struct cli *cli, bool prune, struct changes *changes, 
         result = folder_name(folder, changes->domains, error);
     if (!lapse_is_ok(result))
         return result;
-    for (const struct folder_entry *entry = folder->entries; entry < folder->entries + folder->n; entry++)
+    for (const struct folder_entry *entry = folder->entries; entry < ARRAY_END(folder->entries, folder->n); entry++)
         compare(changes, folder_find(cluster, entry->item.kind, entry->item.name), entry,
                 is_over(changes, entry) ? "its `until` has passed; give it a later one, or take it out of the file"
                                         : NULL);

@@ -99,7 +99,7 @@ static void try_issuer(struct checkup *checkup, const struct lapse_issuer *issue
     const struct lapse_try_issuer_args args = {.issuer = *issuer};
     size_t asked = 0, faults = 0;
     checkup_about(checkup, "issuer", "%s", issuer->name);
-    for (const struct checkup_node *node = checkup->nodes; node < checkup->nodes + checkup->n_nodes; node++) {
+    for (const struct checkup_node *node = checkup->nodes; node < ARRAY_END(checkup->nodes, checkup->n_nodes); node++) {
         struct lapse_issuer_trial trial = {0};
         struct lapse_error error;
         if (!node->serves)

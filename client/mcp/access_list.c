@@ -101,7 +101,7 @@ static void describe(const struct mcp_ask *ask, const struct mcp_listed *listed)
 
 void mcp_list_finish(struct mcp_ask *ask)
 {
-    for (struct mcp_listed *listed = ask->listed; listed < ask->listed + ask->n_listed; listed++) {
+    for (struct mcp_listed *listed = ask->listed; listed < ARRAY_END(ask->listed, ask->n_listed); listed++) {
         if (listed->outlook < LAPSE_OUTLOOK_REFUSED || listed->outlook > LAPSE_OUTLOOK_HAS) {
             struct lapse_guard_query query = mcp_query_of(&ask->agent, listed->resource, listed->action);
             struct lapse_guard_decision decision;

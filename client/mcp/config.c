@@ -69,7 +69,7 @@ static const struct setting settings[] = {
 static lapse_result take_flags(const struct mcp_source *source, struct mcp_config *config, struct lapse_error *error)
 {
     struct lapse_error inner;
-    for (const struct mcp_flag *flag = source->flags; flag < source->flags + source->n_flags; flag++) {
+    for (const struct mcp_flag *flag = source->flags; flag < ARRAY_END(source->flags, source->n_flags); flag++) {
         bool own = settings_find(settings, flag->section, flag->key) != NULL;
         if (flag->value == NULL && source->file == NULL && strcmp(flag->section, "cluster") == 0)
             return lapse_fail(error, LAPSE_INVALID_ARGUMENT,

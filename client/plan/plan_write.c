@@ -29,7 +29,7 @@ static void put_list(FILE *out, const struct writer *writer, const struct plan_m
                      int form)
 {
     const char *comma = "", *quote = form & QUOTED ? "\"" : "";
-    for (const struct plan_machine *one = list->at; one < list->at + list->n; one++) {
+    for (const struct plan_machine *one = list->at; one < ARRAY_END(list->at, list->n); one++) {
         if ((form & BUT_SELF) && one == writer->machine)
             continue;
         fprintf(out, "%s%s", comma, quote);

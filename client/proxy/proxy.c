@@ -224,7 +224,8 @@ static void add_catalog(struct point *point, struct point_catalog *served)
 {
     const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
     served->catalog.connects = config->address[0] != '\0';
-    for (const struct proxy_database *each = config->databases; each < config->databases + config->n_databases; each++)
+    for (const struct proxy_database *each = config->databases;
+         each < ARRAY_END(config->databases, config->n_databases); each++)
         point_catalog_add(served, each->resource, each->roles, each->n_roles);
 }
 

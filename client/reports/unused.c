@@ -116,7 +116,7 @@ void unused_add_grant(void *arg, const struct lapse_grant *grant)
 int64_t unused_parents_since_ms(const struct unused *unused)
 {
     int64_t since_ms = INT64_MAX;
-    for (const struct known_grant *grant = unused->grants; grant < unused->grants + unused->n_grants; grant++)
+    for (const struct known_grant *grant = unused->grants; grant < ARRAY_END(unused->grants, unused->n_grants); grant++)
         if (grant->may_be_passed_on && !grant->is_used && grant->activated_ms != 0)
             since_ms = min_i64(since_ms, grant->activated_ms);
     return since_ms;
@@ -265,9 +265,11 @@ static const struct known_grant **without_use(struct unused *unused, size_t *n)
 {
     const struct known_grant **sorted = mem_calloc(unused->n_grants + 1, sizeof *sorted);
     *n = 0;
-    for (struct known_eligibility *e = unused->eligibilities; e < unused->eligibilities + unused->n_eligibilities; e++)
+    for (struct known_eligibility *e = unused->eligibilities;
+         e < ARRAY_END(unused->eligibilities, unused->n_eligibilities); e++)
         *e = (struct known_eligibility){.it = e->it, .has_ended = e->has_ended};
-    for (const struct known_grant *grant = unused->grants; grant < unused->grants + unused->n_grants; grant++) {
+    for (const struct known_grant *grant = unused->grants; grant < ARRAY_END(unused->grants, unused->n_grants);
+         grant++) {
         struct known_eligibility *eligibility = eligibility_of(unused, grant);
         if (eligibility != NULL) {
             eligibility->requests++;

@@ -137,7 +137,7 @@ static void narrow(struct use_gaps *gaps, const char *resource)
     gaps->near = mem_realloc(gaps->near, (gaps->n + 1) * sizeof *gaps->near);
     gaps->n_near = gaps->longest_lease_ms = 0;
     gaps->slowest = NULL;
-    for (const struct place *place = gaps->places; place < gaps->places + gaps->n; place++) {
+    for (const struct place *place = gaps->places; place < ARRAY_END(gaps->places, gaps->n); place++) {
         if ((place->is_complete && place->lost_ms == 0) ||
             !scope_overlaps(slice_str(place->scope), slice_str(resource)))
             continue;

@@ -132,7 +132,8 @@ static lapse_result read_findings(struct scan *scan, const char *name, struct la
         lapse_result result = lapse_list_standing_findings(scan->client, &args, CALL_MS, &list, error);
         if (!lapse_is_ok(result))
             return result;
-        for (const struct lapse_standing_finding *it = list.findings; it < list.findings + list.n_findings; it++)
+        for (const struct lapse_standing_finding *it = list.findings; it < ARRAY_END(list.findings, list.n_findings);
+             it++)
             (void)json_object_set_new(scan->kept, key_of(it->kind, it->account, it->detail, key),
                                       json_pack("{s:s, s:s, s:s, s:b, s:I}", "kind", it->kind, "account", it->account,
                                                 "detail", it->detail, "expected", it->expected, "first_seen_ms",
@@ -152,7 +153,7 @@ lapse_result scan_read_kept(struct scan *scan, struct lapse_error *error)
         scan->client, &(struct lapse_list_objects_args){.page_size = LIMIT_PAGE, .mine = true}, CALL_MS, &list, error);
     if (!lapse_is_ok(result))
         return result;
-    for (const struct lapse_standing_scan *it = list.scans; it < list.scans + list.n_scans; it++) {
+    for (const struct lapse_standing_scan *it = list.scans; it < ARRAY_END(list.scans, list.n_scans); it++) {
         if (strcmp(it->resource, now.resource) != 0 || strcmp(it->program, now.program) != 0 ||
             strcmp(it->database, now.database) != 0)
             continue;

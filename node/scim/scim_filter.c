@@ -279,7 +279,7 @@ bool scim_filter_mentions(const struct scim_filter *filter, const char *attribut
 
 bool scim_filter_values(const struct scim_filter *filter, json_t *texts)
 {
-    for (const struct node *node = filter->nodes; node < filter->nodes + filter->n; node++)
+    for (const struct node *node = filter->nodes; node < ARRAY_END(filter->nodes, filter->n); node++)
         if (node->op == OP_EQ && required(node, "value") != NULL)
             json_array_append(texts, node->value);
         else if (node->op != OP_OR)

@@ -199,7 +199,7 @@ static bool is_complete(const struct store *store, struct slice resource, bool i
 
 static bool serves(const struct survey *survey, struct slice resource, struct slice action, bool connects)
 {
-    for (const struct served *served = survey->served; served < survey->served + survey->n_served; served++) {
+    for (const struct served *served = survey->served; served < ARRAY_END(survey->served, survey->n_served); served++) {
         if ((connects && !served->connects) || !resource_covers(resource, served->entry.resource))
             continue;
         for (uint32_t a = 0; a < served->entry.n_actions; a++)

@@ -305,7 +305,8 @@ static uint32_t roles_of_groups(const struct store *store, const struct login *l
 static uint32_t power_in_force(const struct store *store, const struct principal *principal, int64_t now_ms)
 {
     uint32_t roles = 0;
-    for (const struct role_entry *entry = store->roles.entries; entry < store->roles.entries + store->roles.n; entry++)
+    for (const struct role_entry *entry = store->roles.entries; entry < ARRAY_END(store->roles.entries, store->roles.n);
+         entry++)
         if ((entry->roles & POWER_ROLES) != 0 && principal_is_in(role_member(entry), principal) &&
             role_terms_hold(store, role_member(entry), now_ms))
             roles |= entry->roles;

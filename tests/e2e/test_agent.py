@@ -238,14 +238,15 @@ action.* = write
         self.assertIn(refused["error"], said)
 
     def test_another_programs_trace_names_its_call_and_its_refusals_are_not_logged_without_end(self):
-        stub = self.cluster.stub("stranger", "Cluster")
+        cluster = self.enterContext(Cluster(nodes=1))  # the other tests' refusals would take a part of its minute
+        stub = cluster.stub("stranger", "Cluster")
         traces = [f"{i:032x}" for i in range(1, 201)]
         for trace in traces:
             with self.assertRaises(grpc.RpcError) as refusal:
                 stub.ListRoles(harness.messages("cluster").ListRolesRequest(), metadata=[("traceparent", f"00-{trace}-00f067aa0ba902b7-01")])
             answered = dict([*refusal.exception.initial_metadata(), *refusal.exception.trailing_metadata()])
             self.assertEqual(answered["x-request-id"], trace)
-        log = eventually("60 are logged", lambda: (log := self.cluster.nodes[0].log()).count('"request_id":"000000') >= 60 and log)
+        log = eventually("60 are logged", lambda: (log := cluster.nodes[0].log()).count('"request_id":"000000') >= 60 and log)
         self.assertLess(log.count('"request_id":"000000'), len(traces), "60 a minute; one minute may have ended meanwhile")
 
     def test_the_examples_as_they_are_let_in_who_just_asks(self):

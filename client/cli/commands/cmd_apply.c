@@ -251,7 +251,7 @@ static lapse_result show(struct cli *cli, const struct change *change, json_t *l
 /* Whether the files give a role to somebody whom the member of `asked` stands for. */
 static bool has_role_in(const struct folder *folder, const struct folder_entry *asked)
 {
-    for (const struct folder_entry *entry = folder->entries; entry < folder->entries + folder->n; entry++)
+    for (const struct folder_entry *entry = folder->entries; entry < ARRAY_END(folder->entries, folder->n); entry++)
         if (entry != asked && entry->item.kind == ITEM_ROLES && principal_matches(asked->member, entry->member))
             return true;
     return false;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/check.h"
 #include "base/random.h"
 #include "base/replace_file.h"
 #include "client/cli/command.h"
@@ -147,9 +148,10 @@ static void print_plan(FILE *out, const char *dir, const struct plan *plan)
 {
     const char *slash = dir[strlen(dir) - 1] == '/' ? "" : "/";
     fprintf(out, "The plan of the cluster %s is in %s%s. No machine was touched.\n\n", plan->name, dir, slash);
-    for (const struct plan_machine *node = plan->nodes.at; node < plan->nodes.at + plan->nodes.n; node++)
+    for (const struct plan_machine *node = plan->nodes.at; node < ARRAY_END(plan->nodes.at, plan->nodes.n); node++)
         fprintf(out, "  node%u/  a node on %s\n", node->id, node->host);
-    for (const struct plan_machine *one = plan->databases.at; one < plan->databases.at + plan->databases.n; one++)
+    for (const struct plan_machine *one = plan->databases.at; one < ARRAY_END(plan->databases.at, plan->databases.n);
+         one++)
         fprintf(out, "  %s-db/  a proxy on %s, for db/%s/%s; roles.sql says what people may do there\n", one->database,
                 one->host, plan->name, one->database);
     if (*plan->backup != '\0')

@@ -15,7 +15,7 @@
 
 static struct seen_account *next_of(struct governance_model *model, struct slice id, struct seen_account *after)
 {
-    struct seen_account *end = model->accounts + model->n_accounts;
+    struct seen_account *end = ARRAY_END(model->accounts, model->n_accounts);
     for (struct seen_account *seen = after == NULL ? model->accounts : after + 1; seen < end; seen++) {
         if (slice_equal(slice_str(seen->id), id)) {
             return seen;
