@@ -373,9 +373,9 @@ class Cluster:
         if kind is not None:
             for node in self.nodes:
                 print(f"--- node {node.id}, end of its log\n{node.log()[-3000:]}", file=sys.stderr)
-        leaks = [node.log()[-3000:] for node in self.nodes if looks_for_leaks and "LeakSanitizer" in node.log()]
+        reports = [node.log()[-3000:] for node in self.nodes if looks_for_leaks and "Sanitizer" in node.log()]  # also of its last moments
         shutil.rmtree(self.dir, ignore_errors=True)
-        assert not leaks, "\n".join(leaks)
+        assert not reports, "\n".join(reports)
 
     # --- the command
 

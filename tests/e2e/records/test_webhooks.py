@@ -143,6 +143,7 @@ class Webhooks(unittest.TestCase):
         eventually("both are told", lambda: self.seen("REVOKED", last) and self.seen("REVOKED", last, "/tickets"))
         self.assertEqual([len(self.seen("REVOKED", grant)) for grant in grants], [1] * len(grants))
         self.assertEqual(len(self.receiver.at("/tickets")), 1)
+        self.assertEqual([node.kill(signal.SIGTERM) for node in cluster.nodes], [0, 0, 0], "a webhook that waits for events lets a node stop")
 
     def test_what_a_receiver_refuses_is_tried_again_until_it_takes_it(self):
         self.receiver.answer = lambda path, attempt: 503 if attempt < 2 else 200
