@@ -86,7 +86,7 @@ class Reader:
                     "XDG_CONFIG_HOME": str(self.dir / "config"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
         self.endpoints = ",".join(f"127.0.0.1:{port + 10 * i}" for i in range(nodes))
         test.addCleanup(self.stop)
-        harness.run(DEV_CLUSTER, "start", self.dir / "cluster", "--nodes", nodes, env=self.env)
+        harness.run(DEV_CLUSTER, "start", self.dir / "cluster", "--nodes", nodes, "--starter", env=self.env)
 
     def stop(self):
         for node in (self.dir / "cluster").glob("node*.pid"):
