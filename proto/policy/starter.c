@@ -18,7 +18,7 @@ static struct policy_rule rule = {
     .resources = {all, 1},
     .no_wildcards = true,
     .max_duration_ms = 60 * 60 * 1000,
-    .justification = {.required = true, .min_length = 5},
+    .justification = {.required = true},
     .token = TOKEN_RULE_BOUND,
 };
 

@@ -544,7 +544,7 @@ Test(policy_decide, the_starter_policy_gives_one_resource_for_an_hour_and_says_h
     EXPECT_REFUSED(grant.duration_ms++, LAPSE_FAILED_PRECONDITION, "at most 1h");
     EXPECT_REFUSED(grant.resource = S("*"), LAPSE_FAILED_PRECONDITION, "no wildcard");
     EXPECT_REFUSED(grant.resource = S("db/prod/*"), LAPSE_FAILED_PRECONDITION, "no wildcard");
-    EXPECT_REFUSED(grant.justification = S("?"), LAPSE_FAILED_PRECONDITION, "at least 5");
+    EXPECT_REFUSED(grant.justification = S(""), LAPSE_FAILED_PRECONDITION, "justification");
     EXPECT_REFUSED(grant.subject = S("user:dev2"), LAPSE_PERMISSION_DENIED, "no rule");
     EXPECT_REFUSED(grant.break_glass = true, LAPSE_PERMISSION_DENIED, "no rule");
 #undef EXPECT_REFUSED
