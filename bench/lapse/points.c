@@ -69,9 +69,11 @@ static lapse_result wait_ready(struct lapse_guard *guard, uint32_t lease_ms, str
 {
     lapse_result result = lapse_guard_wait_ready(guard, READY_MS, error);
     if (lapse_is_ok(result) && guard->lease_ms + END_MS < lease_ms)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "the nodes give leases of %u ms, not %u: add --node-flag=--limits-lease-ms-max=%u",
-                          guard->lease_ms, lease_ms, lease_ms);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "the nodes give leases of %u ms, not %u: start them with --limits-lease-ms-max=%u (lapse-bench "
+            "passes it on to its own with --node-flag)",
+            guard->lease_ms, lease_ms, lease_ms);
     return result;
 }
 
@@ -105,11 +107,6 @@ static void point_user(const struct system *system, uint32_t first, struct clust
     cluster_user(system, name, 0, user);
 }
 
-static uint32_t least(uint32_t a, uint32_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Waits until `n` points decide. A host ends by itself when one of its points can't register. */
 static lapse_result hosts_wait(struct lapse_points *points, uint32_t n, struct lapse_error *error)
 {
@@ -132,7 +129,7 @@ static lapse_result hosts_open(struct lapse_points *points, const struct system 
     points->hosts = mem_calloc(options->n / each + 1, sizeof(struct points_host *));
     for (uint32_t first = 0; first < options->n && lapse_is_ok(result); first += each) {
         point_user(system, first, &user);
-        result = points_host_open(&user, first, least(options->n - first, each), options->lease_ms,
+        result = points_host_open(&user, first, (uint32_t)min_i64(options->n - first, each), options->lease_ms,
                                   &points->hosts[points->n_hosts], error);
         points->n_hosts += lapse_is_ok(result);
     }

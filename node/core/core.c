@@ -395,7 +395,7 @@ static void flush(struct core *core)
     core->events_waiting = false;
     struct replica_status status;
     replica_get_status(core->replica, &status);
-    atomic_store_explicit(&core->time_ms, status.time_ms, memory_order_relaxed);
+    core_time_note(core, status.time_ms);
     atomic_store_explicit(&core->level, store_level(replica_store(core->replica)), memory_order_relaxed);
     core->handler.on_events(core->handler_arg);
 }
@@ -569,6 +569,7 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
     core->config = *config;
     core->handler = *handler;
     core->handler_arg = arg;
+    core->time_offset_ms = CLOCK_NONE;
     core_memory_open(core);
     lapse_result result = open_log(core, &state, error);
     if (lapse_is_ok(result))
@@ -626,11 +627,6 @@ struct ring *core_ring(struct core *core)
 int64_t core_peer_gone_ms(const struct core *core)
 {
     return atomic_load_explicit(&core->peer_gone_ms, memory_order_relaxed);
-}
-
-int64_t core_time_ms(const struct core *core)
-{
-    return atomic_load_explicit(&core->time_ms, memory_order_relaxed);
 }
 
 uint32_t core_level(const struct core *core)
@@ -719,7 +715,8 @@ static void on_handle_closed(uv_handle_t *handle)
         core->closed(core->closed_arg);
 }
 
-/* The disk thread has returned every job: nothing refers to the replica any more. */
+/* The disk thread has returned every job. The replica and the audit answer by mail when they end, and a mail may look at
+ * the store: so that goes last. */
 static void on_disk_closed(void *arg)
 {
     struct core *core = arg;
@@ -731,10 +728,11 @@ static void on_disk_closed(void *arg)
     core_clock_close(core);
     core_backup_close(core);
     core_directory_close(core);
-    close_files(core);
+    replica_finish(core->replica);
     core_audit_close(core);
     mailbox_close(&core->mailbox);
     core_run_queue_end(core);
+    close_files(core);
     uv_close((uv_handle_t *)&core->prepare, on_handle_closed);
     uv_close((uv_handle_t *)&core->check, on_handle_closed);
     uv_close((uv_handle_t *)&core->due, on_handle_closed);

@@ -32,8 +32,8 @@ lapse_result core_open(uv_loop_t *loop, const struct config *config, struct tls_
 bool core_ask(struct core *core, struct core_call *call);
 /* Any thread. */
 struct ring *core_ring(struct core *core);
-/* Any thread: an upper bound of cluster time, refreshed with every event and at least every 100 ms; 0: not known yet.
- */
+/* Any thread: an upper bound of cluster time. It goes on by the boot clock while the core is busy, and between two leaders.
+ * 0: this process has not known it yet; it does once a quorum has answered a read. */
 int64_t core_time_ms(const struct core *core);
 /* Any thread: when the process of another node has last ended, by clock_boot_ms(); 0: never. */
 int64_t core_peer_gone_ms(const struct core *core);

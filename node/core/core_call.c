@@ -475,6 +475,8 @@ static void on_read(struct replica_read *read, lapse_result result, int64_t time
             core_call_refuse(call, result.code, lapse_code_name(result.code));
         return;
     }
+    if (core_time_ms(call->core) == 0)
+        core_time_note(call->core, time_ms);
     if (!ops[call->op].writes)
         run_op(call, time_ms);
     else if (has_old_names(call))

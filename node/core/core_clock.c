@@ -93,6 +93,20 @@ void core_clock_housekeep(struct core *core)
     clock->saved_us = now_us;
 }
 
+/* A new leader has no time until its first entry is committed, and a follower none until that leader has heard it. What
+ * this node knew before still holds. */
+void core_time_note(struct core *core, int64_t time_ms)
+{
+    if (time_ms != 0)
+        atomic_store_explicit(&core->time_offset_ms, time_ms - clock_boot_ms(), memory_order_relaxed);
+}
+
+int64_t core_time_ms(const struct core *core)
+{
+    int64_t offset_ms = atomic_load_explicit(&core->time_offset_ms, memory_order_relaxed);
+    return offset_ms == CLOCK_NONE ? 0 : clock_boot_ms() + offset_ms;
+}
+
 void core_clock_close(struct core *core)
 {
     if (core->clock == NULL)

@@ -339,7 +339,7 @@ static void on_answered(struct mail *mail)
                   LOG_STR("webhook", hook->options->name), LOG_U64("first", hook->job.cursor),
                   LOG_U64("last", hook->job.revision));
         hook->asked = hook->job.revision;
-    } else if (!hook->core->closing) { /* then the store may be gone */
+    } else {
         /* Nothing new in all that time is no fault; a database that is behind, or lacks records, is. */
         bool lacks = store_revision(replica_store(hook->core->replica)) >= hook->job.cursor;
         hook->not_before_ms = clock_boot_ms() + BACKOFF_MS_MIN;

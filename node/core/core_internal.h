@@ -119,7 +119,8 @@ struct core {
     void (*closed)(void *arg);
     void *closed_arg;
 
-    _Atomic(int64_t) time_ms, peer_gone_ms;
+    _Atomic(int64_t) time_offset_ms; /* from the boot clock to core_time_ms; CLOCK_NONE: not known yet */
+    _Atomic(int64_t) peer_gone_ms;
     _Atomic(uint32_t) level;
 };
 
@@ -267,6 +268,8 @@ bool core_may_change_cluster(struct core_call *call);
  * start. */
 bool core_clock_open(struct core *core, struct clock_memory *memory, int64_t *reached_ms) LAPSE_MUST_USE;
 void core_clock_housekeep(struct core *core);
+/* An upper bound of cluster time now, for core_time_ms; 0: there is none at the moment. */
+void core_time_note(struct core *core, int64_t time_ms);
 void core_clock_close(struct core *core); /* accepts one that was not opened */
 /* Answers a waiting TransferLeadership when it is decided: `leader` leads now (0: nobody yet). */
 void core_cluster_transferred(struct core *core, uint64_t leader, int64_t now_ms);

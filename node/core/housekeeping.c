@@ -93,7 +93,7 @@ static void set_gauges(struct core *core)
     struct store_counts counts;
     replica_get_status(core->replica, &status);
     store_counts(replica_store(core->replica), &counts);
-    atomic_store_explicit(&core->time_ms, status.time_ms, memory_order_relaxed);
+    core_time_note(core, status.time_ms);
     metric_set(METRIC_TIME_IN_DOUBT, store_cluster_time(replica_store(core->replica))->in_doubt);
     metric_set(METRIC_TIME_AHEAD_MS, status.time_ms == 0 ? 0 : status.time_ms - clock_wall_ms());
     metric_set(METRIC_COMMIT_INDEX, (int64_t)status.commit_index);

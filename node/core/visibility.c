@@ -30,8 +30,8 @@ static void collect_guards(struct core_call *call)
     }
 }
 
-/* The store's time is that of its last command, and the core's that of its last turn: where a deadline matters, the clock
- * is read (G3). */
+/* The store's time is that of its last command, and the core's is counted on from its last turn: where a deadline matters,
+ * the replica is asked (G3). */
 static uint32_t roles_now(const struct core_call *call, int64_t *until_us)
 {
     const struct store *store = core_call_store(call);

@@ -133,13 +133,18 @@ void replica_end_waiting(struct replica *replica)
     end_waiting(replica, "no quorum answered in time");
 }
 
+void replica_finish(struct replica *replica)
+{
+    end_waiting(replica, "this node has stopped");
+    replica_reads_finish(replica);
+    replica_writes_finish(replica);
+}
+
 void replica_free(struct replica *replica)
 {
     if (replica == NULL)
         return;
-    end_waiting(replica, "this node has stopped");
-    replica_reads_finish(replica);
-    replica_writes_finish(replica);
+    replica_finish(replica);
     replica_writes_free(replica);
     replica_batch_clear(replica);
     replica_sending_abort(replica);

@@ -99,8 +99,10 @@ struct replica_options {
 struct replica *replica_new(const struct replica_options *options, const struct replica_io *io,
                             const struct replica_observer *observer, void *arg);
 lapse_result replica_start(struct replica *replica, struct log_state *state, struct lapse_error *error) LAPSE_MUST_USE;
-/* Ends all waiting operations with UNAVAILABLE through `done` (this once on this stack) and frees. Storage jobs must
- * have come back, or never will. */
+/* Ends all waiting operations with UNAVAILABLE through `done` (this once on this stack). The store and the status can
+ * still be read. */
+void replica_finish(struct replica *replica);
+/* replica_finish, and frees. Storage jobs must have come back, or never will. */
 void replica_free(struct replica *replica);
 
 /* The driver's duties. */

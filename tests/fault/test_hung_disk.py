@@ -8,6 +8,7 @@ import tempfile
 import unittest
 
 from hostile import Cluster, eventually
+from harness import message
 
 Cluster.timing = {}  # elections are the subject
 HUNG_DISK = pathlib.Path(os.environ["LAPSE_BUILD"]) / "tests/fault/libhung-disk.so"
@@ -18,9 +19,11 @@ class HungDisk(unittest.TestCase):
         switches = tempfile.TemporaryDirectory(prefix="lapse-hung-disk-")
         self.addCleanup(switches.cleanup)
         self.switches = [pathlib.Path(switches.name) / f"node{i + 1}" for i in range(3)]
+        self.slow = pathlib.Path(switches.name) / "slow"
 
-    def cluster(self):
-        return Cluster(places=[("127.0.0.1", ["env", f"LD_PRELOAD={HUNG_DISK}", f"HUNG_DISK={switch}"]) for switch in self.switches])
+    def cluster(self, **more):
+        return Cluster(places=[("127.0.0.1", ["env", f"LD_PRELOAD={HUNG_DISK}", f"HUNG_DISK={switch}", f"SLOW_DISK={self.slow}"])
+                               for switch in self.switches], **more)
 
     def test_G1_another_node_leads_the_hung_one_says_so_and_ends_when_asked_to(self):
         with self.cluster() as cluster:
@@ -47,6 +50,25 @@ class HungDisk(unittest.TestCase):
             hung.start()
             eventually("it is back", hung.is_ready)
             cluster.assert_one_history()
+
+    def test_a_new_leader_that_waits_for_its_disk_still_knows_what_time_it_is(self):
+        """It has no time of its own before its first entry is committed. Logins, tokens and answers go by the one that it had."""
+        with self.cluster(settings={"raft-election-timeout-ms": 2000}) as cluster:
+            written_ms = cluster.grants("operator", "Get", grant_id=cluster.request_active().id).time_ms
+            old, others = cluster.leader(), cluster.followers()
+            stubs = [cluster.stub("operator", "Grants", node) for node in others]
+            earliest_ms = lambda: min(stub.List(message("Grants", "List")(), metadata=[("lapse-stale", "1")]).time_ms for stub in stubs)
+            later_ms = written_ms + 1000
+            eventually("the last write is a while ago", lambda: earliest_ms() > later_ms + 500)
+
+            def another_has_committed():
+                self.assertGreater(earliest_ms(), later_ms)
+                return all(node.metric("lapse_raft_applied_index") > applied for node in others)
+            applied = old.metric("lapse_raft_applied_index")
+            self.slow.touch()
+            old.kill()
+            eventually("a new leader has committed", another_has_committed)
+            self.slow.unlink()
 
 
 if __name__ == "__main__":
