@@ -49,7 +49,7 @@ void session_reports_forget(struct guard_sessions *sessions)
         failure_drop(sessions, &sessions->failures);
     while (!STAILQ_EMPTY(&sessions->failures_sent))
         failure_drop(sessions, &sessions->failures_sent);
-    sessions->failed_revision = 0;
+    sessions->failed_revision = sessions->said_revision = 0;
 }
 
 /* So much of it as a node takes: text that fits and isn't blank. */
@@ -106,7 +106,7 @@ void session_report_end(struct guard_sessions *sessions, const struct lapse_guar
     report->barrier = is_call ? session->barrier : 0;
 }
 
-/* One for each revision: the receipt has one reason. */
+/* One for each revision is enough: the receipt has one reason. */
 void session_report_failure(struct guard_sessions *sessions, uint64_t revision, const char *reason)
 {
     if (sessions->failed_revision == revision)
@@ -118,6 +118,19 @@ void session_report_failure(struct guard_sessions *sessions, uint64_t revision, 
     sessions->n_failures++;
 }
 
+/* Another session's failure speaks for this one only as far as it went. An end that came after it was said waits for this
+ * session, and must hear of it. */
+struct session_failure *session_failures_next(struct guard_sessions *sessions, uint64_t received)
+{
+    struct session_failure *failure;
+    while ((failure = STAILQ_FIRST(&sessions->failures)) != NULL && failure->last == 0 &&
+           failure->revision == sessions->said_revision && received == sessions->said_last) {
+        sessions->failed_revision = 0;
+        failure_drop(sessions, &sessions->failures);
+    }
+    return failure;
+}
+
 void session_reports_sent(struct guard_sessions *sessions, uint64_t next_ping)
 {
     struct session_report *report = STAILQ_FIRST(&sessions->reports);
@@ -127,11 +140,14 @@ void session_reports_sent(struct guard_sessions *sessions, uint64_t next_ping)
     STAILQ_INSERT_TAIL(&sessions->reports_sent, report, entry);
 }
 
-void session_failures_sent(struct guard_sessions *sessions, uint64_t next_ping, int64_t now_us)
+void session_failures_sent(struct guard_sessions *sessions, uint64_t last, uint64_t next_ping, int64_t now_us)
 {
     struct session_failure *failure = STAILQ_FIRST(&sessions->failures);
     CHECK(failure != NULL);
     STAILQ_REMOVE_HEAD(&sessions->failures, entry);
+    sessions->failed_revision = 0;
+    sessions->said_revision = failure->revision;
+    sessions->said_last = failure->last = last;
     failure->ping = next_ping;
     failure->said_us = now_us;
     failure->held_us = 0;

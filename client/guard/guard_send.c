@@ -122,8 +122,8 @@ static uint64_t confirmable(const struct lapse_guard *guard)
     return enforced;
 }
 
-/* A failure lets all revocations return that wait for this point, also when it is an old one that is said again. Calls
- * must have their verdicts first: until then their server may not have heard of their end, and could still begin them. */
+/* A failure lets all revocations return that this point has received and not confirmed. Calls must have their
+ * verdicts first: until then their server may not have heard of their end, and could still begin them. */
 static bool is_held(const struct guard_sessions *sessions, struct session_failure *failure, int64_t now_us)
 {
     if (!sessions->options.calls || TAILQ_EMPTY(&sessions->holding))
@@ -139,14 +139,17 @@ static uint64_t send_failures(struct lapse_guard *guard, int64_t now_us)
 {
     struct session_failure *failure;
     pthread_mutex_lock(&guard->lock);
-    while ((failure = STAILQ_FIRST(&guard->sessions.failures)) != NULL && !is_held(&guard->sessions, failure, now_us)) {
+    while ((failure = session_failures_next(&guard->sessions, guard->state.received)) != NULL &&
+           !is_held(&guard->sessions, failure, now_us)) {
+        uint64_t last = failure->last != 0 ? failure->last : guard->state.received;
         send_ack(guard, guard->state.received, confirmable(guard));
         struct message message;
         send_begin(&message, MESSAGE_FAILURE);
         wire_put_uint(&message.writer, 1, failure->revision);
         wire_put_bytes(&message.writer, 2, slice_str(failure->reason));
+        wire_put_uint(&message.writer, 3, last);
         send_end(guard, &message);
-        session_failures_sent(&guard->sessions, guard->state.next_ping, now_us);
+        session_failures_sent(&guard->sessions, last, guard->state.next_ping, now_us);
     }
     uint64_t enforced = confirmable(guard);
     pthread_mutex_unlock(&guard->lock);

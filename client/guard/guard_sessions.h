@@ -132,6 +132,7 @@ STAILQ_HEAD(session_reports, session_report);
 struct session_failure {
     STAILQ_ENTRY(session_failure) entry;
     uint64_t revision;
+    uint64_t last; /* what was received when it was said first: later ends get failures of their own. 0: not said yet */
     int64_t held_us; /* since when it waits for the verdicts of calls; 0: it doesn't */
     uint64_t ping;
     int64_t said_us;
@@ -169,7 +170,8 @@ struct guard_sessions {
     struct session_failures failures, failures_sent;
     uint32_t n_reports;
     uint32_t n_failures;
-    uint64_t failed_revision; /* of the newest failure */
+    uint64_t failed_revision;          /* of the newest failure, until one is said */
+    uint64_t said_revision, said_last; /* of the one that was said last */
 };
 
 void guard_sessions_init(struct guard_sessions *sessions, const struct session_options *options);
@@ -240,9 +242,11 @@ void session_report_end(struct guard_sessions *sessions, const struct lapse_guar
                         const struct lapse_guard_session_end *end, int64_t time_ms);
 void session_report_failure(struct guard_sessions *sessions, uint64_t revision, const char *reason);
 
+/* The next failure to say, after those are dropped that say nothing new; NULL: none. */
+struct session_failure *session_failures_next(struct guard_sessions *sessions, uint64_t received);
 /* The first of `reports`, or of `failures`, was sent, in front of that ping. */
 void session_reports_sent(struct guard_sessions *sessions, uint64_t next_ping);
-void session_failures_sent(struct guard_sessions *sessions, uint64_t next_ping, int64_t now_us);
+void session_failures_sent(struct guard_sessions *sessions, uint64_t last, uint64_t next_ping, int64_t now_us);
 /* The node has answered this ping: it has all that was sent before it. */
 void session_reports_confirm(struct guard_sessions *sessions, uint64_t ping, int64_t now_us);
 /* A new stream: what is not confirmed is sent again, and that each open session has begun. */

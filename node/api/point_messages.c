@@ -201,7 +201,7 @@ static lapse_result handle_failure(struct point_stream *stream, const lapse_v1_S
                                    struct lapse_error *error)
 {
     const lapse_v1_Failure *failure = &message->kind.failure;
-    struct core_point_tell tell = {.word = POINT_FAILURE, .revision = failure->revision};
+    struct core_point_tell tell = {.word = POINT_FAILURE, .revision = failure->revision, .last = failure->last};
     lapse_result result = check_revision(stream, failure->revision, error);
     if (lapse_is_ok(result))
         result = count_request(stream, error);

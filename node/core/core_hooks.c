@@ -343,7 +343,7 @@ static void on_answered(struct mail *mail)
         /* Nothing new in all that time is no fault; a database that is behind, or lacks records, is. */
         bool lacks = store_revision(replica_store(hook->core->replica)) >= hook->job.cursor;
         hook->not_before_ms = clock_boot_ms() + BACKOFF_MS_MIN;
-        if (lacks && core_is_leader(hook->core) && hook->job.error.code != LAPSE_CANCELLED)
+        if (lacks && core_is_leader(hook->core) && hook->job.error.code != LAPSE_CANCELLED && !hook->core->closing)
             stalled(hook, "webhook: waits for the audit database", &hook->job.error);
     }
     audit_job_clear(&hook->job);

@@ -252,7 +252,7 @@ static void run_told(struct mail *mail)
     if (stream != NULL && tell->word == POINT_ACK)
         lease_node_ack(node, stream, tell->received, tell->enforced);
     else if (stream != NULL && tell->word == POINT_FAILURE)
-        lease_node_fail(node, stream, tell->revision, slice_str(tell->reason));
+        lease_node_fail(node, stream, tell->revision, tell->last, slice_str(tell->reason));
     else if (stream != NULL)
         lease_node_deregister(node, stream, tell->not_ended);
     atomic_fetch_sub(&told->point->under_way, 1);

@@ -40,7 +40,7 @@ struct core_point_tell {
     enum core_point_word word;
     uint64_t sequence;           /* PING */
     uint64_t received, enforced; /* ACK */
-    uint64_t revision;           /* FAILURE */
+    uint64_t revision, last;     /* FAILURE */
     char reason[LIMIT_RECEIPT_REASON + 1];
     bool not_ended; /* DEREGISTER */
 };

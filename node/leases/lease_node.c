@@ -306,7 +306,8 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
         (void)let_pass(node, entry);
 }
 
-void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, struct slice reason)
+void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, uint64_t last,
+                     struct slice reason)
 {
     struct lease_entry *entry = stream->entry;
     if (entry == NULL || revision == 0)
@@ -325,9 +326,13 @@ void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint6
     }
     struct failure *failure = mem_calloc(1, sizeof *failure);
     /* It may stand for an end that the point has missed, somewhere above `revision`: so it concerns all that is not
-     * confirmed yet. */
+     * confirmed yet. But not what came after `last`, however often it is said again. */
     failure->first = revision > entry->enforced ? revision : entry->enforced + 1;
     failure->last = store_revision(node->store) > failure->first ? store_revision(node->store) : failure->first;
+    if (last >= revision && last < failure->last) {
+        failure->last = last;
+        failure->first = failure->first < last ? failure->first : last;
+    }
     if (!slice_is_text(reason, false) || !slice_to_cstr(reason, failure->reason, sizeof failure->reason))
         (void)slice_to_cstr(slice_str("a session could not be ended"), failure->reason, sizeof failure->reason);
     STAILQ_INSERT_TAIL(&entry->failures, failure, next);

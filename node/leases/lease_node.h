@@ -92,7 +92,9 @@ void lease_node_share(struct lease_node *node, struct promise_source *source);
 void lease_node_delegate(struct lease_stream *stream, struct promise_gate *gate);
 /* Watermarks never go back; smaller ones are ignored. The caller has checked that they are not above what was sent. */
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced);
-void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, struct slice reason);
+/* A session goes on that an end from `revision` to `last` concerns. `last` 0: up to the last that this node has applied. */
+void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, uint64_t last,
+                     struct slice reason);
 /* The point said goodbye: it decides nothing any more. `not_ended`: something that it had let in goes on. */
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended);
 

@@ -178,7 +178,7 @@ void stream_take(struct node_stream *stream, const struct point_message *message
     } else if (message->kind == MESSAGE_ACK) {
         take_ack(stream, message);
     } else if (message->kind == MESSAGE_FAILURE) {
-        lease_node_fail(lease, stream->promises, message->revision, slice_str("a session goes on"));
+        lease_node_fail(lease, stream->promises, message->revision, message->received, slice_str("a session goes on"));
     } else if (message->kind == MESSAGE_GOODBYE) {
         lease_node_deregister(lease, stream->promises, message->not_ended);
     }

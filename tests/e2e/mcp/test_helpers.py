@@ -136,8 +136,8 @@ class Helpers(unittest.TestCase):
         server.wait("ended", count=CALLS // 2, tag="url", tool="slow")
         self.assertEqual(server.events("ended", tag="url", tool="stubborn"), [], "so OK would have been a lie")
 
-    def test_G5_at_a_command_each_call_has_ended_and_none_begins_afterwards(self):
-        """Its name makes it run first: when the leader dies, the other test's gateways may say their failures again, and these count here."""
+    def test_G5_of_a_command_each_call_has_ended_and_none_begins_afterwards(self):
+        """When the leader dies, the gateways of the test before may say their failures again. These must not count here."""
         started = Server(cluster.dir, "started")
         doors = [self.enterContext(Gateway(cluster, f"{kind}-command", started.command(kind))) for kind in ("new", "old")]
         self.assertEqual(self.revoke_under_load("command", doors, started, rounds(2, HELPERS), 0, "CALL_KILLED", "ended"), [])

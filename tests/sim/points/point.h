@@ -49,7 +49,7 @@ struct point_session {
  * gone. */
 struct point_failure {
     struct grant_id grant;
-    uint64_t revision;
+    uint64_t revision, last;
 };
 #define POINT_FAILURES_MAX 8u
 

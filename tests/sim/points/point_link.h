@@ -64,7 +64,7 @@ struct point_message {
     int64_t sent_us;             /* PING: true time, for the oracle alone */
     uint32_t ttl_ms;             /* PONG */
     int64_t time_us;             /* PONG */
-    uint64_t received, enforced; /* ACK */
+    uint64_t received, enforced; /* ACK; FAILURE: `received` is its last revision */
     bool not_ended;              /* GOODBYE */
     struct point_grant grant;    /* EVENT, SNAPSHOT_GRANT */
     struct point_lock lock;      /* LOCK, SNAPSHOT_LOCK */

@@ -106,7 +106,9 @@ static void drop_session(struct sim_point *point, uint32_t i)
 void sessions_say_failures(struct sim_point *point, uint32_t from)
 {
     for (uint32_t i = from; point->stage == POINT_STREAMING && i < point->n_failures; i++) {
-        point_tell(point, (struct point_message){.kind = MESSAGE_FAILURE, .revision = point->failures[i].revision});
+        const struct point_failure *failure = &point->failures[i];
+        point_tell(point, (struct point_message){
+                              .kind = MESSAGE_FAILURE, .revision = failure->revision, .received = failure->last});
     }
 }
 
@@ -116,7 +118,8 @@ static void fail_session(struct sim_point *point, const struct point_session *se
         memmove(point->failures, point->failures + 1, (POINT_FAILURES_MAX - 1) * sizeof(point->failures[0]));
         point->n_failures--;
     }
-    point->failures[point->n_failures++] = (struct point_failure){session->grant, session->revision};
+    point->failures[point->n_failures++] =
+        (struct point_failure){session->grant, session->revision, point->state.revision};
     points_model_failed(point->sim->points_oracle, point->instance, session);
     sessions_say_failures(point, point->n_failures - 1);
 }

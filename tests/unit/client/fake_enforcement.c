@@ -416,6 +416,7 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
         check_told(messages, call, request->kind.failure.revision);
         messages->enforced_at_failure = messages->enforced;
         messages->failure_revision = request->kind.failure.revision;
+        messages->failure_last = request->kind.failure.last;
         strcpy(messages->failure, request->kind.failure.reason);
         break;
     case lapse_v1_SubscribeRequest_session_began_tag:

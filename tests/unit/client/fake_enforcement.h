@@ -54,7 +54,7 @@ struct fake_messages {
     uint64_t confirmed;          /* in the last ping */
     uint64_t enforced_at_failure;
     char failure[257];
-    uint64_t failure_revision;
+    uint64_t failure_revision, failure_last;
     uint32_t n_batches; /* of use; the rest is of the last one */
     uint64_t batch_sequence, batch_count;
     bool batch_is_last;

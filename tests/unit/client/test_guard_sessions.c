@@ -306,6 +306,28 @@ Test(guard_sessions, G5_a_call_that_its_agent_has_cancelled_is_named_also_after_
     end(&f);
 }
 
+Test(guard_sessions, G5_a_session_that_fails_after_a_second_end_is_named_for_that_too)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.lease_ms = f.options.session_end_ms = 60000;
+    open_guard(&f);
+    ready(&f);
+    const struct lapse_guard_session_end failed = {.failure = "kill: not permitted"};
+    struct lapse_guard_session *first = enter(&f), *second = enter(&f);
+    (void)fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/orders");
+    WAIT_FOR(&f.seen, f.seen.n_ends == 2);
+    lapse_guard_session_ended(first, &failed);
+    WAIT_FOR(f.edge, f.edge->messages.n_failures == 1);
+    uint64_t revoked = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(f.edge, f.edge->messages.received == revoked);
+    lapse_guard_session_ended(second, &failed);
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revoked);
+    expect_eq(f.edge->messages.n_failures, 2);
+    expect_eq(f.edge->messages.failure_last, revoked);
+    end(&f);
+}
+
 Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole)
 {
     struct fixture f;
@@ -504,8 +526,11 @@ Test(guard_sessions, a_failure_is_said_again_on_the_next_stream)
     /* The node has it, as the answers to later pings show, and dies before it has told anybody. */
     WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
     WAIT_FOR(f.guard, STAILQ_EMPTY(&f.guard->sessions.reports_sent));
+    uint64_t later = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/none");
+    WAIT_FOR(f.edge, f.edge->messages.enforced == later);
     fake_edge_cut(f.node);
-    WAIT_FOR(f.edge, f.edge->messages.n_failures == 2 && f.edge->messages.enforced == revision);
+    WAIT_FOR(f.edge, f.edge->messages.n_failures == 2 && f.edge->messages.enforced == later);
+    expect_eq(f.edge->messages.failure_last, revision, "the lock is not concerned");
     expect_eq(f.edge->messages.failure_revision, revision);
     expect_lt(f.edge->messages.enforced_at_failure, revision);
     end(&f);

@@ -114,8 +114,10 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     say("enforced", enforced);
 }
 
-void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, struct slice reason)
+void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, uint64_t last,
+                     struct slice reason)
 {
+    (void)last;
     (void)node;
     (void)stream;
     expect(slice_equal(reason, slice_str("stuck")));

@@ -549,7 +549,7 @@ Test(lease, a_failure_that_is_told_is_known_at_once_with_its_reason)
     point->busy = true;
     uint64_t barrier = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(world->nodes[1].node, point->stream, barrier, slice_str("pts/3 does not die"));
+    lease_node_fail(world->nodes[1].node, point->stream, barrier, 0, slice_str("pts/3 does not die"));
     int64_t waited = world_wait(world, barrier, 1000);
     expect(waited >= 0 && waited <= 5, "%lld", (long long)waited);
     char reason[LIMIT_RECEIPT_REASON + 1] = "";
@@ -567,7 +567,7 @@ Test(lease, a_goodbye_does_not_cover_up_a_failure_that_was_told_before)
     world_point(world, 2)->deaf = true; /* keeps the barrier open: its receipts wait a little for each other */
     uint64_t barrier = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(world->nodes[1].node, point->stream, barrier, slice_str("pts/3 does not die"));
+    lease_node_fail(world->nodes[1].node, point->stream, barrier, 0, slice_str("pts/3 does not die"));
     lease_node_deregister(world->nodes[1].node, point->stream, false);
     world_run(world, 100);
     expect_eq(world_barrier(world, barrier).failed, 1);
@@ -587,11 +587,11 @@ Test(lease, a_goodbye_does_not_cover_up_the_second_of_two_failures)
         world_point(world, 2)->deaf = true; /* keep the barriers open */
     uint64_t first = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(node, point->stream, first, slice_str("pts/3 does not die"));
+    lease_node_fail(node, point->stream, first, 0, slice_str("pts/3 does not die"));
     world_run(world, 30);
     uint64_t second = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(node, point->stream, second, slice_str("pts/4 does not die"));
+    lease_node_fail(node, point->stream, second, 0, slice_str("pts/4 does not die"));
     point->enforced = first;
     lease_node_ack(node, point->stream, second, first);
     world_run(world, 2);
@@ -633,7 +633,7 @@ Test(lease, a_failure_concerns_what_was_not_confirmed_when_it_was_told)
     point->busy = true;
     uint64_t second = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(world->nodes[1].node, point->stream, second, slice_str("stuck"));
+    lease_node_fail(world->nodes[1].node, point->stream, second, 0, slice_str("stuck"));
     point->busy = false;
     point->enforced = point->received;
     lease_node_ack(world->nodes[1].node, point->stream, point->received, point->enforced);
@@ -641,11 +641,33 @@ Test(lease, a_failure_concerns_what_was_not_confirmed_when_it_was_told)
     uint64_t third = world_revoke(world);
     /* Told once more, on another stream: nothing new. */
     world_connect(world, point, 0);
-    lease_node_fail(world->nodes[0].node, point->stream, second, slice_str("stuck"));
+    lease_node_fail(world->nodes[0].node, point->stream, second, 0, slice_str("stuck"));
     expect_geq(world_wait(world, third, 10000), 0);
     expect_eq(world_barrier(world, first).enforced, 1);
     expect_eq(world_barrier(world, second).failed, 1);
     expect_eq(world_barrier(world, third).enforced, 1);
+    finish(world);
+}
+
+/* The point has confirmed nothing on its new stream yet, and the leader has not heard how far it was. */
+Test(lease, a_failure_that_is_told_again_does_not_concern_a_later_revocation)
+{
+    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world_point *point = world_point(world, 1);
+    point->busy = true;
+    uint64_t first = world_revoke(world);
+    world_run(world, 2);
+    uint64_t later = world_revoke(world);
+    world_run(world, 2);
+    world_connect(world, point, 0);
+    world_run(world, 20);
+    lease_node_fail(world->nodes[0].node, point->stream, first, first, slice_str("stuck"));
+    point->busy = false;
+    point->enforced = point->received;
+    lease_node_ack(world->nodes[0].node, point->stream, point->received, point->enforced);
+    expect_geq(world_wait(world, later, 10000), 0);
+    expect_eq(world_barrier(world, first).failed, 1);
+    expect_eq(world_barrier(world, later).enforced, 1);
     finish(world);
 }
 

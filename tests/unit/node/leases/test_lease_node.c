@@ -289,7 +289,7 @@ Test(lease_node, more_failures_than_fit_are_never_forgotten)
     fixture_must(desk->store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     fixture_must(desk->store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
     for (uint32_t i = 1; i <= 3 * LEASE_FAILURES_MAX; i++)
-        lease_node_fail(desk->node, desk->stream, i, slice_str("stuck"));
+        lease_node_fail(desk->node, desk->stream, i, 0, slice_str("stuck"));
     lease_node_ack(desk->node, desk->stream, 1000, 1000);
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->item.n_failures, LEASE_FAILURES_MAX);

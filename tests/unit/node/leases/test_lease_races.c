@@ -389,7 +389,8 @@ Test(lease_races, G5_a_failure_that_is_told_while_a_bulk_revocation_is_at_work_c
     begin_bulk_revocation(world);
     world_run(world, 5);
     expect(store_barrier_next_open(world->nodes[0].store, 0, &swept) && swept.revision == 0);
-    lease_node_fail(world->nodes[1].node, point->stream, store_revision(world->nodes[1].store), slice_str("goes on"));
+    lease_node_fail(world->nodes[1].node, point->stream, store_revision(world->nodes[1].store), 0,
+                    slice_str("goes on"));
     world_run(world, 5);
     const struct command advance = fixture_advance(1000);
     for (uint32_t i = 0; i < 8; i++)
