@@ -139,7 +139,7 @@ static uint64_t send_failures(struct lapse_guard *guard, int64_t now_us)
 {
     struct session_failure *failure;
     pthread_mutex_lock(&guard->lock);
-    while ((failure = session_failures_next(&guard->sessions, guard->state.received)) != NULL &&
+    while (guard->tokens > 0 && (failure = session_failures_next(&guard->sessions, guard->state.received)) != NULL &&
            !is_held(&guard->sessions, failure, now_us)) {
         uint64_t last = failure->last != 0 ? failure->last : guard->state.received;
         send_ack(guard, guard->state.received, confirmable(guard));

@@ -16,6 +16,7 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
     sessions->options = *options;
     TAILQ_INIT(&sessions->calls);
     TAILQ_INIT(&sessions->ending);
+    TAILQ_INIT(&sessions->failed);
     TAILQ_INIT(&sessions->holding);
     TAILQ_INIT(&sessions->asked);
     session_reports_init(sessions);
@@ -117,6 +118,8 @@ static void stop_waiting_for(struct guard_sessions *sessions, struct lapse_guard
 {
     if (session->phase == SESSION_ENDING)
         TAILQ_REMOVE(&sessions->ending, session, in_ending);
+    else if (session->phase == SESSION_FAILED)
+        TAILQ_REMOVE(&sessions->failed, session, in_ending);
     if (session->holds)
         TAILQ_REMOVE(&sessions->holding, session, in_holding);
     session->holds = false;
@@ -137,6 +140,15 @@ static void report_overdue(struct guard_sessions *sessions, const struct lapse_g
     (void)snprintf(reason, sizeof reason, "a session was not ended in time%s%s", *description == '\0' ? "" : ": ",
                    description);
     session_report_failure(sessions, session->revision, reason);
+}
+
+/* Another end concerns a FAILED session. What has ended it stays the same. */
+static void report_again(struct guard_sessions *sessions, struct lapse_guard_session *session, uint64_t revision)
+{
+    if (revision <= session->revision)
+        return;
+    session->revision = revision;
+    report_overdue(sessions, session);
 }
 
 /* `grant` has ended: the session's own, or the one above that. */
@@ -271,6 +283,9 @@ void guard_sessions_end_task(struct guard_sessions *sessions, struct grant_id ta
     TAILQ_FOREACH(session, &sessions->ending, in_ending)
     if (session->group->deadline_ms <= now->ms)
         end_session(sessions, session, &(struct session_end){.revision = revision}, session->group->grant, now->us);
+    TAILQ_FOREACH(session, &sessions->failed, in_ending)
+    if (session->grant_ended ? grant_id_compare(session->task, task) == 0 : session->group->deadline_ms <= now->ms)
+        report_again(sessions, session, revision);
 }
 
 bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms)
@@ -329,10 +344,20 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
     struct session_group *group = session_group_find(sessions, grant);
     struct lapse_guard_session *session;
     end_asked(sessions, is_under, &grant, grant, end, now->ms);
-    if (sessions->options.calls) { /* those without a verdict yet may join them */
+    if (sessions->options.calls ||
+        !grant_id_is_zero(end->above)) { /* those that are ending may become ASKED or FAILED */
         TAILQ_FOREACH(session, &sessions->ending, in_ending)
         if (grant_id_compare(session->above, grant) == 0)
             note_end(session, grant, end);
+    }
+    /* Their own grant has left the cache, so this end would not find them. */
+    TAILQ_FOREACH(session, &sessions->failed, in_ending)
+    {
+        const bool is_above = grant_id_compare(session->above, grant) == 0;
+        if (is_above)
+            note_end(session, grant, end);
+        if (is_above || (session->unseen && end->barrier != 0))
+            report_again(sessions, session, end->revision);
     }
     if (group == NULL)
         return;
@@ -387,6 +412,7 @@ int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us)
             return session->ending_us + sessions->options.end_us;
         stop_waiting_for(sessions, session);
         session->phase = SESSION_FAILED;
+        TAILQ_INSERT_TAIL(&sessions->failed, session, in_ending);
         if (session->revision != 0)
             report_overdue(sessions, session);
     }

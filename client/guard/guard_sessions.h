@@ -11,7 +11,8 @@
  *
  * A call that was only asked to stop may go on at its server. Its session is over for the application, but stays here
  * as ASKED, outside its group, until LIMIT_GUARD_ASKED_MS after its grant's end. Each lock that would have ended it gets
- * a failure, and so does each revocation of its grant, of a grant above that, and of its task.
+ * a failure, and so does each revocation of its grant, of a grant above that, and of its task. The same goes for a
+ * FAILED session, until it ends.
  *
  * Sessions of one grant form a group; groups stand in a heap by when there is something to do. An ENDING session holds
  * back `enforced` below the revision that ended its grant. All functions run under the guard's lock; none calls back to
@@ -103,7 +104,7 @@ struct lapse_guard_session {
     struct grant_id above, task;
     unsigned calls; /* enum session_call: in `calls` */
     TAILQ_ENTRY(lapse_guard_session) in_calls;
-    TAILQ_ENTRY(lapse_guard_session) in_ending; /* ENDING, oldest first; or ASKED */
+    TAILQ_ENTRY(lapse_guard_session) in_ending; /* ENDING, oldest first; or FAILED; or ASKED */
     bool holds;                                 /* in `holding` */
     TAILQ_ENTRY(lapse_guard_session) in_holding;
     char texts[];
@@ -161,7 +162,7 @@ struct guard_sessions {
     struct session_group **heap; /* 1-based */
     size_t heap_n, heap_capacity;
     TAILQ_HEAD(, lapse_guard_session) calls;
-    TAILQ_HEAD(, lapse_guard_session) ending;
+    TAILQ_HEAD(, lapse_guard_session) ending, failed;
     TAILQ_HEAD(, lapse_guard_session) holding; /* ENDING with a revision, which ascend */
     TAILQ_HEAD(, lapse_guard_session) asked;
     uint32_t n_asked;

@@ -252,8 +252,9 @@ static void on_turn(struct client_turn *turn)
 {
     struct lapse_client *client = CONTAINER_OF(turn, struct lapse_client, turn);
     bool stop;
-    if (client->timer.loop == NULL) {
+    if (!client->started) {
         uv_loop_t *loop = client_thread_loop(client->thread);
+        client->started = true;
         CHECK(uv_timer_init(loop, &client->timer) == 0);
         link_start(client->link, loop);
     } else if (uv_is_closing((uv_handle_t *)&client->timer)) {

@@ -60,6 +60,7 @@ struct lapse_client {
     struct pending_queue waiting;
     struct watch_list watches; /* all that have not ended */
     TAILQ_HEAD(, lapse_call) running;
+    bool started;        /* it has had its first turn */
     _Atomic bool ending; /* written here, read anywhere: nothing new begins */
     sem_t closed;        /* its thread has nothing of it any more */
 

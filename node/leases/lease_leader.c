@@ -151,8 +151,9 @@ void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_u
 static bool knows_failure(const struct lease_point *point, const struct lease_failure *failure)
 {
     const struct leader_failure *known;
-    /* Said once more on another stream: what it concerned was confirmed up to there, with that failure. */
-    if (failure->first <= point->enforced)
+    /* Said once more on another stream: all that it concerns was confirmed, with that failure. Its beginning says nothing:
+     * a node merges new ones with old ones. */
+    if (failure->last <= point->enforced)
         return true;
     STAILQ_FOREACH(known, &point->failures, next)
     {

@@ -328,6 +328,31 @@ Test(guard_sessions, G5_a_session_that_fails_after_a_second_end_is_named_for_tha
     end(&f);
 }
 
+Test(guard_sessions, G5_a_session_that_goes_on_is_named_for_each_grant_above_its_own)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.session_end_ms = 50;
+    open_guard(&f);
+    ready(&f);
+    (void)fake_edge_put(f.edge,
+                        &(struct fake_grant){.number = 2, .parent = 1, .state = GRANT_ACTIVE, .action = "list"});
+    wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){
+                                                .number = 3, .parent = 2, .state = GRANT_ACTIVE, .action = "write"}));
+    struct lapse_guard_session *session = enter_for(&f, "write");
+    const struct {
+        uint32_t number, parent, n_failures;
+    } steps[] = {{3, 2, 1}, {9, 0, 1}, {2, 1, 2}, {1, 0, 3}};
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+        uint64_t revision = fake_edge_put(
+            f.edge, &(struct fake_grant){.number = steps[i].number, .parent = steps[i].parent, .state = GRANT_REVOKED});
+        WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+        expect_eq(f.edge->messages.n_failures, steps[i].n_failures, "step %zu", i);
+    }
+    lapse_guard_session_ended(session, NULL);
+    end(&f);
+}
+
 Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole)
 {
     struct fixture f;

@@ -3,6 +3,7 @@
  * docs/decisions/0010-enforcement-leases.md has a scenario, which shows a violation when that row's wait is left out.
  */
 
+#include "base/check.h"
 #include "node/leases/lease_leader_internal.h"
 #include "proto/command/levels.h"
 #include "tests/unit/node/leases/lease_fixture.h"
@@ -641,7 +642,7 @@ Test(lease, a_failure_concerns_what_was_not_confirmed_when_it_was_told)
     uint64_t third = world_revoke(world);
     /* Told once more, on another stream: nothing new. */
     world_connect(world, point, 0);
-    lease_node_fail(world->nodes[0].node, point->stream, second, 0, slice_str("stuck"));
+    lease_node_fail(world->nodes[0].node, point->stream, second, second, slice_str("stuck"));
     expect_geq(world_wait(world, third, 10000), 0);
     expect_eq(world_barrier(world, first).enforced, 1);
     expect_eq(world_barrier(world, second).failed, 1);
@@ -668,6 +669,32 @@ Test(lease, a_failure_that_is_told_again_does_not_concern_a_later_revocation)
     expect_geq(world_wait(world, later, 10000), 0);
     expect_eq(world_barrier(world, first).failed, 1);
     expect_eq(world_barrier(world, later).enforced, 1);
+    finish(world);
+}
+
+Test(lease, G5_a_failure_that_is_merged_with_an_old_one_is_not_lost)
+{
+    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct world_point *point = world_point(world, 1);
+    struct lease_node *node = world->nodes[1].node;
+    uint64_t barriers[1 + LEASE_FAILURES_MAX];
+    world_point(world, 2)->deaf = true; /* keeps barriers open */
+    point->busy = true;
+    barriers[0] = world_revoke(world);
+    world_run(world, 2);
+    lease_node_fail(node, point->stream, barriers[0], barriers[0], slice_str("stuck"));
+    point->enforced = barriers[0];
+    lease_node_ack(node, point->stream, point->received, point->enforced);
+    for (size_t i = 1; i < ARRAY_LEN(barriers); i++)
+        barriers[i] = world_revoke(world);
+    world_run(world, 5);
+    for (size_t i = 1; i < ARRAY_LEN(barriers); i++)
+        lease_node_fail(node, point->stream, barriers[i], barriers[i], slice_str("stuck"));
+    point->enforced = point->received;
+    lease_node_ack(node, point->stream, point->received, point->enforced);
+    world_run(world, 100);
+    for (size_t i = 0; i < ARRAY_LEN(barriers); i++)
+        expect_eq(world_barrier(world, barriers[i]).failed, 1, "revocation %zu", i);
     finish(world);
 }
 
