@@ -181,7 +181,7 @@ class BenchTest(unittest.TestCase):
 
     def test_points_that_get_a_shorter_lease_than_was_asked_for_are_not_measured(self):
         done = self.bench("points", "--brief", "--points", 2, "--lease", 20000, code=1)
-        self.assertIn("leases of 14999 ms, not 20000: add --node-flag=--limits-lease-ms-max=20000", done.stderr)
+        self.assertIn("leases of 14999 ms, not 20000: start them with --limits-lease-ms-max=20000", done.stderr)
 
     def test_the_leader_is_cut_off_or_it_says_why_not(self):
         probe = subprocess.run(["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True)
