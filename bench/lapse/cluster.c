@@ -16,21 +16,22 @@ static bool is_here(void)
     return true; /* or cluster_nodes_begin says where it was looked for */
 }
 
-/* Ends this run's items in a running cluster. Repeated until nothing is left: writes that were under way at the end
- * come late. */
+/* Ends this run's items in a running cluster. Writes that were under way at the end come late: so it is
+ * repeated until it has found nothing twice in a row. */
 static void end_all_items(struct cluster *cluster)
 {
     char label[sizeof CLUSTER_LABEL + sizeof cluster->run];
-    struct lapse_matching_revocation ended = {.barrier = {.grants = 1}};
+    struct lapse_matching_revocation ended;
     struct lapse_error error;
     lapse_result result = lapse_ok();
     snprintf(label, sizeof label, CLUSTER_LABEL "=%s", cluster->run);
     const struct lapse_revoke_matching_args args = {.filter = {.label = label}, .reason = "the benchmark is over"};
-    while (lapse_is_ok(result) && ended.barrier.grants > 0) {
+    for (int in_vain = 0; in_vain < 2; usleep(LATE_US)) {
         result = lapse_revoke_matching(cluster->admin, &args, CLUSTER_PATIENCE_MS, &ended, &error);
-        if (lapse_is_ok(result))
-            lapse_matching_revocation_free(&ended);
-        usleep(LATE_US);
+        if (!lapse_is_ok(result))
+            break;
+        in_vain = ended.barrier.grants > 0 ? 0 : in_vain + 1;
+        lapse_matching_revocation_free(&ended);
     }
     if (!lapse_is_ok(result))
         fprintf(stderr, "lapse-bench: grants of this run stay for up to %u s: %s. To end them: " END_COMMAND "\n",

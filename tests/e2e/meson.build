@@ -50,6 +50,9 @@ foreach name : e2e_tests
   foreach where, names : e2e_folders
     folder = name in names ? where / '' : folder
   endforeach
+  if name == 'bench_links' and not find_program('nats-server', '/usr/sbin/nats-server', required: false).found()
+    continue # all its cases would be skipped, and that must not count as passed: scripts/setup --bench
+  endif
   parts = e2e_parts.get(name, 1)
   foreach part : range(1, parts + 1)
     test(name.replace('_', ' ') + (parts > 1 ? ' @0@'.format(part) : ''), python, args: [files(folder + 'test_@0@.py'.format(name))],
