@@ -42,7 +42,7 @@ class ProofTest(ProxyCase):
         link.rename(self.dir / ".s.PGSQL.5432")
 
     def by_address(self, name):
-        """Its sessions have to last while a standby is made, which keeps the disk busy: a lease that ran out would end them."""
+        """Its lease is long: one that ran out would end the sessions."""
         proxy = Proxy(self, name, lease_ms=10000, server=f"unix:{self.dir}/.s.PGSQL.5432").start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         return proxy
@@ -289,21 +289,20 @@ balance roundrobin
         eventually("it is at work", lambda: self.at_work(self.server))
         return session
 
-    def fail_over(self):
-        """A standby takes over, and the address leads to it. The old server goes on."""
+    def successor(self):
+        """A standby that has taken over; the old server goes on. Made before any session: that keeps the disk busy, and may cost a lease."""
         successor = self.enterContext(Standby(self.server))
         successor.promote()
-        self.lead(successor.socket)
         return successor
 
     def test_after_a_failover_sessions_are_ended_where_they_are(self):
         self.lead(self.server.socket)
-        proxy, grant = self.by_address("moving"), self.grant("write")
+        successor, proxy, grant = self.successor(), self.by_address("moving"), self.grant("write")
         self.work(proxy)
-        successor = self.fail_over()
+        self.lead(successor.socket)
         new = self.enterContext(Session(proxy, "write", "orders"))
         self.assertEqual(successor.backends("orders_write"), [new.pid])
-        self.assertTrue(self.at_work(self.server))
+        self.assertTrue(self.at_work(self.server), proxy.log())
         enforced, told = self.revoked(grant)
         self.assertTrue(enforced, told)
         self.assertEqual(self.server.backends("orders_write") + successor.backends("orders_write"), [])
@@ -312,9 +311,9 @@ balance roundrobin
     def test_what_can_not_be_ended_any_more_is_not_called_enforced(self):
         """The proxy has lost the old server, and can't get there."""
         self.lead(self.server.socket)
-        proxy, grant = self.by_address("lost"), self.grant("write")
+        successor, proxy, grant = self.successor(), self.by_address("lost"), self.grant("write")
         old = self.work(proxy)
-        self.fail_over()
+        self.lead(successor.socket)
         self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'lapse proxy: watchdog'")
         eventually("the person is cut off", lambda: "a session may go on at the server" in proxy.log() or not self.at_work(self.server))
         self.assertTrue(self.at_work(self.server), proxy.log())
