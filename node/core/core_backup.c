@@ -123,11 +123,13 @@ static void on_done(struct replica_backup *replica, const struct storage_job *jo
 
 /* --- calls -------------------------------------------------------------------------------------------------------- */
 
+/* False: the call is refused, and may be freed already. */
 static bool is_operator(struct core_call *call)
 {
-    if ((call->roles & ROLE_OPERATOR) == 0)
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators may make backups: they hold everything");
-    return (call->roles & ROLE_OPERATOR) != 0;
+    if ((call->roles & ROLE_OPERATOR) != 0)
+        return true;
+    core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators may make backups: they hold everything");
+    return false;
 }
 
 static bool is_silent(const struct core_backup *backup, int64_t longer_than_us)

@@ -183,7 +183,7 @@ void core_call_run(struct mail *mail);
 /* A queued call has its turn: answers it as of `call->time_ms`. */
 void core_call_run_now(struct core_call *call);
 /* core_call_answer is the only way back to the edge; the other two fill in the answer and then call it. `encoded` is
- * the encoder's result. */
+ * the encoder's result. Don't look at the call afterwards: another thread may have freed it. */
 void core_call_answer(struct core_call *call);
 void core_call_refuse(struct core_call *call, enum lapse_code code, const char *message);
 void core_call_finish(struct core_call *call, lapse_result encoded);

@@ -375,7 +375,8 @@ class Cluster:
         if kind is not None:
             for node in self.nodes:
                 print(f"--- node {node.id}, end of its log\n{node.log()[-3000:]}", file=sys.stderr)
-        reports = [node.log()[-3000:] for node in self.nodes if looks_for_leaks and "Sanitizer" in node.log()]  # also of its last moments
+        logs = [node.log() for node in self.nodes if looks_for_leaks]  # also of its last moments
+        reports = [log[max(0, log.index("Sanitizer") - 100):][:8000] for log in logs if "Sanitizer" in log]
         shutil.rmtree(self.dir, ignore_errors=True)
         assert not reports, "\n".join(reports)
 
