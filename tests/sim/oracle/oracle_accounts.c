@@ -110,3 +110,13 @@ void account_event(struct governance_model *model, const struct store_event *eve
         add(model, account.id, account.person);
     }
 }
+
+/* Below LEVEL_PEOPLE an operator takes a name from its account so. */
+void account_name_freed(struct governance_model *model, struct slice name)
+{
+    for (uint32_t i = model->n_accounts; i > 0; i--) {
+        if (is(&model->accounts[i - 1], name)) {
+            model->accounts[i - 1] = model->accounts[--model->n_accounts];
+        }
+    }
+}

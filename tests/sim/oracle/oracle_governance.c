@@ -356,6 +356,9 @@ static void object_event(struct governance_model *model, const struct store_even
     case OBJECT_ACCOUNT:
         account_event(model, event);
         break;
+    case OBJECT_NAME_OWNER:
+        account_name_freed(model, event->object->name);
+        break;
     default:
         break;
     }

@@ -120,6 +120,7 @@ void login_allowed(struct governance_model *model, const struct store *store, st
 /* For an event about a login: a new one, or a renewal. */
 void account_login(struct governance_model *model, const struct login *login, uint64_t revision);
 void account_event(struct governance_model *model, const struct store_event *event);
+void account_name_freed(struct governance_model *model, struct slice name);
 
 /* --- oracle_access.c --- */
 
