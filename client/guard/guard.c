@@ -216,6 +216,9 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
     struct guard_lock_set *old_locks = take_locks(guard, 0, 0, "");
     guard_uses_ended_all(guard);
     session_reports_forget(&guard->sessions);
+    struct lapse_guard_session *failed;
+    TAILQ_FOREACH(failed, &guard->sessions.failed, in_ending)
+    failed->revision = 0; /* the next history may have lower ones */
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     guard_drop_told(guard, old);
@@ -629,12 +632,15 @@ static void run_close(struct client_task *task)
     guard->closing = true;
     guard->history_due_us = 0;
     (void)guard_history_tell(guard, guard_now_us(guard));
+    pthread_mutex_lock(&guard->lock);
+    bool has_failed = !STAILQ_EMPTY(&guard->sessions.failures);
+    pthread_mutex_unlock(&guard->lock);
     guard_begin_anew(guard, false);
     client_wait_end(guard->client, &guard->pending);
     if (guard->stream.request == NULL) {
         guard_finish(guard);
     } else if (guard->stream.admitted && guard->stream.fault.code == LAPSE_OK) {
-        guard_deregister(guard);
+        guard_deregister(guard, has_failed);
         guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
         arm(guard, guard->close_by_us);
     } else {

@@ -295,7 +295,8 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out);
 /* Says what there is to be said. Returns when there is more; INT64_MAX: when something happens. */
 int64_t guard_speak(struct lapse_guard *guard, int64_t now_us);
 void guard_speak_acks(struct lapse_guard *guard, int64_t now_us);
-void guard_deregister(struct lapse_guard *guard);
+/* `has_failed`: a failure was not said. */
+void guard_deregister(struct lapse_guard *guard, bool has_failed);
 
 /* ---- guard_history.c: the guard's thread */
 

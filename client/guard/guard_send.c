@@ -327,11 +327,12 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 
 /* ---- All of it */
 
-void guard_deregister(struct lapse_guard *guard)
+void guard_deregister(struct lapse_guard *guard, bool has_failed)
 {
     struct message message;
     pthread_mutex_lock(&guard->lock);
-    bool not_ended = guard->sessions.n > 0 || guard_sessions_any_asked(&guard->sessions, guard_session_time(guard).ms);
+    bool not_ended =
+        has_failed || guard->sessions.n > 0 || guard_sessions_any_asked(&guard->sessions, guard_session_time(guard).ms);
     pthread_mutex_unlock(&guard->lock);
     guard->refusals_due_us = 0; /* the last word */
     send_refusals(guard, guard_now_us(guard));

@@ -435,6 +435,7 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
         break;
     case lapse_v1_SubscribeRequest_goodbye_tag:
         messages->n_goodbyes++;
+        messages->not_ended = request->kind.goodbye.not_ended;
         grpc_call_finish(call, LAPSE_OK, "");
         break;
     default:

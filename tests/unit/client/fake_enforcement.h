@@ -50,6 +50,7 @@ struct fake_messages {
     struct fake_registration registrations[64];
     uint32_t n_registrations;
     uint32_t n_pings, n_acks, n_goodbyes, n_uses;
+    bool not_ended;              /* in the last goodbye */
     uint64_t received, enforced; /* of the last ack of any stream */
     uint64_t confirmed;          /* in the last ping */
     uint64_t enforced_at_failure;

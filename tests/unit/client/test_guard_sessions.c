@@ -353,6 +353,49 @@ Test(guard_sessions, G5_a_session_that_goes_on_is_named_for_each_grant_above_its
     end(&f);
 }
 
+Test(guard_sessions, G5_a_failure_that_is_not_said_yet_is_in_the_goodbye)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.lease_ms = f.options.session_end_ms = 60000;
+    open_guard(&f);
+    ready(&f);
+    struct lapse_guard_session *session = enter(&f);
+    (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    SET(f.edge, holds_snapshots, true);
+    fake_edge_resync(f.edge, 1, 5000); /* nothing is said until its snapshot has come */
+    WAIT_UNTIL(*(volatile bool *)&f.guard->state.resyncing);
+    lapse_guard_session_ended(session, &(struct lapse_guard_session_end){.failure = "kill: not permitted"});
+    lapse_guard_close(f.guard);
+    expect(f.edge->messages.n_goodbyes == 1 && f.edge->messages.n_failures == 0 && f.edge->messages.not_ended);
+    fake_edge_free(f.edge);
+}
+
+Test(guard_sessions, G5_a_session_that_goes_on_is_named_after_a_restore_to_a_lower_revision)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.session_end_ms = 50;
+    open_guard(&f);
+    ready(&f);
+    struct lapse_guard_session *session = enter(&f);
+    fake_edge_resync(f.edge, 1, 5000);
+    WAIT_FOR(f.edge, f.edge->messages.enforced == 5000);
+    uint64_t revision = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/orders");
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+    expect_eq(f.edge->messages.n_failures, 1);
+    fake_edge_restore(f.edge, 2, 11, "recovery.key");
+    fake_edge_cut(f.node);
+    WAIT_UNTIL(status_of(&f).epoch == 2);
+    WAIT_FOR(f.edge, f.edge->messages.enforced == 11);
+    revision = fake_edge_lock(f.edge, LOCK_SUBJECT, "user:dev1@example.com");
+    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
+    expect_eq(f.edge->messages.failure_revision, revision);
+    lapse_guard_session_ended(session, NULL);
+    end(&f);
+}
+
 Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole)
 {
     struct fixture f;
