@@ -344,8 +344,8 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
     struct session_group *group = session_group_find(sessions, grant);
     struct lapse_guard_session *session;
     end_asked(sessions, is_under, &grant, grant, end, now->ms);
-    if (sessions->options.calls ||
-        !grant_id_is_zero(end->above)) { /* those that are ending may become ASKED or FAILED */
+    /* Those that are ending may become ASKED or FAILED. */
+    if (sessions->options.calls || !grant_id_is_zero(end->above)) {
         TAILQ_FOREACH(session, &sessions->ending, in_ending)
         if (grant_id_compare(session->above, grant) == 0)
             note_end(session, grant, end);
