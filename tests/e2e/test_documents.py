@@ -116,7 +116,8 @@ class DocumentsTest(unittest.TestCase):
         self.assertIn("corp.example", reader.does("lapse cluster domains list"))
         reader.values["GRANT"] = reader.grant("dev1", "db/prod/stock")
         revision = json.loads(reader.does("lapse revoke"))["revision"]
-        log = (reader.dir / "cluster" / "node1.log").read_text()
+        path = reader.dir / "cluster" / "node1.log"
+        log = eventually("a thread of its own has written the line", lambda: "INC-4711" in (log := path.read_text()) and log)
         self.assertRegex(log, f"changed request_id=INC-4711 principal=user:operator method=Grants/Revoke code=OK ms=.* revision={revision} ")
         reader.does("lapse cluster backup lapse.backup")
         self.assertIn("1 in force", harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout)
