@@ -47,9 +47,9 @@ static void put_last(struct visitor_crowd *crowd, struct visitor *visitor)
 static void make_place(struct visitor_crowd *crowd)
 {
     struct visitor *visitor, *first = TAILQ_FIRST(&crowd->all);
-    TAILQ_FOREACH(visitor, &crowd->all, entry)
-    if (crowd->by_network[visitor->network % PEER_NETWORKS] > crowd->by_network[first->network % PEER_NETWORKS])
-        first = visitor;
+    TAILQ_FOREACH (visitor, &crowd->all, entry)
+        if (crowd->by_network[visitor->network % PEER_NETWORKS] > crowd->by_network[first->network % PEER_NETWORKS])
+            first = visitor;
     (void)shutdown(first->socket, SHUT_RDWR);
     take_out(first);
 }

@@ -90,8 +90,7 @@ char *audit_join(const json_t *array, const char *between)
     json_t *item;
     FILE *out = open_memstream(&text, &size);
     CHECK(out != NULL);
-    json_array_foreach(array, i, item)
-    {
+    json_array_foreach (array, i, item) {
         const char *word = json_string_value(item);
         fprintf(out, "%s%s", i == 0 ? "" : between, word == NULL ? "" : word);
     }

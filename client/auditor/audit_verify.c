@@ -307,13 +307,11 @@ static bool is_within(const json_t *known, const json_t *readable)
         return json_is_integer(known) && json_is_string(readable);
     if (json_is_array(known) && json_array_size(known) != json_array_size(readable))
         return false;
-    json_array_foreach(known, i, value)
-    {
+    json_array_foreach (known, i, value) {
         if (!is_within(value, json_array_get(readable, i)))
             return false;
     }
-    json_object_foreach((json_t *)(uintptr_t)known, name, value)
-    {
+    json_object_foreach ((json_t *)(uintptr_t)known, name, value) {
         const json_t *other = json_object_get(readable, name);
         if (other == NULL || !is_within(value, other))
             return false;

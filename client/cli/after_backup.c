@@ -203,8 +203,7 @@ static bool has_text(json_t *texts, const char *text)
 {
     size_t i;
     json_t *one;
-    json_array_foreach(texts, i, one)
-    {
+    json_array_foreach (texts, i, one) {
         if (strcmp(json_string_value(one), text) == 0)
             return true;
     }
@@ -265,8 +264,7 @@ static lapse_result compare_roles(struct cli *cli, struct since *since, bool act
     lapse_result result = lapse_list_roles(cli->client, NULL, cli->timeout_ms, &list, error);
     if (!lapse_is_ok(result))
         return result;
-    json_object_foreach(since->known[ROLES], member, then)
-    {
+    json_object_foreach (since->known[ROLES], member, then) {
         struct lapse_role_binding now = {.member = member};
         for (size_t i = 0; i < list.n_bindings; i++)
             if (strcmp(list.bindings[i].member, member) == 0)
@@ -340,8 +338,7 @@ static lapse_result find_ends(struct cli *cli, struct since *since, struct lapse
     for (size_t i = 0; i < list.n_issuers; i++)
         lasts_ms = list.issuers[i].certificate_ms > lasts_ms ? list.issuers[i].certificate_ms : lasts_ms;
     lapse_issuer_list_free(&list);
-    json_object_foreach_safe(since->known[LOGOUTS], next, subject, logout)
-    {
+    json_object_foreach_safe (since->known[LOGOUTS], next, subject, logout) {
         int64_t until_ms = audit_number(logout, "locked_ms") + lasts_ms;
         if (until_ms > since->status->time_ms)
             json_object_set_new(since->known[LOGOUTS], subject, json_integer(until_ms));
@@ -420,8 +417,7 @@ static lapse_result revoke_again(struct cli *cli, const char *id, struct lapse_e
 }
 
 #define EACH(result, names, name, value, call)                                                                         \
-    json_object_foreach(names, name, value)                                                                            \
-    {                                                                                                                  \
+    json_object_foreach (names, name, value) {                                                                         \
         if (lapse_is_ok(result))                                                                                       \
             (result) = (call);                                                                                         \
     }
@@ -451,14 +447,12 @@ static lapse_result compare(struct cli *cli, struct since *since, struct lapse_e
     const char *name;
     json_t *value;
     void *next;
-    json_object_foreach_safe(since->known[LOCKS], next, name, value)
-    {
+    json_object_foreach_safe (since->known[LOCKS], next, name, value) {
         int64_t until_ms = audit_number(value, "until_ms");
         if (until_ms != 0 && until_ms <= since->status->time_ms)
             json_object_del(since->known[LOCKS], name);
     }
-    json_object_foreach(since->known[SWEEPS], name, value)
-    {
+    json_object_foreach (since->known[SWEEPS], name, value) {
         note_by_hand(since, "REVOKE_MATCHING", json_string_value(value));
     }
     lapse_result result = cli_own_name(cli, since->caller, error);
@@ -473,8 +467,7 @@ static void print_names(FILE *out, const char *title, json_t *names)
 {
     const char *name;
     json_t *value;
-    json_object_foreach(names, name, value)
-    {
+    json_object_foreach (names, name, value) {
         fprintf(out, "  %s ", title);
         output_text(out, name);
         fputc('\n', out);

@@ -150,9 +150,10 @@ static void print_table(FILE *out, const json_t *calls, const struct call_sum *s
     char after[AUDIT_CLOCK_SIZE], text[CALL_SUM_SIZE];
     size_t i;
     json_t *call;
-    json_array_foreach(calls, i, call) output_table_texts(
-        table, audit_text(call, "description"), audit_text(call, "grant_id"), audit_text(call, "point"),
-        call_verdict(call), audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
+    json_array_foreach (calls, i, call)
+        output_table_texts(table, audit_text(call, "description"), audit_text(call, "grant_id"),
+                           audit_text(call, "point"), call_verdict(call),
+                           audit_duration(audit_number(call, "after_ms"), after), call_detail(call), NULL);
     output_table_print(table, out, "No gateway has reported a call that it has cut short.");
     output_table_free(table);
     if (json_array_size(calls) > 0)
@@ -179,8 +180,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
                       lapse_is_ok(read_all_calls(&(struct reading){cli, &view.barrier, calls, revoked}, &error));
     json_decref(revoked);
     lapse_barrier_view_free(&view);
-    json_array_foreach(calls, i, call)
-    {
+    json_array_foreach (calls, i, call) {
         call_sum_add(&sum, call);
         if (read && cli_output(cli) == CLI_JSON) {
             (void)json_dumpf(call, cli->out, JSON_COMPACT);

@@ -36,8 +36,8 @@ static bool on_accept(void *arg, struct stream *client)
     struct relay *relay = arg;
     struct relay_connection *connection;
     size_t n = 0;
-    TAILQ_FOREACH(connection, &relay->shared.connections, entry)
-    n++;
+    TAILQ_FOREACH (connection, &relay->shared.connections, entry)
+        n++;
     if (n >= CONNECTIONS_MAX)
         return false;
     relay_connection_new(&relay->shared, client);
@@ -48,9 +48,9 @@ static void on_look(uv_timer_t *timer)
 {
     struct relay *relay = timer->data;
     struct relay_connection *connection;
-    TAILQ_FOREACH(connection, &relay->shared.connections, entry)
-    if (connection->state < RELAY_DIALLING && uv_now(&relay->loop) - connection->began_ms > OPENING_MS)
-        relay_connection_close(connection);
+    TAILQ_FOREACH (connection, &relay->shared.connections, entry)
+        if (connection->state < RELAY_DIALLING && uv_now(&relay->loop) - connection->began_ms > OPENING_MS)
+            relay_connection_close(connection);
 }
 
 /* ---- Listening */
@@ -100,8 +100,8 @@ static void on_stop(struct async_notify *stop)
     for (size_t i = 0; i < relay->n_listeners; i++)
         tcp_listener_close(relay->listeners[i]);
     relay->n_listeners = 0;
-    TAILQ_FOREACH(connection, &relay->shared.connections, entry)
-    relay_connection_close(connection);
+    TAILQ_FOREACH (connection, &relay->shared.connections, entry)
+        relay_connection_close(connection);
     if (async_notify_is_closing(stop))
         return;
     uv_close((uv_handle_t *)&relay->timer, NULL);

@@ -103,9 +103,9 @@ static void on_again(uv_timer_t *timer)
 {
     struct relay_shared *shared = timer->data;
     struct relay_connection *connection;
-    TAILQ_FOREACH(connection, &shared->connections, entry)
-    if (connection->state == RELAY_BEHIND && connection->proxy == NULL && connection->client != NULL)
-        dial(connection);
+    TAILQ_FOREACH (connection, &shared->connections, entry)
+        if (connection->state == RELAY_BEHIND && connection->proxy == NULL && connection->client != NULL)
+            dial(connection);
 }
 
 static void on_proxy_data(struct stream *proxy, struct slice bytes)

@@ -87,11 +87,12 @@ static void run_open(struct agent_job *job)
 static bool end_oldest(struct company *company, const char *id)
 {
     struct session *session;
-    TAILQ_FOREACH(session, &company->sessions.all, entry)
-    if (session->person == NULL && !session->busy && !session->over && (id == NULL || session_has_id(session, id))) {
-        session_retire(session);
-        return true;
-    }
+    TAILQ_FOREACH (session, &company->sessions.all, entry)
+        if (session->person == NULL && !session->busy && !session->over &&
+            (id == NULL || session_has_id(session, id))) {
+            session_retire(session);
+            return true;
+        }
     return false;
 }
 
@@ -99,8 +100,8 @@ static bool make_place(struct company *company, const char *id)
 {
     const struct session *session;
     uint32_t begun = 0;
-    TAILQ_FOREACH(session, &company->sessions.all, entry)
-    begun += session->person == NULL && session_has_id(session, id);
+    TAILQ_FOREACH (session, &company->sessions.all, entry)
+        begun += session->person == NULL && session_has_id(session, id);
     if (begun >= LIMIT_CONSOLE_ATTEMPTS)
         return end_oldest(company, id);
     return atomic_load(&company->sessions.n) < LIMIT_CONSOLE_SESSIONS || end_oldest(company, NULL);

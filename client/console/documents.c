@@ -259,8 +259,8 @@ void documents_free(struct documents *documents)
     struct document *document;
     CHECK(pthread_mutex_lock(&documents->lock) == 0);
     documents->ending = true;
-    TAILQ_FOREACH(document, &documents->running, entry)
-    (void)kill(document->pid, SIGTERM);
+    TAILQ_FOREACH (document, &documents->running, entry)
+        (void)kill(document->pid, SIGTERM);
     CHECK(pthread_mutex_unlock(&documents->lock) == 0);
     worker_pool_end(documents->pool);
     worker_pool_free(documents->pool);

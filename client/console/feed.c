@@ -67,8 +67,7 @@ void feeds_keep_alive(struct feeds *feeds)
 {
     struct feed *feed;
     CHECK(pthread_mutex_lock(&feeds->lock) == 0);
-    TAILQ_FOREACH(feed, &feeds->all, entry)
-    {
+    TAILQ_FOREACH (feed, &feeds->all, entry) {
         CHECK(pthread_mutex_lock(&feed->lock) == 0);
         bool silent = feed->silent && !feed->ended;
         feed->silent = true;
@@ -114,11 +113,11 @@ static void feed_free(struct feed *feed)
 static void wake_readers(struct feed *feed)
 {
     struct reader *reader;
-    TAILQ_FOREACH(reader, &feed->readers, entry)
-    if (reader->waits) {
-        reader->waits = false;
-        MHD_resume_connection(reader->connection);
-    }
+    TAILQ_FOREACH (reader, &feed->readers, entry)
+        if (reader->waits) {
+            reader->waits = false;
+            MHD_resume_connection(reader->connection);
+        }
 }
 
 /* How far all readers are. */
@@ -126,8 +125,8 @@ static uint64_t slowest(const struct feed *feed)
 {
     const struct reader *reader;
     uint64_t next = feed->first + feed->n;
-    TAILQ_FOREACH(reader, &feed->readers, entry)
-    next = reader->next < next ? reader->next : next;
+    TAILQ_FOREACH (reader, &feed->readers, entry)
+        next = reader->next < next ? reader->next : next;
     return next;
 }
 

@@ -16,9 +16,9 @@ static const struct schema_field *request_id_of(const struct schema_message *mes
 const struct method *methods_find(struct methods *methods, const char *path)
 {
     struct method *method;
-    STAILQ_FOREACH(method, methods, entry)
-    if (strcmp(method->call.path, path) == 0)
-        return method;
+    STAILQ_FOREACH (method, methods, entry)
+        if (strcmp(method->call.path, path) == 0)
+            return method;
     const struct schema_method *schema = schema_find_method(slice_str(path));
     if (schema == NULL)
         return NULL;

@@ -49,8 +49,8 @@ void nodes_renew(struct nodes *nodes)
 {
     struct node *node;
     CHECK(pthread_mutex_lock(&nodes->lock) == 0);
-    STAILQ_FOREACH(node, &nodes->all, entry)
-    client_renew(node->client);
+    STAILQ_FOREACH (node, &nodes->all, entry)
+        client_renew(node->client);
     CHECK(pthread_mutex_unlock(&nodes->lock) == 0);
 }
 
@@ -95,10 +95,10 @@ lapse_result nodes_client(struct nodes *nodes, const char *endpoint, struct laps
     if (endpoint != NULL && !is_listed(endpoint, known))
         return lapse_fail(error, LAPSE_NOT_FOUND, "%.100s is not one of the endpoints %.150s", endpoint, known);
     endpoint = endpoint == NULL ? known : endpoint;
-    STAILQ_FOREACH(node, &nodes->all, entry)
-    if (strcmp(node->endpoints, endpoint) == 0) {
-        *client = node->client;
-        return lapse_ok();
-    }
+    STAILQ_FOREACH (node, &nodes->all, entry)
+        if (strcmp(node->endpoints, endpoint) == 0) {
+            *client = node->client;
+            return lapse_ok();
+        }
     return add(nodes, endpoint, client, error);
 }

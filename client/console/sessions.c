@@ -106,9 +106,9 @@ struct session *session_find(struct sessions *sessions, const struct exchange *e
     const char *id = session_cookie(exchange);
     struct session *session;
     if (id != NULL)
-        TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->person != NULL && session_has_id(session, id))
-        return session;
+        TAILQ_FOREACH (session, &sessions->all, entry)
+            if (session->person != NULL && session_has_id(session, id))
+                return session;
     return NULL;
 }
 
@@ -117,10 +117,10 @@ struct session *session_find_attempt(struct sessions *sessions, const struct exc
     const char *id = session_cookie(exchange);
     struct session *session;
     if (id != NULL)
-        TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->attempt != NULL && !session->busy && session_has_id(session, id) &&
-        login_has_state(session->attempt, state))
-        return session;
+        TAILQ_FOREACH (session, &sessions->all, entry)
+            if (session->attempt != NULL && !session->busy && session_has_id(session, id) &&
+                login_has_state(session->attempt, state))
+                return session;
     return NULL;
 }
 

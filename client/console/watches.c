@@ -149,9 +149,9 @@ static struct buf describe(const struct lapse_watch_options *options)
 static struct watch *find(struct watches *watches, struct slice options, struct feed_place place)
 {
     struct watch *watch;
-    TAILQ_FOREACH(watch, &watches->all, entry)
-    if (slice_equal(buf_slice(&watch->options), options) && feed_reaches(watch->feed, place))
-        return watch;
+    TAILQ_FOREACH (watch, &watches->all, entry)
+        if (slice_equal(buf_slice(&watch->options), options) && feed_reaches(watch->feed, place))
+            return watch;
     return NULL;
 }
 

@@ -217,8 +217,8 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
     guard_uses_ended_all(guard);
     session_reports_forget(&guard->sessions);
     struct lapse_guard_session *failed;
-    TAILQ_FOREACH(failed, &guard->sessions.failed, in_ending)
-    failed->revision = 0; /* the next history may have lower ones */
+    TAILQ_FOREACH (failed, &guard->sessions.failed, in_ending)
+        failed->revision = 0; /* the next history may have lower ones */
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     guard_drop_told(guard, old);

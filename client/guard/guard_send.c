@@ -117,8 +117,8 @@ static uint64_t confirmable(const struct lapse_guard *guard)
 {
     const struct session_failure *failure;
     uint64_t enforced = guard->state.enforced;
-    STAILQ_FOREACH(failure, &guard->sessions.failures, entry)
-    enforced = enforced < failure->revision ? enforced : failure->revision - 1;
+    STAILQ_FOREACH (failure, &guard->sessions.failures, entry)
+        enforced = enforced < failure->revision ? enforced : failure->revision - 1;
     return enforced;
 }
 

@@ -211,8 +211,7 @@ static void report_asked(struct guard_sessions *sessions, uint64_t revision, con
 static void keep_asked(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
     const struct lapse_guard_session *kept;
-    TAILQ_FOREACH(kept, &sessions->asked, in_ending)
-    {
+    TAILQ_FOREACH (kept, &sessions->asked, in_ending) {
         if (grant_id_compare(kept->ended_grant, session->ended_grant) == 0 &&
             slice_equal(kept->query.resource, session->query.resource) &&
             slice_equal(kept->query.key, session->query.key)) {
@@ -280,20 +279,20 @@ void guard_sessions_end_task(struct guard_sessions *sessions, struct grant_id ta
     const struct session_end end = {.reason = "REVOKED", .detail = "", .revision = revision, .barrier = revision};
     struct lapse_guard_session *session;
     end_asked(sessions, may_be_in, &(struct ended_task){task, now->ms}, (struct grant_id){{0}}, &end, now->ms);
-    TAILQ_FOREACH(session, &sessions->ending, in_ending)
-    if (session->group->deadline_ms <= now->ms)
-        end_session(sessions, session, &(struct session_end){.revision = revision}, session->group->grant, now->us);
-    TAILQ_FOREACH(session, &sessions->failed, in_ending)
-    if (session->grant_ended ? grant_id_compare(session->task, task) == 0 : session->group->deadline_ms <= now->ms)
-        report_again(sessions, session, revision);
+    TAILQ_FOREACH (session, &sessions->ending, in_ending)
+        if (session->group->deadline_ms <= now->ms)
+            end_session(sessions, session, &(struct session_end){.revision = revision}, session->group->grant, now->us);
+    TAILQ_FOREACH (session, &sessions->failed, in_ending)
+        if (session->grant_ended ? grant_id_compare(session->task, task) == 0 : session->group->deadline_ms <= now->ms)
+            report_again(sessions, session, revision);
 }
 
 bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms)
 {
     const struct lapse_guard_session *session;
-    TAILQ_FOREACH(session, &sessions->asked, in_ending)
-    if (time_ms < session->end_ms + LIMIT_GUARD_ASKED_MS)
-        return true;
+    TAILQ_FOREACH (session, &sessions->asked, in_ending)
+        if (time_ms < session->end_ms + LIMIT_GUARD_ASKED_MS)
+            return true;
     return time_ms < sessions->asked_until_ms;
 }
 
@@ -346,13 +345,12 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
     end_asked(sessions, is_under, &grant, grant, end, now->ms);
     /* Those that are ending may become ASKED or FAILED. */
     if (sessions->options.calls || !grant_id_is_zero(end->above)) {
-        TAILQ_FOREACH(session, &sessions->ending, in_ending)
-        if (grant_id_compare(session->above, grant) == 0)
-            note_end(session, grant, end);
+        TAILQ_FOREACH (session, &sessions->ending, in_ending)
+            if (grant_id_compare(session->above, grant) == 0)
+                note_end(session, grant, end);
     }
     /* Their own grant has left the cache, so this end would not find them. */
-    TAILQ_FOREACH(session, &sessions->failed, in_ending)
-    {
+    TAILQ_FOREACH (session, &sessions->failed, in_ending) {
         const bool is_above = grant_id_compare(session->above, grant) == 0;
         if (is_above)
             note_end(session, grant, end);

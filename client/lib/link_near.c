@@ -46,9 +46,9 @@ static bool is_scout(const struct link_connection *connection)
 static void send_scout(struct link *link, struct endpoint *endpoint)
 {
     struct link_connection *connection;
-    TAILQ_FOREACH(connection, &link->connections, entry)
-    if (connection->endpoint == endpoint && !connection->retired)
-        return;
+    TAILQ_FOREACH (connection, &link->connections, entry)
+        if (connection->endpoint == endpoint && !connection->retired)
+            return;
     /* Its failure is news to nobody: the current connection goes on. */
     lapse_result result = link_connect(link, endpoint, &connection, NULL);
     (void)result;
@@ -84,9 +84,9 @@ static void on_head_start_over(uv_timer_t *timer)
 void link_near_dialled(struct link *link)
 {
     struct link_connection *connection;
-    TAILQ_FOREACH(connection, &link->connections, entry)
-    if (is_scout(connection))
-        link_retire(connection);
+    TAILQ_FOREACH (connection, &link->connections, entry)
+        if (is_scout(connection))
+            link_retire(connection);
     link->has_scouted = false;
     link->resolves = tls_stream_socket(grpc_channel_stream(link->current->channel)) < 0;
     uv_update_time(link->loop); /* reading the certificate files takes some of the head start otherwise */

@@ -368,18 +368,18 @@ void watch_end_all(struct lapse_client *client)
 bool watch_has_snapshot(const struct lapse_client *client)
 {
     const struct lapse_watch *watch;
-    TAILQ_FOREACH(watch, &client->watches, entry)
-    if (watch->running != NULL && watch->in_snapshot)
-        return true;
+    TAILQ_FOREACH (watch, &client->watches, entry)
+        if (watch->running != NULL && watch->in_snapshot)
+            return true;
     return false;
 }
 
 void watch_leave_all(struct lapse_client *client, const char *why)
 {
     struct lapse_watch *watch;
-    TAILQ_FOREACH(watch, &client->watches, entry)
-    if (watch->running != NULL)
-        leave(watch, why);
+    TAILQ_FOREACH (watch, &client->watches, entry)
+        if (watch->running != NULL)
+            leave(watch, why);
 }
 
 static lapse_result options_check(const struct lapse_watch_options *options, struct lapse_error *error)

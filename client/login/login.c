@@ -202,8 +202,7 @@ static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_er
     char names[300] = "";
     size_t i, n = 0, len = 0;
     json_t *issuer, *usual = NULL;
-    json_array_foreach(json_object_get(attempt->described, "issuers"), i, issuer)
-    {
+    json_array_foreach (json_object_get(attempt->described, "issuers"), i, issuer) {
         const char *name = text_of(issuer, "name");
         bool for_workloads = json_is_true(json_object_get(issuer, "workloads"));
         if (wanted != NULL ? strcmp(wanted, name) != 0 : for_workloads != (attempt->options.token != NULL))
@@ -463,9 +462,10 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
                                 .groups_left_out = (uint32_t)number_of(attempt->answer, "groups_left_out")};
     (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", text_of(attempt->described, "endpoints"));
     (void)snprintf(done->subject, sizeof done->subject, "%s", text_of(login, "subject"));
-    json_array_foreach(json_object_get(login, "groups"), i, group) if (len < sizeof done->groups) len +=
-        (size_t)snprintf(done->groups + len, sizeof done->groups - len, "%s%s", i > 0 ? " " : "",
-                         json_string_value(group));
+    json_array_foreach (json_object_get(login, "groups"), i, group)
+        if (len < sizeof done->groups)
+            len += (size_t)snprintf(done->groups + len, sizeof done->groups - len, "%s%s", i > 0 ? " " : "",
+                                    json_string_value(group));
     return lapse_ok();
 }
 

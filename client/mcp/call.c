@@ -211,13 +211,13 @@ static struct mcp_call *find_repeated(struct mcp_session *session, const struct 
     json_t *arguments = json_object_get(message->params, "arguments");
     if (message->treatment != MCP_GUARDED || message->version == NULL)
         return NULL;
-    TAILQ_FOREACH(call, &session->calls, in_session)
-    if (call->state == CALL_REPEATING && call->rounds < LIMIT_MCP_ROUNDS &&
-        strcmp(call->request.method, message->method) == 0 && strcmp(call->request.name, message->name) == 0 &&
-        (arguments == call->arguments || json_equal(arguments, call->arguments)) &&
-        memcmp(call->agent.certificate_sha256, agent->certificate_sha256, sizeof agent->certificate_sha256) == 0 &&
-        strcmp(call->agent.address, agent->address) == 0 && mcp_ask_may_pass(call->ask))
-        break;
+    TAILQ_FOREACH (call, &session->calls, in_session)
+        if (call->state == CALL_REPEATING && call->rounds < LIMIT_MCP_ROUNDS &&
+            strcmp(call->request.method, message->method) == 0 && strcmp(call->request.name, message->name) == 0 &&
+            (arguments == call->arguments || json_equal(arguments, call->arguments)) &&
+            memcmp(call->agent.certificate_sha256, agent->certificate_sha256, sizeof agent->certificate_sha256) == 0 &&
+            strcmp(call->agent.address, agent->address) == 0 && mcp_ask_may_pass(call->ask))
+            break;
     return call;
 }
 
@@ -271,9 +271,9 @@ static struct mcp_taken take_request(struct mcp_session *session, const struct m
 static void take_cancellation(struct mcp_session *session, const struct mcp_message *message)
 {
     struct mcp_call *call;
-    TAILQ_FOREACH(call, &session->calls, in_session)
-    if (call->awaited && json_equal(call->request.id, json_object_get(message->params, "requestId")))
-        break;
+    TAILQ_FOREACH (call, &session->calls, in_session)
+        if (call->awaited && json_equal(call->request.id, json_object_get(message->params, "requestId")))
+            break;
     if (call == NULL)
         return;
     session->front->dismiss(session->owner, call->route);

@@ -16,9 +16,9 @@ struct ending {
 struct mcp_call *mcp_core_find_call(struct mcp_core *core, uintptr_t serial)
 {
     struct mcp_call *call;
-    LIST_FOREACH(call, &core->buckets[serial % CALL_BUCKETS], in_bucket)
-    if (call->serial == serial)
-        break;
+    LIST_FOREACH (call, &core->buckets[serial % CALL_BUCKETS], in_bucket)
+        if (call->serial == serial)
+            break;
     return call;
 }
 
@@ -28,9 +28,9 @@ struct mcp_session *mcp_session_open(struct mcp_core *core, const struct mcp_age
                                      const struct mcp_front_ops *ops, void *owner)
 {
     struct share *share;
-    LIST_FOREACH(share, &core->shares, entry)
-    if (strcmp(share->subject, agent->subject) == 0)
-        break;
+    LIST_FOREACH (share, &core->shares, entry)
+        if (strcmp(share->subject, agent->subject) == 0)
+            break;
     if (core->stopping || core->n_sessions >= LIMIT_MCP_SESSIONS ||
         (share != NULL && share->sessions >= core->options.sessions_per_agent))
         return NULL;

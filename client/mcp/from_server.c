@@ -15,9 +15,9 @@ static bool is(const json_t *value, const char *text)
 static struct mcp_call *call_by_number(struct mcp_session *session, const json_t *number)
 {
     struct mcp_call *call;
-    TAILQ_FOREACH(call, &session->calls, in_session)
-    if (call->sent && json_is_number(number) && json_number_value(number) == (double)call->number)
-        break;
+    TAILQ_FOREACH (call, &session->calls, in_session)
+        if (call->sent && json_is_number(number) && json_number_value(number) == (double)call->number)
+            break;
     return call;
 }
 
@@ -100,8 +100,7 @@ static void take_answer(struct mcp_call *call, json_t *answer)
 static struct mcp_call *likely_cause(struct mcp_session *session)
 {
     struct mcp_call *call, *found = NULL;
-    TAILQ_FOREACH(call, &session->calls, in_session)
-    {
+    TAILQ_FOREACH (call, &session->calls, in_session) {
         if (call->access != NULL && !mcp_ask_may_pass(call->ask))
             return NULL;
         if (found == NULL && call->access != NULL && call->state == CALL_RUNNING)

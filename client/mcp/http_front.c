@@ -97,8 +97,8 @@ static void respond(struct client *client, unsigned status, const char *headers,
     buf_init(&text, 2 * LIMIT_MCP_RESULT_BYTES);
     bool fits = lapse_is_ok(mcp_message_write(message, &text));
     if (client->tenant != NULL && text.len + stream_pending(http->stream) > LIMIT_STREAM_LOW_WATER)
-        TAILQ_FOREACH(each, &client->tenant->clients, in_tenant)
-    unread += stream_pending(each->http.stream);
+        TAILQ_FOREACH (each, &client->tenant->clients, in_tenant)
+            unread += stream_pending(each->http.stream);
     if (!fits || unread + text.len > LIMIT_MCP_AGENT_BYTES) {
         http_connection_close(http, false);
     } else if (last && http->state == HTTP_WAITING) {
@@ -192,9 +192,9 @@ static void conversation_close(struct conversation *conversation)
 {
     struct tenant *tenant = conversation->tenant;
     struct client *client;
-    TAILQ_FOREACH(client, &tenant->clients, in_tenant)
-    if (client->conversation == conversation)
-        dismiss(client);
+    TAILQ_FOREACH (client, &tenant->clients, in_tenant)
+        if (client->conversation == conversation)
+            dismiss(client);
     mcp_session_close(conversation->session);
     TAILQ_REMOVE(&tenant->conversations, conversation, entry);
     free(conversation);
@@ -210,9 +210,9 @@ static struct conversation *conversation_open(struct client *client, bool is_new
     *made = (struct conversation){.tenant = tenant, .agent = client->agent, .is_new = is_new};
     made->session = mcp_session_open(tenant->front->core, &client->agent, &ops, made);
     if (made->session == NULL) {
-        TAILQ_FOREACH(idle, &tenant->conversations, entry)
-        if (idle->n_waiting == 0 && (idle->listener == NULL || idle->over))
-            break;
+        TAILQ_FOREACH (idle, &tenant->conversations, entry)
+            if (idle->n_waiting == 0 && (idle->listener == NULL || idle->over))
+                break;
         if (idle != NULL)
             conversation_close(idle);
         made->session = mcp_session_open(tenant->front->core, &client->agent, &ops, made);
@@ -233,10 +233,10 @@ static struct conversation *conversation_find(struct client *client, const char 
 {
     struct tenant *tenant = client->tenant;
     struct conversation *found;
-    TAILQ_FOREACH(found, &tenant->conversations, entry)
-    if (!found->over && found->is_new == is_new && strcmp(found->id, id) == 0 &&
-        memcmp(found->agent.token_sha256, client->agent.token_sha256, SHA256_BYTES) == 0)
-        break;
+    TAILQ_FOREACH (found, &tenant->conversations, entry)
+        if (!found->over && found->is_new == is_new && strcmp(found->id, id) == 0 &&
+            memcmp(found->agent.token_sha256, client->agent.token_sha256, SHA256_BYTES) == 0)
+            break;
     if (found != NULL) {
         TAILQ_REMOVE(&tenant->conversations, found, entry);
         TAILQ_INSERT_TAIL(&tenant->conversations, found, entry);
@@ -268,9 +268,9 @@ static bool join_tenant(struct client *client)
     struct tenant *tenant = client->tenant;
     if (tenant != NULL && strcmp(tenant->subject, client->agent.subject) == 0)
         return true;
-    LIST_FOREACH(tenant, &front->tenants, entry)
-    if (strcmp(tenant->subject, client->agent.subject) == 0)
-        break;
+    LIST_FOREACH (tenant, &front->tenants, entry)
+        if (strcmp(tenant->subject, client->agent.subject) == 0)
+            break;
     if (tenant == NULL) {
         tenant = mem_calloc(1, sizeof *tenant);
         tenant->front = front;
@@ -359,8 +359,8 @@ static lapse_result admit(struct client *client, struct lapse_error *why)
     if (!join_tenant(client))
         return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent has too many connections: close some");
     if (own > LIMIT_MCP_HEAD_BYTES) {
-        TAILQ_FOREACH(each, &client->tenant->clients, in_tenant)
-        held += each->http.body.max;
+        TAILQ_FOREACH (each, &client->tenant->clients, in_tenant)
+            held += each->http.body.max;
     }
     if (held > LIMIT_MCP_AGENT_BYTES)
         return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent sends too much at once: send less");
@@ -413,8 +413,9 @@ static json_t *make_headers(const struct http_connection *http, struct mcp_messa
     CHECK(json_object_set_new(message->headers, "mcp-name", json_string(encoded)) == 0);
     free(encoded);
     /* Only the server knows which arguments these repeat, and in this version it must compare them. */
-    json_object_foreach(http->headers, key, value) if (strncmp(key, "mcp-param-", 10) == 0)
-        CHECK(json_object_set(message->headers, key, value) == 0);
+    json_object_foreach (http->headers, key, value)
+        if (strncmp(key, "mcp-param-", 10) == 0)
+            CHECK(json_object_set(message->headers, key, value) == 0);
     return NULL;
 }
 
@@ -598,8 +599,7 @@ void http_front_tick(struct http_front *front)
     struct client *client;
     if (front == NULL)
         return;
-    TAILQ_FOREACH(client, &front->clients, in_front)
-    {
+    TAILQ_FOREACH (client, &front->clients, in_front) {
         struct http_connection *http = &client->http;
         int64_t silent_ms = now_ms - http->since_ms;
         if (http->state == HTTP_READING && silent_ms > (client->is_stranger ? LIMIT_STRANGER_MS : LIMIT_MCP_IDLE_MS))
@@ -704,8 +704,8 @@ uint32_t http_front_drain(struct http_front *front)
         return 0;
     /* It still listens: answers to the server's questions, and cancellations, come on new connections. */
     front->draining = true;
-    TAILQ_FOREACH(client, &front->clients, in_front)
-    n += client->call != NULL && !client->is_subscription;
+    TAILQ_FOREACH (client, &front->clients, in_front)
+        n += client->call != NULL && !client->is_subscription;
     return n;
 }
 
@@ -718,11 +718,11 @@ void http_front_close(struct http_front *front)
     tcp_listener_close(front->plain);
     if (front->tls != NULL)
         tls_listener_close(front->tls, NULL, NULL);
-    LIST_FOREACH(tenant, &front->tenants, entry)
-    while (!TAILQ_EMPTY(&tenant->conversations))
-        conversation_close(TAILQ_FIRST(&tenant->conversations));
-    TAILQ_FOREACH(client, &front->clients, in_front)
-    http_connection_close(&client->http, true);
+    LIST_FOREACH (tenant, &front->tenants, entry)
+        while (!TAILQ_EMPTY(&tenant->conversations))
+            conversation_close(TAILQ_FIRST(&tenant->conversations));
+    TAILQ_FOREACH (client, &front->clients, in_front)
+        http_connection_close(&client->http, true);
     front->closed = true;
     free_when_empty(front);
 }

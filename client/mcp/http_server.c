@@ -243,7 +243,8 @@ static void add_headers(struct transfer *transfer, const json_t *message)
     struct link *link = transfer->link;
     const char *key;
     json_t *value, *given = transfer->call == NULL ? NULL : mcp_call_headers(transfer->call);
-    json_object_foreach(given, key, value) add_header(transfer, key, json_string_value(value));
+    json_object_foreach (given, key, value)
+        add_header(transfer, key, json_string_value(value));
     if (link->session != NULL)
         link->version = mcp_session_version(link->session);
     if (link->version != NULL && json_object_get(given, "mcp-protocol-version") == NULL)
@@ -368,8 +369,8 @@ static void transfer_free(struct transfer *transfer)
     }
     link->n_notes -= transfer->kind == TRANSFER_NOTE || transfer->kind == TRANSFER_INITIALIZED;
     if (transfer->kind == TRANSFER_INITIALIZED && --link->n_initializing == 0)
-        TAILQ_FOREACH(each, &link->transfers, entry)
-    step_soon(each);
+        TAILQ_FOREACH (each, &link->transfers, entry)
+            step_soon(each);
     uv_close((uv_handle_t *)&transfer->timer, on_transfer_closed);
     free_link_when_idle(link);
 }

@@ -147,8 +147,7 @@ bool lines_send(struct lines *lines, const json_t *message, void *tag)
 bool lines_withdraw(struct lines *lines, void *tag)
 {
     struct outgoing *message;
-    TAILQ_FOREACH(message, &lines->out, entry)
-    {
+    TAILQ_FOREACH (message, &lines->out, entry) {
         if (message->tag == tag)
             break;
     }

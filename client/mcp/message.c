@@ -140,8 +140,7 @@ static const char *foreign_member(json_t *object, const char *members)
 {
     const char *key;
     json_t *value;
-    json_object_foreach(object, key, value)
-    {
+    json_object_foreach (object, key, value) {
         char word[32];
         if (strchr(key, ' ') != NULL || snprintf(word, sizeof word, " %s ", key) >= (int)sizeof word ||
             strstr(members, word) == NULL)

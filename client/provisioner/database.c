@@ -74,19 +74,19 @@ void access_forget(struct access *access)
 static struct access *find_action(struct database *database, const char *subject, const char *action)
 {
     struct access *access;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (strcmp(access->at.subject, subject) == 0 && strcmp(access->at.action, action) == 0)
-        return access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (strcmp(access->at.subject, subject) == 0 && strcmp(access->at.action, action) == 0)
+            return access;
     return NULL;
 }
 
 struct access *access_find_listed(struct database *database, const struct server_access *at)
 {
     struct access *access, *found = NULL;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (strcmp(access->at.account, at->account) == 0 && strcmp(access->at.role, at->role) == 0 &&
-        (found == NULL || access->phase != REFUSED))
-        found = access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (strcmp(access->at.account, at->account) == 0 && strcmp(access->at.role, at->role) == 0 &&
+            (found == NULL || access->phase != REFUSED))
+            found = access;
     return found;
 }
 
@@ -136,8 +136,8 @@ static void note_server(struct database *database, const struct lapse_error *err
                   LOG_STR("error", error->message));
     else if (error == NULL && database->is_away)
         log_info("the server can be used again", LOG_STR("database", database->config->name));
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    access->is_given = access->is_given && (error != NULL || !database->is_away);
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->is_given = access->is_given && (error != NULL || !database->is_away);
     database->is_away = error != NULL;
 }
 
@@ -145,10 +145,10 @@ static void note_server(struct database *database, const struct lapse_error *err
 static bool has_from_here(const struct database *database, const char *account, const char *role)
 {
     const struct access *access;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (access->at.is_ours && strcmp(access->at.account, account) == 0 &&
-        (role == NULL || strcmp(access->at.role, role) == 0))
-        return true;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->at.is_ours && strcmp(access->at.account, account) == 0 &&
+            (role == NULL || strcmp(access->at.role, role) == 0))
+            return true;
     return false;
 }
 
@@ -187,9 +187,9 @@ static bool give(struct access *access)
 static bool give_all(struct database *database)
 {
     struct access *access;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (access->phase == OPEN && !access->is_given && !give(access))
-        return false; /* the others would wait as long */
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == OPEN && !access->is_given && !give(access))
+            return false; /* the others would wait as long */
     return true;
 }
 
@@ -345,8 +345,8 @@ static bool reconcile(struct database *database)
 {
     struct access *access;
     struct lapse_error error;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    access->is_seen = false;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->is_seen = false;
     database->is_unsure = false;
     lapse_result result = database->servers.kind->list(database->servers.all[0].server, on_listed, database, &error);
     origin_close(&database->origin);
@@ -358,11 +358,11 @@ static bool reconcile(struct database *database)
     }
     (void)servers_look_elsewhere(&database->servers, &error); /* who ends an access looks again, and has to find out */
     note_server(database, NULL);
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (access->phase == OPEN && access->is_given && !access->is_seen) {
-        log_access(LOG_WARN, "a role was gone at the server: it is given again", access, "");
-        access->is_given = false;
-    }
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == OPEN && access->is_given && !access->is_seen) {
+            log_access(LOG_WARN, "a role was gone at the server: it is given again", access, "");
+            access->is_given = false;
+        }
     return true;
 }
 
@@ -371,12 +371,12 @@ static bool on_connected(void *arg, const char *account, const char *listed_as, 
     struct database *database = arg;
     struct access *access;
     (void)listed_as;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (access->phase == OPEN && account != NULL && began > access->counted_began &&
-        strcmp(access->at.account, account) == 0) {
-        access->seen_began = max_i64(access->seen_began, began);
-        lapse_guard_record_use(database->options.guard, access->at.grant);
-    }
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == OPEN && account != NULL && began > access->counted_began &&
+            strcmp(access->at.account, account) == 0) {
+            access->seen_began = max_i64(access->seen_began, began);
+            lapse_guard_record_use(database->options.guard, access->at.grant);
+        }
     return false;
 }
 
@@ -387,8 +387,7 @@ static void look_at_use(struct database *database)
     struct access *access;
     struct lapse_error error;
     bool is_open = false;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    {
+    TAILQ_FOREACH (access, &database->accesses, entry) {
         access->counted_began = access->seen_began;
         is_open = is_open || (access->phase == OPEN && access->is_given);
     }
@@ -408,9 +407,9 @@ static void look_at_use(struct database *database)
 static void settle(struct database *database)
 {
     const struct access *access;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (access->phase == ENDING || access->phase == LATE)
-        return;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == ENDING || access->phase == LATE)
+            return;
     database->is_settled = true;
     database->options.on_settled(database->options.arg);
 }
@@ -434,9 +433,9 @@ static bool reconcile_if_due(struct database *database, enum lapse_guard_state s
 static bool has_given(const struct database *database)
 {
     const struct access *access;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    if (access->phase != REFUSED && access->phase != FOREIGN)
-        return true;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase != REFUSED && access->phase != FOREIGN)
+            return true;
     return false;
 }
 

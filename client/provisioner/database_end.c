@@ -18,8 +18,7 @@ static enum server_keeps what_stays(const struct database *database, const struc
 {
     enum server_keeps keeps = SERVER_KEEPS_NOTHING;
     const struct access *access;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    {
+    TAILQ_FOREACH (access, &database->accesses, entry) {
         if (access->phase != OPEN || strcmp(access->at.account, ending->at.account) != 0)
             continue;
         if (strcmp(access->at.role, ending->at.role) == 0)
@@ -33,8 +32,8 @@ static enum server_keeps what_stays(const struct database *database, const struc
 static void blame_server(struct database *database, const struct lapse_error *error)
 {
     struct access *access;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    access->error = *error;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->error = *error;
 }
 
 /* False: the server is silent, so it is not worth asking it for others. */
@@ -99,8 +98,7 @@ static bool on_connection(void *arg, const char *account, const char *what, int6
     const struct counting *counting = arg;
     bool has_to_end = false;
     struct access *access;
-    TAILQ_FOREACH(access, &counting->database->accesses, entry)
-    {
+    TAILQ_FOREACH (access, &counting->database->accesses, entry) {
         int64_t *moment = &access->moments[counting->server];
         if (*moment == 0 || (account != NULL && strcmp(access->at.account, account) != 0))
             continue;
@@ -124,8 +122,8 @@ static bool count_connections(struct database *database)
 {
     struct access *access;
     struct lapse_error error;
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    access->n_connections = access->n_unknown = 0;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->n_connections = access->n_unknown = 0;
     for (uint32_t i = 0; i < database->servers.n; i++) {
         struct counting counting = {database, i};
         lapse_result result =
@@ -251,8 +249,8 @@ bool database_drive_ends(struct database *database, enum phase phase)
             blame_server(database, silence);
         answers = silence == NULL && tell_server(database, i, phase) && answers;
     }
-    TAILQ_FOREACH(access, &database->accesses, entry)
-    n += access->phase == phase;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        n += access->phase == phase;
     bool is_clean = answers && n > 0 && count_connections(database);
     for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
         next = TAILQ_NEXT(access, entry);

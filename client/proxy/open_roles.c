@@ -55,9 +55,9 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
     struct lapse_guard_decision decision;
     struct open_role *role;
     CHECK(pthread_mutex_lock(&roles->lock) == 0);
-    TAILQ_FOREACH(role, &roles->all, entry)
-    if (strcmp(role->grant, grant) == 0 && strcmp(role->role, name) == 0)
-        break;
+    TAILQ_FOREACH (role, &roles->all, entry)
+        if (strcmp(role->grant, grant) == 0 && strcmp(role->role, name) == 0)
+            break;
     if (role == NULL) { /* not known yet */
         role = mem_calloc(1, sizeof *role);
         (void)snprintf(role->grant, sizeof role->grant, "%s", grant);
@@ -84,9 +84,9 @@ void open_roles_on_move(struct open_roles *roles, const struct lapse_guard_sessi
 {
     struct open_role *role;
     CHECK(pthread_mutex_lock(&roles->lock) == 0);
-    TAILQ_FOREACH(role, &roles->all, entry)
-    if (role->session == session)
-        (void)snprintf(role->grant, sizeof role->grant, "%s", grant);
+    TAILQ_FOREACH (role, &roles->all, entry)
+        if (role->session == session)
+            (void)snprintf(role->grant, sizeof role->grant, "%s", grant);
     CHECK(pthread_mutex_unlock(&roles->lock) == 0);
 }
 

@@ -250,8 +250,7 @@ void session_host_tick(struct session_host *host)
 {
     int64_t now_ms = clock_boot_ms();
     struct session *session;
-    TAILQ_FOREACH(session, &host->sessions, entry)
-    {
+    TAILQ_FOREACH (session, &host->sessions, entry) {
         if (session->watched)
             session_give_up_waiting(session);
         if (session->state == SESSION_ENDING && now_ms >= session->end_at_ms)

@@ -178,13 +178,13 @@ static uint32_t count_connections(const struct session *session, uint32_t *own)
     uint32_t n = 0;
     const struct session *other;
     *own = 0;
-    TAILQ_FOREACH(other, &session->host->sessions, entry)
-    if (other->state >= SESSION_LOGIN && other->state < SESSION_OVER) {
-        n++;
-        /* Whoever comes with a token that somebody else asked for takes no places from the person themselves. */
-        *own += other->upstream == session->upstream && strcmp(other->subject, session->subject) == 0 &&
-                strcmp(other->requester, session->requester) == 0;
-    }
+    TAILQ_FOREACH (other, &session->host->sessions, entry)
+        if (other->state >= SESSION_LOGIN && other->state < SESSION_OVER) {
+            n++;
+            /* Whoever comes with a token that somebody else asked for takes no places from the person themselves. */
+            *own += other->upstream == session->upstream && strcmp(other->subject, session->subject) == 0 &&
+                    strcmp(other->requester, session->requester) == 0;
+        }
     return n;
 }
 

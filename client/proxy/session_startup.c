@@ -193,9 +193,10 @@ static void on_startup(struct session *session, const struct pg_opening *opening
 static void on_cancel(struct session_host *host, const struct pg_opening *opening)
 {
     struct session *other;
-    TAILQ_FOREACH(other, &host->sessions, entry)
-    if (other->state == SESSION_OPEN && (uint32_t)other->backend == opening->pid && other->secret == opening->secret)
-        watchdog_order(other->upstream->watchdog, &(struct order){.kind = ORDER_CANCEL, .session = other});
+    TAILQ_FOREACH (other, &host->sessions, entry)
+        if (other->state == SESSION_OPEN && (uint32_t)other->backend == opening->pid &&
+            other->secret == opening->secret)
+            watchdog_order(other->upstream->watchdog, &(struct order){.kind = ORDER_CANCEL, .session = other});
 }
 
 /* Returns how many bytes it took; 0: more has to come. */

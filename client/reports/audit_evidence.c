@@ -165,8 +165,9 @@ static bool scope_has(const json_t *scope, const char *resource)
 {
     size_t i;
     json_t *pattern;
-    json_array_foreach(scope, i, pattern) if (resource_overlaps(slice_str(json_string_value(pattern)),
-                                                                slice_str(resource))) return true;
+    json_array_foreach (scope, i, pattern)
+        if (resource_overlaps(slice_str(json_string_value(pattern)), slice_str(resource)))
+            return true;
     return false;
 }
 
@@ -224,8 +225,7 @@ static void tell_end(struct evidence *evidence, const struct lapse_audit_record 
     const char *instance;
     json_t *point;
     evidence->points_in_scope = 0;
-    json_object_foreach(evidence->points, instance, point)
-    {
+    json_object_foreach (evidence->points, instance, point) {
         evidence->points_in_scope += scope_has(audit_member(point, "scope"), audit_text(event, "grant.resource"));
         note_advisory(evidence, point);
     }

@@ -49,8 +49,7 @@ static bool is_named(const struct evidence *evidence, uint64_t barrier)
 {
     const char *grant_id;
     json_t *id;
-    json_object_foreach(evidence->named, grant_id, id)
-    {
+    json_object_foreach (evidence->named, grant_id, id) {
         if ((uint64_t)audit_value(id) == barrier)
             return true;
     }
@@ -81,8 +80,7 @@ static void note_bulk_revocations(struct evidence *evidence, const json_t *event
     json_t *sweep, *found = json_array();
     if (strcmp(audit_text(grant, "reason"), AUDIT_PARENT_ENDED) == 0)
         json_array_extend(found, json_object_get(evidence->swept, audit_text(grant, "parent")));
-    json_object_foreach(evidence->sweeps, id, sweep)
-    {
+    json_object_foreach (evidence->sweeps, id, sweep) {
         if (audit_bulk_revocation_may_end(sweep, grant))
             json_array_append(found, json_object_get(sweep, "id"));
     }
@@ -95,8 +93,7 @@ static bool may_be_bulk_revocation(const struct evidence *evidence, uint64_t bar
 {
     size_t i;
     json_t *id;
-    json_array_foreach(json_object_get(evidence->swept, evidence->id), i, id)
-    {
+    json_array_foreach (json_object_get(evidence->swept, evidence->id), i, id) {
         if ((uint64_t)audit_value(id) == barrier)
             return true;
     }
@@ -213,8 +210,7 @@ void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_
 {
     size_t i;
     json_t *receipt;
-    json_array_foreach(audit_member(event, "receipts"), i, receipt)
-    {
+    json_array_foreach (audit_member(event, "receipts"), i, receipt) {
         if (!may_be_ours(evidence, (uint64_t)audit_number(receipt, "barrier")))
             continue;
         json_t *kept = json_deep_copy(receipt);

@@ -47,7 +47,8 @@ static size_t approvals_needed(const json_t *grant)
 {
     size_t i, needed = 0;
     json_t *step;
-    json_array_foreach(audit_member(grant, "steps"), i, step) needed += (size_t)audit_number(step, "count");
+    json_array_foreach (audit_member(grant, "steps"), i, step)
+        needed += (size_t)audit_number(step, "count");
     return needed == 0 ? 1 : needed;
 }
 
@@ -125,8 +126,7 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
     const char *id;
     json_t *session;
     char detail[DETAIL], allowed[AUDIT_CLOCK_SIZE];
-    json_object_foreach(evidence->sessions, id, session)
-    {
+    json_object_foreach (evidence->sessions, id, session) {
         int64_t may_ms = session_end_allowed_ms(evidence->leases, session);
         open += audit_number(session, "ended_ms") == 0;
         late += session_end_late_ms(evidence->leases, session, ended_ms) != 0;
@@ -150,7 +150,8 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
     const char *id;
     json_t *session;
     char detail[DETAIL];
-    json_object_foreach(evidence->sessions, id, session) call_sum_add(&sum, session);
+    json_object_foreach (evidence->sessions, id, session)
+        call_sum_add(&sum, session);
     if (sum.ended + sum.asked > 0)
         check_add(checks, "Calls", sum.asked == 0 ? "PRESENT" : "NOT_ENDED", call_sum_text(&sum, detail));
     checks->not_ended |= sum.asked > 0;
@@ -168,8 +169,7 @@ static void check_statements(struct checks *checks, const struct evidence *evide
     const char *id;
     json_t *session;
     char detail[DETAIL];
-    json_object_foreach(evidence->sessions, id, session)
-    {
+    json_object_foreach (evidence->sessions, id, session) {
         const char *record = audit_text(session, "record");
         written += strstr(record, "statements=") != NULL;
         partly += strstr(record, " incomplete") != NULL;
@@ -221,8 +221,7 @@ static const json_t *barrier_to_judge(const struct evidence *evidence)
     json_t *id;
     if (evidence->barrier != 0)
         return first;
-    json_array_foreach(bulk_revocations_of(evidence), i, id)
-    {
+    json_array_foreach (bulk_revocations_of(evidence), i, id) {
         const json_t *barrier = barrier_by_id(evidence, (uint64_t)audit_value(id));
         if (barrier == NULL || !is_good(barrier))
             return barrier;
@@ -252,8 +251,7 @@ static void name_not_ended(const struct evidence *evidence, const json_t *barrie
     size_t i, len = 0;
     json_t *receipt;
     names[0] = '\0';
-    json_array_foreach(evidence->receipts, i, receipt)
-    {
+    json_array_foreach (evidence->receipts, i, receipt) {
         const char *point = audit_text(receipt, "point");
         if (audit_number(receipt, "barrier") != audit_number(barrier, "id") ||
             !json_is_true(audit_member(receipt, "not_ended")) || len + strlen(point) + 3 > size)
@@ -370,8 +368,7 @@ static json_t *sessions_json(const struct evidence *evidence)
     json_t *array = json_array(), *session;
     int64_t ended_ms = audit_number(evidence->end, "time_ms");
     const char *id;
-    json_object_foreach(evidence->sessions, id, session)
-    {
+    json_object_foreach (evidence->sessions, id, session) {
         json_t *copy = json_deep_copy(session);
         int64_t late_ms = session_end_late_ms(evidence->leases, copy, ended_ms);
         if (late_ms != 0)
@@ -391,8 +388,7 @@ static json_t *receipts_json(const struct evidence *evidence)
     json_t *array = json_array(), *receipt;
     int64_t from_ms = audit_number(evidence->end, "time_ms");
     size_t i;
-    json_array_foreach(evidence->receipts, i, receipt)
-    {
+    json_array_foreach (evidence->receipts, i, receipt) {
         if ((uint64_t)audit_number(receipt, "barrier") != barrier_id(evidence))
             continue;
         json_t *copy = json_deep_copy(receipt);
@@ -453,8 +449,7 @@ static json_t *timeline_json(const struct evidence *evidence)
 {
     json_t *timeline = json_deep_copy(evidence->timeline), *receipts = receipts_json(evidence), *receipt;
     size_t i, at = 0;
-    json_array_foreach(receipts, i, receipt)
-    {
+    json_array_foreach (receipts, i, receipt) {
         while (at < json_array_size(timeline) &&
                audit_number(json_array_get(timeline, at), "revision") <= audit_number(receipt, "record"))
             at++;

@@ -22,8 +22,7 @@ static void print_verdict(FILE *out, const json_t *document)
     json_t *check;
     fprintf(out, "<div class=\"verdict %s\"><b>%s</b>\n", complete ? "good" : "bad",
             complete ? "The evidence is complete" : "The evidence is not complete");
-    json_array_foreach(audit_member(document, "checks"), i, check)
-    {
+    json_array_foreach (audit_member(document, "checks"), i, check) {
         const char *standing = audit_text(check, "standing");
         if (strcmp(standing, "PRESENT") == 0 || strcmp(standing, "NOT_NEEDED") == 0)
             continue;
@@ -93,8 +92,7 @@ static void print_decision(FILE *out, const json_t *document)
     html_facts_end(out);
     if (json_array_size(audit_member(document, "approvals")) > 0) {
         html_table(out, 3, titles);
-        json_array_foreach(audit_member(document, "approvals"), i, approval)
-        {
+        json_array_foreach (audit_member(document, "approvals"), i, approval) {
             const char *cells[] = {audit_text(approval, "approver"),
                                    audit_clock(audit_number(approval, "time_ms"), clock),
                                    audit_text(approval, "comment")};
@@ -128,8 +126,7 @@ static void print_line(FILE *out, const json_t *document)
     if (began > approved)
         span_add(spans, &n, "approved, not begun", approved, began, "wait");
     span_add(spans, &n, "access", began, now, "open");
-    json_array_foreach(audit_member(document, "sessions"), i, session)
-    {
+    json_array_foreach (audit_member(document, "sessions"), i, session) {
         int64_t session_end = audit_number(session, "ended_ms");
         span_add(spans, &n, i == 0 ? "sessions" : "", audit_number(session, "began_ms"),
                  session_end == 0 ? now : session_end, "use");
@@ -147,8 +144,7 @@ static void print_timeline(FILE *out, const json_t *document)
     html_section(out, "What happened");
     print_line(out, document);
     fputs("<ol class=\"time\">\n", out);
-    json_array_foreach(audit_member(document, "timeline"), i, entry)
-    {
+    json_array_foreach (audit_member(document, "timeline"), i, entry) {
         fprintf(out, "<li class=\"%s\"><span class=\"when\">%s · record %" PRId64 "</span><br><b>",
                 audit_text(entry, "kind"), audit_clock(audit_number(entry, "time_ms"), clock),
                 audit_number(entry, "revision"));
@@ -181,8 +177,7 @@ static void print_enforcement(FILE *out, const json_t *document)
         "ENFORCED: it denies, and its sessions are ended. RECEIVED: it denies, and ends nothing. FAILED: it denies, "
         "but a session may still run. LAPSED: its lease ran out, so it denies by itself. LEFT: it said goodbye.");
     html_table(out, 5, titles);
-    json_array_foreach(audit_member(enforcement, "receipts"), i, receipt)
-    {
+    json_array_foreach (audit_member(enforcement, "receipts"), i, receipt) {
         const char *cells[] = {audit_text(receipt, "point"), audit_word(receipt, "level"),
                                audit_clock(audit_number(receipt, "time_ms"), clock),
                                audit_duration(audit_number(receipt, "after_ms"), after),
@@ -206,8 +201,7 @@ static void print_sessions(FILE *out, const json_t *document)
         return;
     html_section(out, "Sessions");
     html_table(out, 6, titles);
-    json_array_foreach(audit_member(document, "sessions"), i, session)
-    {
+    json_array_foreach (audit_member(document, "sessions"), i, session) {
         int64_t after = max_i64(audit_number(session, "after_end_ms"), audit_number(session, "after_ms")),
                 end = audit_number(session, "ended_ms");
         const char *cells[] = {audit_text(session, "point"),
@@ -235,8 +229,7 @@ static void print_checks(FILE *out, const json_t *document)
     fputs(HTML_TABLE_FRAME "<table class=\"checks\"><thead><tr><th>Part</th><th>Standing</th><th>What was "
                            "found</th></tr></thead><tbody>\n",
           out);
-    json_array_foreach(audit_member(document, "checks"), i, check)
-    {
+    json_array_foreach (audit_member(document, "checks"), i, check) {
         fputs("<tr><td>", out);
         html_text(out, audit_text(check, "what"));
         fputs("</td><td>", out);
@@ -274,8 +267,7 @@ static void print_proof(FILE *out, const json_t *document)
           "<table><thead><tr><th>Record</th><th>SHA-256 of it and all before "
           "it</th></tr></thead><tbody>\n",
           out);
-    json_array_foreach(audit_member(document, "timeline"), i, entry)
-    {
+    json_array_foreach (audit_member(document, "timeline"), i, entry) {
         if (audit_number(entry, "revision") != last)
             fprintf(out, "<tr><td>%" PRId64 "</td><td><code>%s</code></td></tr>\n", audit_number(entry, "revision"),
                     audit_hex(entry, "hash", hex));

@@ -57,8 +57,7 @@ static void print_timeline(FILE *out, const json_t *document)
     size_t i;
     json_t *entry;
     fputs("\nWhat happened\n", out);
-    json_array_foreach(audit_member(document, "timeline"), i, entry)
-    {
+    json_array_foreach (audit_member(document, "timeline"), i, entry) {
         fprintf(out, "  %s  %8" PRId64 "  ", audit_clock(audit_number(entry, "time_ms"), clock),
                 audit_number(entry, "revision"));
         output_text(out, audit_text(entry, "title"));
@@ -76,8 +75,7 @@ static void print_checks(FILE *out, const json_t *document)
     struct output_table *table = output_table_new(3, titles);
     size_t i;
     json_t *check;
-    json_array_foreach(audit_member(document, "checks"), i, check)
-    {
+    json_array_foreach (audit_member(document, "checks"), i, check) {
         const char *standing = audit_text(check, "standing");
         standing = strcmp(standing, "NOT_ENDED") == 0    ? "NOT ENDED"
                    : strcmp(standing, "NOT_NEEDED") == 0 ? "NOT NEEDED"

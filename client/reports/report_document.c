@@ -100,7 +100,8 @@ static json_t *rows_json(json_t *table, const char *by)
     struct row *rows = mem_calloc(n + 1, sizeof *rows);
     json_t *array = json_array(), *counts;
     const char *key;
-    json_object_foreach(table, key, counts) rows[at++] = (struct row){key, counts, audit_number(counts, by)};
+    json_object_foreach (table, key, counts)
+        rows[at++] = (struct row){key, counts, audit_number(counts, by)};
     qsort(rows, n, sizeof *rows, compare_rows);
     for (size_t i = 0; i < n && i < REPORT_LIST; i++) {
         json_t *row = json_pack("{s:s}", "name", rows[i].key);
@@ -123,8 +124,7 @@ static json_t *roles_json(const struct report *report)
 {
     json_t *array = json_array(), *roles;
     const char *member;
-    json_object_foreach(report->roles, member, roles)
-    {
+    json_object_foreach (report->roles, member, roles) {
         json_t *row = json_deep_copy(roles);
         json_object_set_new(row, "wide", json_boolean(is_prefix(member)));
         json_array_append_new(array, row);
@@ -137,12 +137,10 @@ static json_t *eligibility_json(const struct report *report)
     json_t *array = json_array(), *eligibility, *resource;
     const char *name;
     size_t i;
-    json_object_foreach(report->eligibility, name, eligibility)
-    {
+    json_object_foreach (report->eligibility, name, eligibility) {
         json_t *row = json_deep_copy(eligibility);
         bool is_wide = is_prefix(audit_text(eligibility, "member"));
-        json_array_foreach(audit_member(eligibility, "resources"), i, resource)
-        {
+        json_array_foreach (audit_member(eligibility, "resources"), i, resource) {
             is_wide = is_wide || audit_resource_is_wide(json_string_value(resource));
         }
         json_object_set_new(row, "wide", json_boolean(is_wide));
@@ -173,8 +171,7 @@ static json_t *renewals_json(const struct grant_counts *counts)
 {
     json_t *array = json_array(), *renewal;
     const char *key;
-    json_object_foreach(counts->renewals, key, renewal)
-    {
+    json_object_foreach (counts->renewals, key, renewal) {
         if (audit_number(renewal, "longest") >= REPORT_RENEWALS && json_array_size(array) < REPORT_LIST)
             json_array_append_new(
                 array, json_pack("{s:s, s:I}", "access", key, "grants", (json_int_t)audit_number(renewal, "longest")));
@@ -196,8 +193,9 @@ static json_t *values_of(const json_t *table)
 {
     json_t *array = json_array(), *value;
     const char *key;
-    json_object_foreach((json_t *)(uintptr_t)table, key, value) if (json_array_size(array) < REPORT_LIST)
-        json_array_append(array, value);
+    json_object_foreach ((json_t *)(uintptr_t)table, key, value)
+        if (json_array_size(array) < REPORT_LIST)
+            json_array_append(array, value);
     return array;
 }
 
@@ -216,10 +214,8 @@ static void count_ownerless(const struct report *report, json_t *counts, json_t 
     const char *grant;
     json_t *events, *event;
     size_t i;
-    json_object_foreach(report->ownerless, grant, events)
-    {
-        json_array_foreach(events, i, event)
-        {
+    json_object_foreach (report->ownerless, grant, events) {
+        json_array_foreach (events, i, event) {
             if (strcmp(audit_text(event, "type"), "EVENT_SESSION_BEGAN") == 0 &&
                 report_in_period(report, audit_number(event, "time_ms")))
                 report_odd_session(counts, odd_sessions, event, "without_owner", 0);

@@ -138,8 +138,7 @@ static json_t *probe_summary(const json_t *probe)
     fprintf(out, "%s had %" PRId64 " short grants, %s in all, to test %s", audit_text(probe, "prober"),
             audit_number(probe, "grants"), audit_duration(audit_number(probe, "held_ms"), held),
             audit_text(probe, "resource"));
-    json_object_foreach(audit_member(probe, "actions"), action, value)
-    {
+    json_object_foreach (audit_member(probe, "actions"), action, value) {
         fprintf(out, "%s%s", before, action);
         before = ", ";
     }
@@ -154,8 +153,7 @@ json_t *report_probes_json(json_t *probes)
 {
     json_t *array = json_array(), *probe;
     const char *key;
-    json_object_foreach(probes, key, probe)
-    {
+    json_object_foreach (probes, key, probe) {
         json_object_set_new(probe, "summary", probe_summary(probe));
         json_array_append(array, probe);
     }
@@ -216,8 +214,7 @@ json_t *report_doors_json(const struct report *report, int64_t from_ms, int64_t 
     json_t *array = json_array(), *door;
     const char *key;
     for (size_t i = 0; i < ARRAY_LEN(verdicts); i++)
-        json_object_foreach(report->doors, key, door)
-        {
+        json_object_foreach (report->doors, key, door) {
             if (strcmp(verdict_of(door, end_ms), verdicts[i]) != 0 ||
                 audit_number(door, "tested_ms") < from_ms - REPORT_DOOR_REMEMBERED_MS)
                 continue;

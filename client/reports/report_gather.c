@@ -233,8 +233,7 @@ static struct grant_history *keep_grant(struct report *report, const struct laps
         history->approvals_ms[history->n_approvals] = grant->approvals[history->n_approvals].time_ms;
         history->n_approvals++;
     }
-    json_array_foreach(json_object_get(report->ownerless, grant->id), i, event)
-    {
+    json_array_foreach (json_object_get(report->ownerless, grant->id), i, event) {
         judge_session(report, history, event);
     }
     json_object_del(report->ownerless, grant->id);
@@ -256,16 +255,13 @@ static void guess_barrier(const struct report *report, struct grant_history *his
     json_t *sweep, *scope, *pattern;
     history->is_old = true;
     history->nobody = true;
-    json_object_foreach(report->points, key, scope)
-    {
-        json_array_foreach(scope, i, pattern)
-        {
+    json_object_foreach (report->points, key, scope) {
+        json_array_foreach (scope, i, pattern) {
             if (resource_overlaps(slice_str(json_string_value(pattern)), slice_str(grant->resource)))
                 history->nobody = false;
         }
     }
-    json_object_foreach(report->sweeps, key, sweep)
-    {
+    json_object_foreach (report->sweeps, key, sweep) {
         if (strcmp(audit_text(sweep, "by"), grant->ended_by) == 0 &&
             strcmp(audit_text(sweep, "reason"), grant->reason) == 0)
             history->barrier_id = (uint64_t)audit_number(sweep, "id");
@@ -302,8 +298,7 @@ static void take_receipts(struct report *report, const json_t *event)
 {
     size_t i;
     json_t *receipt;
-    json_array_foreach(audit_member(event, "receipts"), i, receipt)
-    {
+    json_array_foreach (audit_member(event, "receipts"), i, receipt) {
         char key[32];
         snprintf(key, sizeof key, "%" PRId64, audit_number(receipt, "barrier"));
         json_array_append_new(array_of(report->open_receipts, key), json_integer(audit_number(receipt, "time_ms")));
@@ -341,8 +336,7 @@ static void take_enforced(struct report *report, const json_t *event)
     if (report_in_period(report, audit_number(event, "time_ms"))) {
         count(report, event, "enforced");
         numbers_add(&report->barriers, audit_number(barrier, "done_ms") - began);
-        json_array_foreach(json_object_get(report->open_receipts, key), i, time)
-        {
+        json_array_foreach (json_object_get(report->open_receipts, key), i, time) {
             numbers_add(&report->receipts, json_integer_value(time) - began);
         }
     }

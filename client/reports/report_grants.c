@@ -264,8 +264,7 @@ json_t *report_evidence(const struct report *report, const struct grant_counts *
     json_t *incomplete = json_array(), *missing = json_object(), *session;
     json_int_t ended = 0, complete = 0;
     const char *id;
-    json_object_foreach(report->sessions, id, session)
-    {
+    json_object_foreach (report->sessions, id, session) {
         json_object_set_new(judging.open_sessions, audit_text(session, "grant_id"), json_true());
     }
     for (size_t i = 0; i < counts->n; i++) {

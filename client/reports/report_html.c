@@ -60,8 +60,9 @@ static void print_histogram(FILE *out, const char *title, const json_t *numbers)
     struct plot_bar bars[BARS_MAX];
     size_t n = 0, i;
     json_t *bucket;
-    json_array_foreach(audit_member(numbers, "histogram"), i, bucket) if (n < BARS_MAX) bars[n++] =
-        (struct plot_bar){audit_text(bucket, "label"), audit_number(bucket, "count")};
+    json_array_foreach (audit_member(numbers, "histogram"), i, bucket)
+        if (n < BARS_MAX)
+            bars[n++] = (struct plot_bar){audit_text(bucket, "label"), audit_number(bucket, "count")};
     fputs("<h3>", out);
     html_text(out, title);
     fputs("</h3>\n", out);
@@ -94,8 +95,7 @@ static void print_activity(FILE *out, const json_t *document)
     size_t n = 0, i;
     json_t *bucket;
     int64_t step = audit_number(json_array_get(audit_member(document, "activity"), 0), "step_ms");
-    json_array_foreach(audit_member(document, "activity"), i, bucket)
-    {
+    json_array_foreach (audit_member(document, "activity"), i, bucket) {
         char clock[AUDIT_CLOCK_SIZE];
         if (n == BARS_MAX)
             break;
@@ -119,8 +119,7 @@ static void print_rows(FILE *out, const char *title, const json_t *rows)
     size_t i;
     json_t *row;
     html_table(out, 5, titles);
-    json_array_foreach(rows, i, row)
-    {
+    json_array_foreach (rows, i, row) {
         static const char *const members[] = {"in_force", "requested", "activated", "ended"};
         char numbers[ARRAY_LEN(members)][32];
         const char *cells[5] = {audit_text(row, "name")};
@@ -146,8 +145,7 @@ static void print_in_force(FILE *out, const json_t *document)
              json_array_size(grants));
     html_paragraph(out, text);
     html_table(out, 5, titles);
-    json_array_foreach(grants, i, grant)
-    {
+    json_array_foreach (grants, i, grant) {
         audit_clock(audit_number(grant, "ended_ms"), ended);
         snprintf(text, sizeof text, "%s%s", ended, json_is_true(audit_member(grant, "live")) ? " (its deadline)" : "");
         const char *cells[] = {audit_text(grant, "grant"), audit_text(grant, "subject"), audit_text(grant, "resource"),
@@ -167,15 +165,13 @@ static void print_doors(FILE *out, const json_t *document)
         return;
     html_section(out, "Doors, tested from outside");
     html_table(out, 5, titles);
-    json_array_foreach(audit_member(document, "doors"), i, row)
-    {
+    json_array_foreach (audit_member(document, "doors"), i, row) {
         const char *cells[] = {audit_text(row, "door"), audit_text(row, "resource"), audit_text(row, "summary"),
                                audit_text(row, "finding"), audit_text(row, "prober")};
         html_cells(out, 5, cells);
     }
     html_table_end(out);
-    json_array_foreach(audit_member(document, "probes"), i, row)
-    {
+    json_array_foreach (audit_member(document, "probes"), i, row) {
         html_paragraph(out, audit_text(row, "summary"));
     }
     html_section_end(out);
@@ -228,8 +224,7 @@ static void print_evidence(FILE *out, const json_t *document)
     html_paragraph(out, text);
     if (json_array_size(incomplete) > 0) {
         html_table(out, 4, titles);
-        json_array_foreach(incomplete, i, grant)
-        {
+        json_array_foreach (incomplete, i, grant) {
             const char *cells[] = {audit_text(grant, "grant"), audit_text(grant, "subject"),
                                    audit_text(grant, "resource"), audit_text(grant, "missing")};
             html_cells(out, 4, cells);
@@ -247,8 +242,7 @@ static void print_not_ended(FILE *out, const json_t *points)
     if (json_array_size(points) == 0)
         return;
     html_table(out, 1, titles);
-    json_array_foreach(points, i, point)
-    {
+    json_array_foreach (points, i, point) {
         const char *cell = json_string_value(point);
         html_cells(out, 1, &cell);
     }
@@ -294,8 +288,7 @@ static void print_sessions(FILE *out, const json_t *document)
     html_paragraph(out, text);
     if (json_array_size(audit_member(document, "odd_sessions")) > 0)
         html_table(out, 5, titles);
-    json_array_foreach(audit_member(document, "odd_sessions"), i, session)
-    {
+    json_array_foreach (audit_member(document, "odd_sessions"), i, session) {
         const char *why = "";
         for (size_t j = 0; j < ARRAY_LEN(kinds); j++)
             why = strcmp(kinds[j].name, audit_text(session, "what")) == 0 ? kinds[j].words : why;
@@ -318,8 +311,7 @@ static void print_roles(FILE *out, const json_t *roles)
     json_t *row;
     fputs("<h3>Roles</h3>\n", out);
     html_table(out, 5, titles);
-    json_array_foreach(roles, i, row)
-    {
+    json_array_foreach (roles, i, row) {
         char *names = audit_join(audit_member(row, "roles"), ", ");
         const char *cells[] = {audit_text(row, "member"), names, audit_text(row, "term.owner"),
                                audit_member(row, "term") != NULL ? audit_clock(audit_number(row, "term.ends_ms"), until)
@@ -342,8 +334,7 @@ static void print_eligibility(FILE *out, const json_t *list)
         return;
     fputs("<h3>Who may request where a rule asks for eligibility</h3>\n", out);
     html_table(out, 5, titles);
-    json_array_foreach(list, i, row)
-    {
+    json_array_foreach (list, i, row) {
         char *resources = audit_join(audit_member(row, "resources"), ", "), until[AUDIT_CLOCK_SIZE], note[64];
         snprintf(note, sizeof note, "%s", json_is_true(audit_member(row, "wide")) ? "wide" : "");
         const char *cells[] = {audit_text(row, "name"), audit_text(row, "member"), resources,
@@ -365,8 +356,7 @@ static void print_long_grants(FILE *out, const json_t *standing)
     if (json_array_size(audit_member(standing, "long_grants")) > 0) {
         fputs("<h3>Live grants for more than eight hours, or for a whole top level</h3>\n", out);
         html_table(out, 4, titles);
-        json_array_foreach(audit_member(standing, "long_grants"), i, row)
-        {
+        json_array_foreach (audit_member(standing, "long_grants"), i, row) {
             const char *cells[] = {audit_text(row, "grant"), audit_text(row, "subject"), audit_text(row, "resource"),
                                    audit_clock(audit_number(row, "deadline_ms"), clock)};
             html_cells(out, 4, cells);
@@ -377,8 +367,7 @@ static void print_long_grants(FILE *out, const json_t *standing)
         return;
     fputs("<h3>Renewed back to back</h3>\n", out);
     html_table(out, 2, renewed);
-    json_array_foreach(audit_member(standing, "renewed"), i, row)
-    {
+    json_array_foreach (audit_member(standing, "renewed"), i, row) {
         snprintf(number, sizeof number, "%" PRId64, audit_number(row, "grants"));
         const char *cells[] = {audit_text(row, "access"), number};
         html_cells(out, 2, cells);
@@ -402,8 +391,7 @@ static void print_list(FILE *out, const char *title, const json_t *list, const c
         return;
     }
     html_table(out, 4, titles);
-    json_array_foreach(list, i, row)
-    {
+    json_array_foreach (list, i, row) {
         char clock[AUDIT_CLOCK_SIZE];
         const char *cells[] = {audit_text(row, members[0]), audit_text(row, members[1]), audit_text(row, members[2]),
                                audit_clock(audit_number(row, time_member), clock)};

@@ -36,8 +36,7 @@ void report_take_standing(struct report *report, const json_t *event)
         json_object_del(entry, "findings");
     json_object_set(entry, "scan", scan);
     json_t *findings = report_row_of(entry, "findings"), *gone = report_row_of(entry, "gone");
-    json_array_foreach(audit_member(scan, "changes"), i, change)
-    {
+    json_array_foreach (audit_member(scan, "changes"), i, change) {
         json_t *finding = finding_json(change);
         snprintf(key, sizeof key, "%s\n%s\n%s", audit_text(change, "kind"), audit_text(change, "account"),
                  audit_text(change, "detail"));
@@ -82,7 +81,8 @@ static json_t *sorted(json_t *findings)
     json_t **all = mem_calloc(json_object_size(findings) + 1, sizeof *all), *array = json_array(), *finding;
     const char *key;
     size_t n = 0;
-    json_object_foreach(findings, key, finding) all[n++] = finding;
+    json_object_foreach (findings, key, finding)
+        all[n++] = finding;
     qsort(all, n, sizeof *all, compare_findings);
     for (size_t i = 0; i < n; i++)
         json_array_append(array, all[i]);
@@ -114,7 +114,8 @@ static json_t *database_json(const json_t *entry, int64_t end_ms)
     json_t *findings = sorted(audit_member(entry, "findings")), *finding;
     char why[LIMIT_REASON + 1], clock[AUDIT_CLOCK_SIZE];
     size_t i, n_expected = 0;
-    json_array_foreach(findings, i, finding) n_expected += json_is_true(audit_member(finding, "expected"));
+    json_array_foreach (findings, i, finding)
+        n_expected += json_is_true(audit_member(finding, "expected"));
     const size_t n = json_array_size(findings) - n_expected;
     const char *state = judge(scan, json_array_size(findings), end_ms, why, sizeof why);
     const int64_t complete_ms = audit_number(scan, "complete_ms");
@@ -136,8 +137,7 @@ json_t *report_standing_json(const struct report *report, int64_t from_ms, int64
 {
     json_t *array = json_array(), *entry;
     const char *name;
-    json_object_foreach(report->scans, name, entry)
-    {
+    json_object_foreach (report->scans, name, entry) {
         if (from_ms - audit_number(entry, "scan.reported_ms") < LIMIT_STANDING_KEPT_MS)
             json_array_append_new(array, database_json(entry, end_ms));
     }
@@ -180,8 +180,7 @@ void report_print_standing_text(FILE *out, const json_t *databases)
     size_t i;
     json_t *database;
     fprintf(out, "\n" TITLE "\n  %s\n", json_array_size(databases) == 0 ? NO_SCANS : FIRST_SEEN);
-    json_array_foreach(databases, i, database)
-    {
+    json_array_foreach (databases, i, database) {
         fputs("\n  ", out);
         output_text(out, audit_text(database, "resource"));
         fputs(", by ", out);
@@ -215,8 +214,7 @@ void report_print_standing_html(FILE *out, const json_t *databases)
     json_t *database;
     html_section(out, TITLE);
     html_paragraph(out, json_array_size(databases) == 0 ? NO_SCANS : FIRST_SEEN);
-    json_array_foreach(databases, i, database)
-    {
+    json_array_foreach (databases, i, database) {
         const json_t *findings = audit_member(database, "findings"), *gone = audit_member(database, "gone");
         const size_t n = (size_t)audit_number(database, "found");
         fputs("<h3>", out);

@@ -14,8 +14,7 @@ static void print_rows(FILE *out, const char *title, const json_t *rows)
     struct output_table *table = output_table_new(5, titles);
     size_t i;
     json_t *row;
-    json_array_foreach(rows, i, row)
-    {
+    json_array_foreach (rows, i, row) {
         output_table_texts(table, audit_text(row, "name"), NULL);
         output_table_cell(table, "%" PRId64, audit_number(row, "in_force"));
         output_table_cell(table, "%" PRId64, audit_number(row, "requested"));
@@ -36,8 +35,7 @@ static void print_in_force(FILE *out, const json_t *document)
     char clock[AUDIT_CLOCK_SIZE];
     size_t i;
     json_t *grant;
-    json_array_foreach(grants, i, grant)
-    {
+    json_array_foreach (grants, i, grant) {
         output_table_texts(table, audit_text(grant, "grant"), audit_text(grant, "subject"),
                            audit_text(grant, "resource"), audit_clock(audit_number(grant, "began_ms"), clock), NULL);
         output_table_cell(table, "%s%s", audit_clock(audit_number(grant, "ended_ms"), clock),
@@ -72,8 +70,7 @@ static void print_evidence(FILE *out, const json_t *document)
     fprintf(out, "\nComplete evidence: %.1f%% (%" PRId64 " of %" PRId64 " grants that ended)\n",
             json_real_value(audit_member(evidence, "share_percent")), audit_number(evidence, "complete"),
             audit_number(evidence, "ended"));
-    json_array_foreach(audit_member(evidence, "incomplete"), i, grant)
-    {
+    json_array_foreach (audit_member(evidence, "incomplete"), i, grant) {
         fprintf(out, "  %s  ", audit_text(grant, "grant"));
         output_text(out, audit_text(grant, "subject"));
         fprintf(out, ": %s is missing\n", audit_text(grant, "missing"));
@@ -89,39 +86,37 @@ static void print_standing(FILE *out, const json_t *document)
     fprintf(out, "\nStanding access at the end: %zu role bindings, %zu eligibilities, %" PRId64 " live grants\n",
             json_array_size(audit_member(standing, "roles")), json_array_size(audit_member(standing, "eligibility")),
             audit_number(standing, "live_grants"));
-    json_array_foreach(audit_member(standing, "roles"), i, row) if (json_is_true(audit_member(row, "wide")))
-    {
-        fputs("  roles for many: ", out);
-        output_text(out, audit_text(row, "member"));
-        fputc('\n', out);
-    }
-    json_array_foreach(audit_member(standing, "roles"), i, row) if (audit_member(row, "term") != NULL)
-    {
-        char *roles = audit_join(audit_member(row, "term.roles"), ", ");
-        fputs("  power over Lapse: ", out);
-        output_text(out, audit_text(row, "member"));
-        fputs(" (", out);
-        output_text(out, roles);
-        fputs("), owner ", out);
-        output_text(out, audit_text(row, "term.owner"));
-        fprintf(out, ", until %s%s\n", audit_clock(audit_number(row, "term.ends_ms"), until),
-                audit_number(row, "term.kept_until_ms") != 0 ? ": OVER, and kept as the last way in" : "");
-        free(roles);
-    }
-    json_array_foreach(audit_member(standing, "eligibility"), i, row) if (json_is_true(audit_member(row, "wide")))
-    {
-        fputs("  wide eligibility: ", out);
-        output_text(out, audit_text(row, "name"));
-        fprintf(out, ", until %s\n", audit_clock(audit_number(row, "expires_ms"), until));
-    }
-    json_array_foreach(audit_member(standing, "long_grants"), i, row)
-    {
+    json_array_foreach (audit_member(standing, "roles"), i, row)
+        if (json_is_true(audit_member(row, "wide"))) {
+            fputs("  roles for many: ", out);
+            output_text(out, audit_text(row, "member"));
+            fputc('\n', out);
+        }
+    json_array_foreach (audit_member(standing, "roles"), i, row)
+        if (audit_member(row, "term") != NULL) {
+            char *roles = audit_join(audit_member(row, "term.roles"), ", ");
+            fputs("  power over Lapse: ", out);
+            output_text(out, audit_text(row, "member"));
+            fputs(" (", out);
+            output_text(out, roles);
+            fputs("), owner ", out);
+            output_text(out, audit_text(row, "term.owner"));
+            fprintf(out, ", until %s%s\n", audit_clock(audit_number(row, "term.ends_ms"), until),
+                    audit_number(row, "term.kept_until_ms") != 0 ? ": OVER, and kept as the last way in" : "");
+            free(roles);
+        }
+    json_array_foreach (audit_member(standing, "eligibility"), i, row)
+        if (json_is_true(audit_member(row, "wide"))) {
+            fputs("  wide eligibility: ", out);
+            output_text(out, audit_text(row, "name"));
+            fprintf(out, ", until %s\n", audit_clock(audit_number(row, "expires_ms"), until));
+        }
+    json_array_foreach (audit_member(standing, "long_grants"), i, row) {
         fprintf(out, "  long or wide grant: %s, ", audit_text(row, "grant"));
         output_text(out, audit_text(row, "subject"));
         fprintf(out, ", until %s\n", audit_clock(audit_number(row, "deadline_ms"), until));
     }
-    json_array_foreach(audit_member(standing, "renewed"), i, row)
-    {
+    json_array_foreach (audit_member(standing, "renewed"), i, row) {
         fprintf(out, "  renewed back to back %" PRId64 " times: ", audit_number(row, "grants"));
         output_text(out, audit_text(row, "access"));
         fputc('\n', out);
@@ -132,8 +127,7 @@ static void print_names(FILE *out, const char *what, const json_t *list, const c
 {
     size_t i;
     json_t *item;
-    json_array_foreach(list, i, item)
-    {
+    json_array_foreach (list, i, item) {
         fprintf(out, "  %s: ", what);
         output_text(out, audit_text(item, member));
         fputc('\n', out);
@@ -151,8 +145,7 @@ static void print_sessions(FILE *out, const json_t *document)
             ", longer than their grant %" PRId64 " (the time in which a point ends them not counted)\n",
             audit_number(counts, "sessions"), audit_number(counts, "without_reason"),
             audit_number(counts, "without_owner"), audit_number(counts, "outlived_grant"));
-    json_array_foreach(audit_member(document, "odd_sessions"), i, session)
-    {
+    json_array_foreach (audit_member(document, "odd_sessions"), i, session) {
         int64_t late_ms = audit_number(session, "after_end_ms");
         fprintf(out, "  look at: grant %s, ", audit_text(session, "grant"));
         output_text(out, audit_text(session, "point"));
@@ -171,8 +164,7 @@ static void print_not_ended(FILE *out, const json_t *points)
     if (json_array_size(points) == 0)
         return;
     fputs("\nRevoked, but what was open before may have gone on at\n", out);
-    json_array_foreach(points, i, point)
-    {
+    json_array_foreach (points, i, point) {
         fputs("  ", out);
         output_text(out, json_string_value(point));
         fputc('\n', out);
@@ -187,8 +179,7 @@ static void print_doors(FILE *out, const json_t *document)
     if (json_array_size(audit_member(document, "doors")) == 0)
         return;
     fputs("\nDoors, tested from outside\n", out);
-    json_array_foreach(audit_member(document, "doors"), i, row)
-    {
+    json_array_foreach (audit_member(document, "doors"), i, row) {
         fputs("  ", out);
         output_text(out, audit_text(row, "door"));
         fputs(", by ", out);
@@ -200,8 +191,7 @@ static void print_doors(FILE *out, const json_t *document)
             fputc('\n', out);
         }
     }
-    json_array_foreach(audit_member(document, "probes"), i, row)
-    {
+    json_array_foreach (audit_member(document, "probes"), i, row) {
         fputs("  ", out);
         output_text(out, audit_text(row, "summary"));
         fputc('\n', out);

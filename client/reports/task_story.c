@@ -185,8 +185,7 @@ static void join_timeline(struct joining *joining, const json_t *of_grant)
     char title[DETAIL];
     size_t i;
     json_t *entry;
-    json_array_foreach(audit_member(of_grant, "timeline"), i, entry)
-    {
+    json_array_foreach (audit_member(of_grant, "timeline"), i, entry) {
         const char *kind = audit_text(entry, "kind"), *type = audit_text(entry, "type");
         if (strcmp(kind, "enforcement") == 0) {
             snprintf(title, sizeof title, "%" PRId64 " %.*s", audit_number(entry, "revision"),
@@ -212,8 +211,7 @@ static void join_grant(struct joining *joining, const json_t *of_grant)
     size_t i;
     json_object_set_new(row, "sessions", json_integer((json_int_t)json_array_size(audit_member(of_grant, "sessions"))));
     json_array_append_new(joining->grants, row);
-    json_array_foreach(audit_member(of_grant, "sessions"), i, session)
-    {
+    json_array_foreach (audit_member(of_grant, "sessions"), i, session) {
         json_object_set(session, "subject", audit_member(grant, "subject"));
         json_object_set(session, "resource", audit_member(grant, "resource"));
         json_array_append(joining->sessions, session);
@@ -237,8 +235,7 @@ static void join_checks(struct joining *joining, const json_t *of_grant)
     const bool goes_on = json_is_null(audit_member(of_grant, "end"));
     joining->complete = joining->complete && json_is_true(audit_member(of_grant, "complete"));
     joining->not_ended = joining->not_ended || json_is_true(audit_member(of_grant, "not_ended"));
-    json_array_foreach(audit_member(of_grant, "checks"), i, check)
-    {
+    json_array_foreach (audit_member(of_grant, "checks"), i, check) {
         const char *standing = audit_text(check, "standing"), *what = audit_text(check, "what");
         if ((strcmp(standing, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) ||
             strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
@@ -270,9 +267,11 @@ static void check_task(struct joining *joining, const struct task_story *story)
     char detail[DETAIL];
     size_t i, live = 0;
     json_t *grant, *session;
-    json_array_foreach(joining->grants, i, grant) live += audit_number(grant, "ended_ms") == 0;
+    json_array_foreach (joining->grants, i, grant)
+        live += audit_number(grant, "ended_ms") == 0;
     struct call_sum calls = {0};
-    json_array_foreach(joining->sessions, i, session) call_sum_add(&calls, session);
+    json_array_foreach (joining->sessions, i, session)
+        call_sum_add(&calls, session);
     if (calls.ended + calls.asked > 0)
         add_check(joining, "Calls", calls.asked == 0 ? "PRESENT" : "NOT_ENDED", call_sum_text(&calls, detail));
     if (joining->faults > FAULTS_SHOWN) {

@@ -118,8 +118,7 @@ static void print_grants(struct form *form, const json_t *task)
     size_t i;
     json_t *grant;
     table_begin(form, "What it asked for", ARRAY_LEN(titles), titles);
-    json_array_foreach(audit_member(task, "grants"), i, grant)
-    {
+    json_array_foreach (audit_member(task, "grants"), i, grant) {
         snprintf(calls, sizeof calls, "%" PRId64, audit_number(grant, "sessions"));
         const char *cells[] = {audit_text(grant, "id"),
                                audit_text(grant, "subject"),
@@ -141,8 +140,7 @@ static void print_refused(struct form *form, const json_t *task)
     if (json_array_size(audit_member(task, "refused")) == 0)
         return;
     table_begin(form, "What was refused or held", ARRAY_LEN(titles), titles);
-    json_array_foreach(audit_member(task, "refused"), i, entry)
-    {
+    json_array_foreach (audit_member(task, "refused"), i, entry) {
         const char *by = audit_text(entry, "by");
         snprintf(answer, sizeof answer, "%s%s%s", audit_text(entry, "what"), *by == '\0' ? "" : " by ", by);
         const char *cells[] = {audit_clock(audit_number(entry, "time_ms"), clock), audit_text(entry, "subject"),
@@ -161,8 +159,7 @@ static void print_calls(struct form *form, const json_t *document)
     if (json_array_size(audit_member(document, "sessions")) == 0)
         return;
     table_begin(form, "Calls and sessions", ARRAY_LEN(titles), titles);
-    json_array_foreach(audit_member(document, "sessions"), i, session)
-    {
+    json_array_foreach (audit_member(document, "sessions"), i, session) {
         const int64_t began_ms = audit_number(session, "began_ms"), ended_ms = audit_number(session, "ended_ms");
         const char *cells[] = {
             audit_clock(began_ms, clock),

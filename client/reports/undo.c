@@ -91,8 +91,7 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
     char until[VALUE_TIME_SIZE];
     fputs("lapse cluster roles set ", out);
     put_word(out, audit_text(before != NULL ? before : now, "member"));
-    json_array_foreach(audit_member(before, "roles"), i, role)
-    {
+    json_array_foreach (audit_member(before, "roles"), i, role) {
         fprintf(out, " %s", json_string_value(role));
     }
     put_list(out, " --scope ", audit_member(before, "scope"));
@@ -475,8 +474,7 @@ void undo_add_live(struct undo *undo, const json_t *grant)
                   audit_number(grant, "requested_ms"));
         return;
     }
-    json_array_foreach(audit_member(grant, "approvals"), i, approval)
-    {
+    json_array_foreach (audit_member(grant, "approvals"), i, approval) {
         const char *approver = audit_text(approval, "approver");
         if (!is_theirs(undo, approver, audit_number(approval, "time_ms")))
             continue;
@@ -500,14 +498,12 @@ json_t *undo_steps(const struct undo *undo)
     json_t *steps = json_array(), *known, *grant;
     const char *key;
     size_t i;
-    json_object_foreach(undo->objects, key, known)
-    {
+    json_object_foreach (undo->objects, key, known) {
         json_t *made = step_of(key, &kinds[audit_number(known, "kind")], known);
         if (made != NULL)
             insert(steps, made);
     }
-    json_array_foreach(undo->grants, i, grant)
-    {
+    json_array_foreach (undo->grants, i, grant) {
         insert(steps, json_incref(grant));
     }
     return steps;

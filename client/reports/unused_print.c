@@ -14,8 +14,7 @@ void unused_print_text(FILE *out, const char *title, const json_t *findings, siz
     struct output_table *table = output_table_new(5, titles);
     size_t i;
     json_t *row;
-    json_array_foreach(findings, i, row)
-    {
+    json_array_foreach (findings, i, row) {
         output_table_texts(table, audit_text(row, "finding"), audit_text(row, "who"), audit_text(row, "what"),
                            audit_text(row, "detail"), audit_text(row, "eligibility"), NULL);
     }
@@ -35,8 +34,7 @@ void unused_print_html(FILE *out, const char *title, const json_t *findings, siz
     html_section(out, title);
     if (n > 0)
         html_table(out, 5, titles);
-    json_array_foreach(findings, i, row)
-    {
+    json_array_foreach (findings, i, row) {
         const char *cells[] = {audit_text(row, "finding"), audit_text(row, "who"), audit_text(row, "what"),
                                audit_text(row, "detail"), audit_text(row, "eligibility")};
         html_cells(out, 5, cells);

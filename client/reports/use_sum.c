@@ -41,8 +41,7 @@ void use_sum_tell(FILE *out, void (*fact)(FILE *out, const char *name, const cha
     json_t *there;
     if (audit_number(sum, "count") == 0)
         fact(out, name, none);
-    json_object_foreach(audit_member(sum, "points"), point, there)
-    {
+    json_object_foreach (audit_member(sum, "points"), point, there) {
         audit_clock(audit_number(there, "first_ms"), first);
         if (audit_number(there, "count") == 1)
             snprintf(text, sizeof text, "once at %s, %s", point, first);

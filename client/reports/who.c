@@ -141,8 +141,7 @@ static void take_receipts(struct who *who, const json_t *event)
 {
     size_t i;
     json_t *receipt;
-    json_array_foreach(audit_member(event, "receipts"), i, receipt)
-    {
+    json_array_foreach (audit_member(event, "receipts"), i, receipt) {
         json_t *receipts = json_object_get(barrier_of(who, audit_number(receipt, "barrier")), "receipts");
         if (receipts != NULL)
             json_object_set(receipts, audit_text(receipt, "instance"), receipt);
@@ -184,8 +183,7 @@ json_t *who_grants(const struct who *who)
 {
     json_t *ids = json_array(), *event;
     const char *id;
-    json_object_foreach(who->grants, id, event)
-    {
+    json_object_foreach (who->grants, id, event) {
         json_array_append_new(ids, json_string(id));
     }
     return ids;
@@ -196,8 +194,7 @@ uint64_t who_first(const struct who *who)
     uint64_t first = 0;
     const char *id;
     json_t *event;
-    json_object_foreach(who->grants, id, event)
-    {
+    json_object_foreach (who->grants, id, event) {
         uint64_t revision = (uint64_t)audit_number(event, "grant.activated_revision");
         first = first == 0 || revision < first ? revision : first;
     }
@@ -221,8 +218,7 @@ static json_t *values_of(json_t *object)
 {
     json_t *array = json_array(), *value;
     const char *key;
-    json_object_foreach(object, key, value)
-    {
+    json_object_foreach (object, key, value) {
         json_array_append(array, value);
     }
     return array;
@@ -256,8 +252,7 @@ static json_t *all_access(const struct who *who, json_int_t *subjects)
     size_t n = json_object_size(who->grants), at = 0;
     json_t **events = mem_calloc(n + 1, sizeof *events), *array = json_array(), *event;
     const char *id, *subject = "";
-    json_object_foreach(who->grants, id, event)
-    {
+    json_object_foreach (who->grants, id, event) {
         events[at++] = event;
     }
     qsort(events, n, sizeof *events, compare);

@@ -42,8 +42,7 @@ static void tell_approvals(FILE *out, fact_cb fact, const json_t *grant)
     char clock[AUDIT_CLOCK_SIZE];
     size_t i;
     json_t *approval;
-    json_array_foreach(audit_member(grant, "approvals"), i, approval)
-    {
+    json_array_foreach (audit_member(grant, "approvals"), i, approval) {
         tell(out, fact, "approved by",
              json_sprintf("%s, %s%s%s", audit_text(approval, "approver"),
                           audit_clock(audit_number(approval, "time_ms"), clock),
@@ -60,8 +59,7 @@ static void tell_sessions(FILE *out, fact_cb fact, const json_t *access)
     char began[AUDIT_CLOCK_SIZE], ended[AUDIT_CLOCK_SIZE];
     size_t i;
     json_t *session;
-    json_array_foreach(audit_member(access, "sessions"), i, session)
-    {
+    json_array_foreach (audit_member(access, "sessions"), i, session) {
         int64_t ended_ms = audit_number(session, "ended_ms");
         const char *record = audit_text(session, "record");
         tell(out, fact, "session",
@@ -112,8 +110,7 @@ static void tell_enforcement(FILE *out, fact_cb fact, const json_t *access)
     char clock[AUDIT_CLOCK_SIZE];
     size_t i, n = json_array_size(receipts);
     json_t *receipt;
-    json_array_foreach(receipts, i, receipt)
-    {
+    json_array_foreach (receipts, i, receipt) {
         tell(out, fact, "stopped",
              json_sprintf("%s at %s: %s%s%s%s", audit_clock(audit_number(receipt, "time_ms"), clock),
                           audit_text(receipt, "point"), standing_of(receipt),
@@ -193,12 +190,10 @@ void who_print_text(FILE *out, const json_t *document)
     json_t *item;
     print_text(out, title_of(document));
     print_text(out, source_of(document));
-    json_array_foreach(audit_member(document, "missing"), i, item)
-    {
+    json_array_foreach (audit_member(document, "missing"), i, item) {
         print_text(out, json_sprintf("NOT COMPLETE, missing: %s", json_string_value(item)));
     }
-    json_array_foreach(audit_member(document, "access"), i, item)
-    {
+    json_array_foreach (audit_member(document, "access"), i, item) {
         fputc('\n', out);
         print_text(out, json_string(audit_text(item, "grant.subject")));
         tell_access(out, fact_line, item);
@@ -223,13 +218,11 @@ void who_print_html(FILE *out, const json_t *document)
     html_begin(out, json_string_value(title));
     json_decref(title);
     paragraph(out, source_of(document));
-    json_array_foreach(audit_member(document, "missing"), i, item)
-    {
+    json_array_foreach (audit_member(document, "missing"), i, item) {
         paragraph(out, json_sprintf("Not complete. Missing: %s.", json_string_value(item)));
     }
     paragraph(out, sum_of(document));
-    json_array_foreach(audit_member(document, "access"), i, item)
-    {
+    json_array_foreach (audit_member(document, "access"), i, item) {
         html_section(out, audit_text(item, "grant.subject"));
         html_facts(out);
         tell_access(out, html_fact, item);

@@ -177,8 +177,7 @@ static size_t find_changes(struct scan *scan, struct lapse_standing_finding *cha
     for (size_t i = 0; i < scan->findings.n; i++)
         if ((kept = scan_kept_of(scan, &scan->findings.all[i])) != NULL)
             (void)json_object_set_new(kept, "stays", json_true());
-    json_object_foreach(scan->kept, key, kept)
-    {
+    json_object_foreach (scan->kept, key, kept) {
         if (json_object_get(kept, "stays") == NULL)
             changes[n++] = (struct lapse_standing_finding){
                 json_string_value(json_object_get(kept, "kind")), json_string_value(json_object_get(kept, "account")),

@@ -60,9 +60,9 @@ bool tls_strangers_make_place(struct tls_strangers *strangers)
     if (strangers->n < strangers->max || strangers->max == 0)
         return true;
     struct tls_stream *stream, *first = TAILQ_FIRST(&strangers->all);
-    TAILQ_FOREACH(stream, &strangers->all, stranger_entry)
-    if (goes_before(strangers, stream, first))
-        first = stream;
+    TAILQ_FOREACH (stream, &strangers->all, stranger_entry)
+        if (goes_before(strangers, stream, first))
+            first = stream;
     if (shown_by(first) == SHOWN_LATELY)
         return false;
     tls_stream_abort(first, LAPSE_RESOURCE_EXHAUSTED,

@@ -350,8 +350,8 @@ void subscription_turn(struct subscription *subscription, const struct subscript
 static void end_line(const struct subscription_line *line)
 {
     struct subscription *subscription = NULL;
-    TAILQ_FOREACH(subscription, &line->subscriptions, in_line)
-    subscription_end(subscription, LAPSE_UNAVAILABLE, subscription->handler->shutdown_message);
+    TAILQ_FOREACH (subscription, &line->subscriptions, in_line)
+        subscription_end(subscription, LAPSE_UNAVAILABLE, subscription->handler->shutdown_message);
 }
 
 void subscription_end_all(struct edge *edge)

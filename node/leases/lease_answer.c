@@ -68,8 +68,7 @@ static void take_progress(struct lease_node *node, const struct lease_frame_prog
 static bool is_followed(const struct lease_node *node, uint64_t barrier)
 {
     const struct follow *follow;
-    TAILQ_FOREACH(follow, &node->follows, all)
-    {
+    TAILQ_FOREACH (follow, &node->follows, all) {
         if (follow->barrier == barrier)
             return !follow->told;
     }

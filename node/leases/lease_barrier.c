@@ -238,8 +238,7 @@ void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrie
 static const struct leader_failure *failure_in(const struct lease_point *point, const struct lease_barrier *barrier)
 {
     const struct leader_failure *failure;
-    STAILQ_FOREACH(failure, &point->failures, next)
-    {
+    STAILQ_FOREACH (failure, &point->failures, next) {
         if (failure->first <= barrier->revision && barrier->id <= failure->last)
             return failure;
     }

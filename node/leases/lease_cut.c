@@ -81,8 +81,8 @@ static void look_at_registrations(struct lease_node *node)
             lease_cut_registration(node, entry);
     if (number == end)
         return;
-    TAILQ_FOREACH(entry, &node->all, all)
-    lease_cut_registration(node, entry);
+    TAILQ_FOREACH (entry, &node->all, all)
+        lease_cut_registration(node, entry);
 }
 
 void lease_cut_look(struct lease_node *node, int64_t now_us)
@@ -165,8 +165,7 @@ void lease_cut_report(struct lease_node *node, int64_t now_us)
     node->cut_due_us = INT64_MAX;
     if (node->n_cut == 0)
         return;
-    TAILQ_FOREACH(entry, &node->all, all)
-    {
+    TAILQ_FOREACH (entry, &node->all, all) {
         if (entry->state == LEASE_ADMITTED && is_cut(entry))
             report_or_lift(node, entry, now_us);
     }

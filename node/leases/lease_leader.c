@@ -133,8 +133,8 @@ static void look_whether_open(struct lease_leader *leader, int64_t now_us)
     if (!was_closed || leader->closed)
         return;
     leader->opened_us = now_us;
-    TAILQ_FOREACH(point, &leader->all, all)
-    lease_watch(leader, point, now_us);
+    TAILQ_FOREACH (point, &leader->all, all)
+        lease_watch(leader, point, now_us);
 }
 
 void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_us)
@@ -155,8 +155,7 @@ static bool knows_failure(const struct lease_point *point, const struct lease_fa
      * a node merges new ones with old ones. */
     if (failure->last <= point->enforced)
         return true;
-    STAILQ_FOREACH(known, &point->failures, next)
-    {
+    STAILQ_FOREACH (known, &point->failures, next) {
         if (known->first <= failure->first && failure->last <= known->last)
             return true;
     }

@@ -355,8 +355,7 @@ void lease_node_deregister(struct lease_node *node, struct lease_stream *stream,
 static struct follow *find_follow(struct lease_node *node, uint64_t barrier)
 {
     struct follow *follow;
-    TAILQ_FOREACH(follow, &node->follows, all)
-    {
+    TAILQ_FOREACH (follow, &node->follows, all) {
         if (follow->barrier == barrier)
             break;
     }
@@ -453,8 +452,7 @@ static bool tell_one_done(struct lease_node *node)
 {
     struct follow *follow;
     struct barrier barrier;
-    TAILQ_FOREACH(follow, &node->follows, all)
-    {
+    TAILQ_FOREACH (follow, &node->follows, all) {
         if (follow->told || !store_barrier_get(node->store, follow->barrier, &barrier) || !barrier.done)
             continue;
         follow->told = true;
@@ -485,8 +483,7 @@ static void ask_again(struct lease_node *node, int64_t now_us)
     if (node->leader == 0)
         return;
     /* Under a new number: an answer that is still on its way belongs to the earlier one. */
-    TAILQ_FOREACH(entry, &node->in_state[LEASE_REQUESTED], in_state)
-    {
+    TAILQ_FOREACH (entry, &node->in_state[LEASE_REQUESTED], in_state) {
         if (!entry->dirty && now_us - entry->asked_us >= REQUEST_AGAIN_US)
             lease_entry_request(node, entry);
     }

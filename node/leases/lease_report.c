@@ -42,19 +42,17 @@ void lease_report_restart(struct lease_node *node, uint64_t session)
     node->session = session;
     node->sequence = 0;
     node->complete_due = session > 0;
-    TAILQ_FOREACH(entry, &node->all, all)
-    {
+    TAILQ_FOREACH (entry, &node->all, all) {
         if (entry->state != LEASE_GONE)
             lease_entry_request(node, entry);
         lease_entry_news(node, entry, true);
         if (store_barriers_open(node->store) == 0)
             lease_entry_free_failures(entry);
-        STAILQ_FOREACH(failure, &entry->failures, next)
-        failure->told = false;
+        STAILQ_FOREACH (failure, &entry->failures, next)
+            failure->told = false;
     }
     drop_follow_news(node);
-    TAILQ_FOREACH(follow, &node->follows, all)
-    {
+    TAILQ_FOREACH (follow, &node->follows, all) {
         if (!follow->told)
             lease_report_follow(node, follow->barrier, true);
     }
@@ -72,8 +70,7 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
                               .not_ended = entry->not_ended};
     if (entry->state != LEASE_ADMITTED && entry->promise_until_us > now_us)
         item.left_us = (uint64_t)(entry->promise_until_us - now_us);
-    STAILQ_FOREACH(failure, &entry->failures, next)
-    {
+    STAILQ_FOREACH (failure, &entry->failures, next) {
         if (failure->told)
             continue;
         failure->told = true;

@@ -128,8 +128,7 @@ void lease_table_retire(struct lease_leader *leader, uint32_t slot)
     /* Also to points that we will see registered only when we have applied what was committed before our term. */
     if (!leader->slots[slot].complete)
         leader->unknown_nodes = true;
-    TAILQ_FOREACH(point, &leader->all, all)
-    {
+    TAILQ_FOREACH (point, &leader->all, all) {
         point->floor_us = max_i64(point->floor_us, bound_at(leader, point, slot));
         if (point->present == 1u << slot)
             lease_watch(leader, point, leader->removed_us); /* it is absent now */
@@ -269,8 +268,7 @@ void lease_table_report(struct lease_leader *leader, struct lease_point *point, 
 void lease_table_begin_report(struct lease_leader *leader, uint32_t slot)
 {
     struct lease_point *point;
-    TAILQ_FOREACH(point, &leader->all, all)
-    {
+    TAILQ_FOREACH (point, &leader->all, all) {
         point->unmentioned |= (uint16_t)(1u << slot);
         /* A node numbers its requests anew in each session, and from 1 on in each life. */
         point->granted[slot] = 0;
@@ -281,8 +279,7 @@ void lease_table_end_report(struct lease_leader *leader, uint32_t slot, int64_t 
 {
     struct lease_point *point;
     /* It has neither a stream nor a promise there. */
-    TAILQ_FOREACH(point, &leader->all, all)
-    {
+    TAILQ_FOREACH (point, &leader->all, all) {
         if (!(point->unmentioned & 1u << slot))
             continue;
         point->unmentioned &= (uint16_t) ~(1u << slot);

@@ -108,12 +108,13 @@ bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask)
 static bool waits_for_same(struct oidc_line *line, struct oidc_ask *ask)
 {
     struct oidc_ask *other;
-    TAILQ_FOREACH(other, &line->under_way, under_way)
-    if (ask->op == OIDC_REFRESH && other->op == OIDC_REFRESH && memcmp(other->key, ask->key, sizeof ask->key) == 0) {
-        ask->behind = other->behind;
-        other->behind = ask;
-        return true;
-    }
+    TAILQ_FOREACH (other, &line->under_way, under_way)
+        if (ask->op == OIDC_REFRESH && other->op == OIDC_REFRESH &&
+            memcmp(other->key, ask->key, sizeof ask->key) == 0) {
+            ask->behind = other->behind;
+            other->behind = ask;
+            return true;
+        }
     return false;
 }
 

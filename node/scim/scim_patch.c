@@ -225,8 +225,7 @@ static bool change_each(struct scim_draft *draft, enum verb verb, const json_t *
     bool good = true;
     if (!json_is_object(values))
         return scim_fail(error, 400, "invalidValue", "the attributes must be a JSON object");
-    json_object_foreach((json_t *)(uintptr_t)values, key, value)
-    {
+    json_object_foreach ((json_t *)(uintptr_t)values, key, value) {
         struct scim_path path;
         if ((skips_null && json_is_null(value)) || !scim_path_parse(draft->type, key, &path, &ignored))
             continue;

@@ -67,8 +67,7 @@ json_t *scim_member(const json_t *object, const char *name)
     const char *key;
     json_t *value;
     /* jansson's iterators take no const object. */
-    json_object_foreach((json_t *)(uintptr_t)object, key, value)
-    {
+    json_object_foreach ((json_t *)(uintptr_t)object, key, value) {
         if (strcasecmp(key, name) == 0)
             return value;
     }

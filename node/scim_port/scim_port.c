@@ -115,8 +115,7 @@ static bool admit(struct scim_visit *visit)
         return scim_fail(&visit->error, 413, NULL, "a body here has at most %zu bytes", most);
     size_t n = 0, bytes = visit->body_max = (size_t)announced;
     const struct scim_visit *other;
-    LIST_FOREACH(other, &port->visits, entry)
-    {
+    LIST_FOREACH (other, &port->visits, entry) {
         bool is_own = memcmp(other->token, visit->token, sizeof visit->token) == 0;
         n += is_own;
         bytes += is_own ? other->body_max : 0;

@@ -42,8 +42,7 @@ static bool plan_members(struct scim_visit *visit, const struct scim_draft *draf
     for (size_t at = 0; good && at < now.len; at += SCIM_ID_LEN)
         if (json_object_getn(draft->members, (const char *)now.data + at, SCIM_ID_LEN) == NULL)
             CHECK(lapse_is_ok(buf_append(&changes[0], now.data + at, SCIM_ID_LEN)));
-    json_object_foreach(draft->members, id, stays)
-    {
+    json_object_foreach (draft->members, id, stays) {
         if (!json_is_true(stays) || now.len == 0 ||
             bsearch(id, now.data, now.len / SCIM_ID_LEN, SCIM_ID_LEN, compare_ids) == NULL)
             CHECK(lapse_is_ok(buf_append(&changes[json_is_true(stays)], id, SCIM_ID_LEN)));

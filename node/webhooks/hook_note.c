@@ -184,8 +184,7 @@ static void say_approvers(struct hook_note *note, const json_t *grant)
     int64_t there = (int64_t)json_array_size(json_object_get(grant, "approvals"));
     size_t i;
     begin_line(note, "Who can approve");
-    json_array_foreach(steps, i, step)
-    {
+    json_array_foreach (steps, i, step) {
         int64_t count = hook_number(step, "count");
         char text[32];
         if (there >= count) {
@@ -206,8 +205,7 @@ static void say_what(struct hook_note *note, const json_t *grant)
 {
     const json_t *action;
     size_t i;
-    json_array_foreach(json_object_get(grant, "actions"), i, action)
-    {
+    json_array_foreach (json_object_get(grant, "actions"), i, action) {
         say(note, i == 0 ? "" : ", ");
         name(note, json_string_value(action));
     }
@@ -234,7 +232,8 @@ static int64_t missing(const json_t *grant)
     const json_t *steps = json_object_get(grant, "steps"), *step;
     int64_t needed = json_array_size(steps) > 0 || is_automatic(grant) ? 0 : 1;
     size_t i;
-    json_array_foreach(steps, i, step) needed += hook_number(step, "count");
+    json_array_foreach (steps, i, step)
+        needed += hook_number(step, "count");
     return needed - (int64_t)json_array_size(json_object_get(grant, "approvals"));
 }
 
@@ -401,8 +400,7 @@ static bool write_lapsed_roles(struct hook_note *note, const struct hook_event *
     say(note, expired ? "Time ended the roles of " : "Nobody certified the roles of ");
     name(note, hook_text(term, "member"));
     say(note, expired ? ": " : ", and they have ended: ");
-    json_array_foreach(json_object_get(term, "roles"), i, role)
-    {
+    json_array_foreach (json_object_get(term, "roles"), i, role) {
         say(note, i == 0 ? "" : ", ");
         name(note, json_string_value(role));
     }

@@ -218,8 +218,7 @@ static lapse_result check_names(const struct parser *parser, const json_t *objec
 {
     const char *name;
     json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)object, name, value)
-    {
+    json_object_foreach ((json_t *)(uintptr_t)object, name, value) {
         if (!has_field(parser->message, name))
             return lapse_fail(parser->error, LAPSE_INVALID_ARGUMENT, "%.*s has no field \"%.64s\"",
                               SLICE(parser->message->name), name);

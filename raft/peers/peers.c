@@ -53,18 +53,18 @@ static void release(struct peers *peers)
 struct peer *peers_find(const struct peers *peers, uint64_t id)
 {
     struct peer *peer;
-    LIST_FOREACH(peer, &peers->peers, entry)
-    if (peer->id == id)
-        return peer;
+    LIST_FOREACH (peer, &peers->peers, entry)
+        if (peer->id == id)
+            return peer;
     return NULL;
 }
 
 struct link *peers_find_incoming(const struct peers *peers, uint64_t id)
 {
     struct link *link;
-    LIST_FOREACH(link, &peers->links, entry)
-    if (!link->outgoing && link->up && !link->ending && link->id == id)
-        return link;
+    LIST_FOREACH (link, &peers->links, entry)
+        if (!link->outgoing && link->up && !link->ending && link->id == id)
+            return link;
     return NULL;
 }
 
@@ -317,9 +317,9 @@ static void on_idle_check(uv_timer_t *timer)
     struct peers *peers = timer->data;
     uint64_t now = uv_now(peers->loop);
     struct link *link;
-    LIST_FOREACH(link, &peers->links, entry)
-    if (!link->up && !link->ending && link->stream != NULL && now - link->born > HELLO_MS)
-        peers_link_end(link, LAPSE_DEADLINE_EXCEEDED, "no Hello came in time");
+    LIST_FOREACH (link, &peers->links, entry)
+        if (!link->up && !link->ending && link->stream != NULL && now - link->born > HELLO_MS)
+            peers_link_end(link, LAPSE_DEADLINE_EXCEEDED, "no Hello came in time");
 }
 
 /* ---- what the owner calls ---- */
@@ -504,9 +504,9 @@ void peers_set_position(struct peers *peers, struct log_position position)
 void peers_tell_position(struct peers *peers)
 {
     struct link *link;
-    LIST_FOREACH(link, &peers->links, entry)
-    if (link->up && !link->ending && !link->outgoing)
-        peers_link_hello(link, "");
+    LIST_FOREACH (link, &peers->links, entry)
+        if (link->up && !link->ending && !link->outgoing)
+            peers_link_hello(link, "");
 }
 
 uint64_t peers_dropped(const struct peers *peers, uint64_t id)
@@ -519,9 +519,9 @@ void peers_set_cluster(struct peers *peers, const char *cluster)
 {
     struct link *link;
     CHECK(slice_to_cstr(slice_str(cluster), peers->cluster, sizeof peers->cluster));
-    LIST_FOREACH(link, &peers->links, entry)
-    if (link->up && link->cluster[0] != '\0' && strcmp(link->cluster, cluster) != 0)
-        peers_link_end(link, LAPSE_FAILED_PRECONDITION, "the peer is of another cluster than the one we joined");
+    LIST_FOREACH (link, &peers->links, entry)
+        if (link->up && link->cluster[0] != '\0' && strcmp(link->cluster, cluster) != 0)
+            peers_link_end(link, LAPSE_FAILED_PRECONDITION, "the peer is of another cluster than the one we joined");
 }
 
 void peers_set_identity(struct peers *peers, struct tls_identity *identity)
@@ -533,12 +533,12 @@ void peers_set_identity(struct peers *peers, struct tls_identity *identity)
     peers->identity = tls_identity_ref(identity);
     tls_identity_unref(old);
     tls_listener_set_identity(peers->listener, identity);
-    LIST_FOREACH(link, &peers->links, entry)
-    if (link->up && !link->ending && !tls_stream_still_valid(link->stream, identity))
-        peers_link_end(link, LAPSE_UNAUTHENTICATED, "the peer's certificate is not valid under our new identity");
-    LIST_FOREACH(peer, &peers->peers, entry)
-    if (renewed)
-        link_anew(peer);
+    LIST_FOREACH (link, &peers->links, entry)
+        if (link->up && !link->ending && !tls_stream_still_valid(link->stream, identity))
+            peers_link_end(link, LAPSE_UNAUTHENTICATED, "the peer's certificate is not valid under our new identity");
+    LIST_FOREACH (peer, &peers->peers, entry)
+        if (renewed)
+            link_anew(peer);
 }
 
 const struct tls_identity *peers_identity(const struct peers *peers)
@@ -589,8 +589,8 @@ void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg)
     peers->closed_arg = arg;
     while (!LIST_EMPTY(&peers->peers))
         peer_remove(LIST_FIRST(&peers->peers));
-    LIST_FOREACH(link, &peers->links, entry)
-    peers_link_end(link, LAPSE_CANCELLED, "this node is stopping");
+    LIST_FOREACH (link, &peers->links, entry)
+        peers_link_end(link, LAPSE_CANCELLED, "this node is stopping");
     tls_listener_close(peers->listener, on_listener_closed, peers);
     uv_close((uv_handle_t *)&peers->idle_check, on_idle_check_closed);
 }

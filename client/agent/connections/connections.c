@@ -80,9 +80,9 @@ static void tie_drop(struct tie *tie, const char *failure)
 static struct tie *find_tie(const struct connection *connection, const char *grant)
 {
     struct tie *tie;
-    LIST_FOREACH(tie, &connection->ties, in_connection)
-    if (strcmp(tie->grant, grant) == 0)
-        return tie;
+    LIST_FOREACH (tie, &connection->ties, in_connection)
+        if (strcmp(tie->grant, grant) == 0)
+            return tie;
     return NULL;
 }
 

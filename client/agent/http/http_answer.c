@@ -228,7 +228,9 @@ lapse_result http_question_take(json_t *object, struct agent_question *question,
     struct agent_question taken = {.revision = 0};
     /* What a connection's name may be depends on it. */
     lapse_result result = take_program(json_object_get(object, "program"), &taken, error);
-    json_object_foreach(object, key, value) if (lapse_is_ok(result)) result = take_member(key, value, &taken, error);
+    json_object_foreach (object, key, value)
+        if (lapse_is_ok(result))
+            result = take_member(key, value, &taken, error);
     if (taken.subject[0] == '\0' && json_object_get(object, "certificate") != NULL)
         memcpy(taken.subject, taken.spiffe_id, sizeof taken.spiffe_id);
     if (lapse_is_ok(result) && (taken.program[0] == '\0') != (taken.program_connection[0] == '\0'))

@@ -71,9 +71,9 @@ static struct connection_list *bucket_of(struct programs *programs, const struct
 static struct connection *find_connection(struct programs *programs, const struct program *program, const char *name)
 {
     struct connection *connection;
-    LIST_FOREACH(connection, bucket_of(programs, program, name), in_bucket)
-    if (connection->program == program && strcmp(connection->name, name) == 0)
-        return connection;
+    LIST_FOREACH (connection, bucket_of(programs, program, name), in_bucket)
+        if (connection->program == program && strcmp(connection->name, name) == 0)
+            return connection;
     return NULL;
 }
 
@@ -118,27 +118,27 @@ static void let_go(struct connection_list *over)
 static struct program *find_named(struct programs *programs, const char *name)
 {
     struct program *program;
-    LIST_FOREACH(program, &programs->all, entry)
-    if (strcmp(program->name, name) == 0)
-        return program;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (strcmp(program->name, name) == 0)
+            return program;
     return NULL;
 }
 
 static struct program *find_id(struct programs *programs, const char *id)
 {
     struct program *program;
-    LIST_FOREACH(program, &programs->all, entry)
-    if (*id != '\0' && strcmp(program->id, id) == 0)
-        return program;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (*id != '\0' && strcmp(program->id, id) == 0)
+            return program;
     return NULL;
 }
 
 static struct program *find_stream(struct programs *programs, const struct program_stream *stream)
 {
     struct program *program;
-    LIST_FOREACH(program, &programs->all, entry)
-    if (program->stream == stream)
-        return program;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (program->stream == stream)
+            return program;
     return NULL;
 }
 
@@ -246,9 +246,9 @@ static lapse_result enter(struct programs *programs, const char *name, const cha
 static bool all_known(struct programs *programs)
 {
     const struct program *program;
-    LIST_FOREACH(program, &programs->all, entry)
-    if (program->id[0] == '\0')
-        return false;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (program->id[0] == '\0')
+            return false;
     return true;
 }
 
@@ -477,8 +477,7 @@ void programs_tick(struct programs *programs)
     if (programs == NULL)
         return;
     pthread_mutex_lock(&programs->lock);
-    LIST_FOREACH(program, &programs->all, entry)
-    {
+    LIST_FOREACH (program, &programs->all, entry) {
         program->pings = true;
         wake(program->stream);
         complain(program, clock_boot_us());
@@ -493,8 +492,8 @@ void programs_get_status(struct programs *programs, struct programs_status *stat
     if (programs == NULL)
         return;
     pthread_mutex_lock(&programs->lock);
-    LIST_FOREACH(program, &programs->all, entry)
-    status->connected += program->stream != NULL;
+    LIST_FOREACH (program, &programs->all, entry)
+        status->connected += program->stream != NULL;
     status->silent = programs->n - status->connected;
     status->unconfirmed = programs->n_unconfirmed;
     pthread_mutex_unlock(&programs->lock);
@@ -533,8 +532,8 @@ void programs_stop(struct programs *programs)
         return;
     pthread_mutex_lock(&programs->lock);
     programs->stopping = true;
-    LIST_FOREACH(program, &programs->all, entry)
-    wake(program->stream);
+    LIST_FOREACH (program, &programs->all, entry)
+        wake(program->stream);
     pthread_mutex_unlock(&programs->lock);
 }
 

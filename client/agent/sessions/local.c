@@ -309,9 +309,9 @@ static void *run(void *arg)
         int due_ms = local_sessions_step(&local->sessions, clock_boot_us());
         /* Clients ask and leave; one that does neither is cut off. */
         struct local_client *client;
-        TAILQ_FOREACH(client, &local->clients, entry)
-        if (client->wait == NULL && clock_boot_us() - client->heard_us > LIMIT_LOCAL_IDLE_MS * 1000LL)
-            client_close(client);
+        TAILQ_FOREACH (client, &local->clients, entry)
+            if (client->wait == NULL && clock_boot_us() - client->heard_us > LIMIT_LOCAL_IDLE_MS * 1000LL)
+                client_close(client);
         free_gone(local);
         if (local->n_clients > 0 && (due_ms < 0 || due_ms > (int)LIMIT_LOCAL_IDLE_MS))
             due_ms = (int)LIMIT_LOCAL_IDLE_MS; /* to look at the clients again */
@@ -395,8 +395,8 @@ void agent_local_stop(struct agent_local *local)
     CHECK(pthread_join(local->thread, NULL) == 0);
     local->running = false;
     answer_waited(local);
-    TAILQ_FOREACH(client, &local->clients, entry)
-    client_close(client);
+    TAILQ_FOREACH (client, &local->clients, entry)
+        client_close(client);
     free_gone(local);
 }
 

@@ -72,9 +72,9 @@ static void add_target(struct local_session *session, const struct process *proc
     session->targets[session->n_targets++] = (struct local_target){.process = handle, .carries = process->carries};
     /* Sessions inside of this one, whose processes only it can find, are over together with it. */
     struct local_session *inner;
-    TAILQ_FOREACH(inner, &session->owner->all, entry)
-    if (inner != session && inner->client.pid == process->pid && inner->client.start == process->start)
-        inner->within = session->client.pid;
+    TAILQ_FOREACH (inner, &session->owner->all, entry)
+        if (inner != session && inner->client.pid == process->pid && inner->client.start == process->start)
+            inner->within = session->client.pid;
 }
 
 static struct process *find_row(const struct process_table *table, const struct process_handle *handle)
@@ -129,10 +129,11 @@ static void signal_one(struct local_session *session, const struct process_handl
 static bool is_needed(const struct local_session *session, const struct process_handle *process)
 {
     const struct local_session *other;
-    TAILQ_FOREACH(other, &session->owner->all, entry)
-    if (other != session && other->phase == LOCAL_ENDING && !has_cgroup(other) && other->reaper != REAPER_RELEASED &&
-        other->client.pid == process->pid && other->client.start == process->start)
-        return true;
+    TAILQ_FOREACH (other, &session->owner->all, entry)
+        if (other != session && other->phase == LOCAL_ENDING && !has_cgroup(other) &&
+            other->reaper != REAPER_RELEASED && other->client.pid == process->pid &&
+            other->client.start == process->start)
+            return true;
     return false;
 }
 
@@ -263,11 +264,11 @@ static void finish(struct local_session *session, int64_t now_us)
     session->phase = LOCAL_OVER;
     /* The sessions inside of it are over, too. */
     struct local_session *inner;
-    TAILQ_FOREACH(inner, &session->owner->all, entry)
-    if (inner->within == session->client.pid && !has_cgroup(inner)) {
-        inner->closed = true;
-        inner->unseen = false;
-    }
+    TAILQ_FOREACH (inner, &session->owner->all, entry)
+        if (inner->within == session->client.pid && !has_cgroup(inner)) {
+            inner->closed = true;
+            inner->unseen = false;
+        }
 }
 
 /* A login can have processes started outside of it. systemd ends them some time after the user's last login, and not at
@@ -408,9 +409,9 @@ static void look_at_clock(struct local_session *session, int64_t now_us)
 static bool any_to_kill(const struct local_sessions *sessions, int64_t now_us)
 {
     const struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (must_be_killed(session, now_us))
-        return true;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (must_be_killed(session, now_us))
+            return true;
     return false;
 }
 
@@ -419,22 +420,22 @@ static bool find_more(struct local_sessions *sessions, int64_t now_us)
 {
     struct local_session *session;
     bool more = false;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (must_be_killed(session, now_us)) {
-        uint32_t before = session->n_targets;
-        find_targets(session, &sessions->table);
-        more = more || session->n_targets > before;
-    }
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (must_be_killed(session, now_us)) {
+            uint32_t before = session->n_targets;
+            find_targets(session, &sessions->table);
+            more = more || session->n_targets > before;
+        }
     return more;
 }
 
 static bool all_stopped(const struct local_sessions *sessions, int64_t now_us)
 {
     const struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    for (uint32_t i = 0; must_be_killed(session, now_us) && i < session->n_targets; i++)
-        if (!is_stopped(&sessions->table, &session->targets[i].process))
-            return false;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        for (uint32_t i = 0; must_be_killed(session, now_us) && i < session->n_targets; i++)
+            if (!is_stopped(&sessions->table, &session->targets[i].process))
+                return false;
     return true;
 }
 
@@ -448,9 +449,9 @@ static void stop_all_targets(struct local_sessions *sessions, int64_t now_us)
     bool quiet = false, done = !any_to_kill(sessions, now_us);
     int64_t until_us = clock_boot_us() + STOP_US_MAX;
     for (int i = 0; i < KILL_ROUNDS && !done && clock_boot_us() < until_us; i++) {
-        TAILQ_FOREACH(session, &sessions->all, entry)
-        if (must_be_killed(session, now_us))
-            send_all(session, SIGSTOP);
+        TAILQ_FOREACH (session, &sessions->all, entry)
+            if (must_be_killed(session, now_us))
+                send_all(session, SIGSTOP);
         if (!lapse_is_ok(process_table_read(&sessions->table, &error)))
             return;
         bool was_quiet = quiet;
@@ -465,9 +466,9 @@ static void stop_all_targets(struct local_sessions *sessions, int64_t now_us)
 static void kill_crowds(struct local_sessions *sessions, int64_t now_us)
 {
     struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->has_more && has_cgroup(session) && must_be_killed(session, now_us))
-        (void)session_cgroup_kill(&session->record.cgroup);
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->has_more && has_cgroup(session) && must_be_killed(session, now_us))
+            (void)session_cgroup_kill(&session->record.cgroup);
 }
 
 /* Without a table nothing counts as ended. */
@@ -475,16 +476,15 @@ void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us)
 {
     struct lapse_error error;
     struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    session->client_left = !process_is_alive(&session->client);
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        session->client_left = !process_is_alive(&session->client);
     bool read = lapse_is_ok(process_table_read(&sessions->table, &error));
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (read && session->phase == LOCAL_ENDING)
-        look_at_processes(session, now_us);
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (read && session->phase == LOCAL_ENDING)
+            look_at_processes(session, now_us);
     kill_crowds(sessions, now_us);
     stop_all_targets(sessions, now_us);
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    {
+    TAILQ_FOREACH (session, &sessions->all, entry) {
         if (session->phase != LOCAL_ENDING)
             continue;
         signal_session(session, now_us);

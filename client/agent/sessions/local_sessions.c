@@ -101,12 +101,12 @@ static lapse_result check_client(const struct local_sessions *sessions, const st
     const struct local_session *session;
     if (client->pid <= 1 || client->pid == getpid())
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "process %d can't have a session", (int)client->pid);
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->phase != LOCAL_OVER && !session->record.expected && is_of(session, client))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "process %d has a session already: end_sessions=yes is for programs with a process for "
-                          "each session",
-                          (int)client->pid);
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->phase != LOCAL_OVER && !session->record.expected && is_of(session, client))
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                              "process %d has a session already: end_sessions=yes is for programs with a process for "
+                              "each session",
+                              (int)client->pid);
     return lapse_ok();
 }
 
@@ -114,8 +114,8 @@ static lapse_result check_room(const struct local_sessions *sessions, const char
 {
     const struct local_session *session;
     uint32_t n = 0;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    n += strcmp(session->record.question.subject, subject) == 0;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        n += strcmp(session->record.question.subject, subject) == 0;
     if (n >= LIMIT_LOCAL_SESSIONS_PER_SUBJECT)
         return lapse_fail(
             error, LAPSE_RESOURCE_EXHAUSTED,
@@ -192,9 +192,9 @@ static void take_question(struct local_record *record, const struct local_reques
 static struct local_session *find_expected(const struct local_sessions *sessions, const struct process *client)
 {
     struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->record.expected && is_of(session, client))
-        return session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->record.expected && is_of(session, client))
+            return session;
     return NULL;
 }
 
@@ -275,13 +275,13 @@ lapse_result local_session_end(struct local_sessions *sessions, const struct loc
                                struct lapse_error *error)
 {
     struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (strcmp(session->record.id, request->session) == 0 && session->record.client.pid == client) {
-        place(session);
-        session->closed = true;
-        session->unseen = session->unseen || request->left;
-        return lapse_ok();
-    }
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (strcmp(session->record.id, request->session) == 0 && session->record.client.pid == client) {
+            place(session);
+            session->closed = true;
+            session->unseen = session->unseen || request->left;
+            return lapse_ok();
+        }
     return lapse_fail(error, LAPSE_NOT_FOUND, "process %d has no session %s", (int)client, request->session);
 }
 
@@ -478,18 +478,18 @@ static bool is_over(struct local_session *session, int64_t now_us)
 static bool any_in(const struct local_sessions *sessions, enum local_phase phase)
 {
     const struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->phase == phase)
-        return true;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->phase == phase)
+            return true;
     return false;
 }
 
 static bool any_expected(const struct local_sessions *sessions)
 {
     const struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->record.expected && session->phase == LOCAL_OPEN && atomic_load(&session->must_end))
-        return true;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->record.expected && session->phase == LOCAL_OPEN && atomic_load(&session->must_end))
+            return true;
     return false;
 }
 
@@ -497,10 +497,10 @@ static bool any_expected(const struct local_sessions *sessions)
 static bool any_to_look_at(const struct local_sessions *sessions)
 {
     const struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->record.cgroup.path[0] != '\0' &&
-        (!session->placed || session->closed || !process_is_alive(&session->client)))
-        return true;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->record.cgroup.path[0] != '\0' &&
+            (!session->placed || session->closed || !process_is_alive(&session->client)))
+            return true;
     return false;
 }
 
@@ -532,8 +532,7 @@ static void step_states(struct local_sessions *sessions, int64_t now_us)
 static void take_moves(struct local_sessions *sessions)
 {
     struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    {
+    TAILQ_FOREACH (session, &sessions->all, entry) {
         char *grant = atomic_exchange(&session->moved, NULL);
         if (grant == NULL)
             continue;
@@ -549,8 +548,7 @@ static void tell_sessions(struct local_sessions *sessions)
     struct local_session *session;
     struct lapse_error error;
     bool read = false;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    {
+    TAILQ_FOREACH (session, &sessions->all, entry) {
         char *notice = atomic_exchange(&session->notice, NULL);
         if (notice == NULL)
             continue;
@@ -567,9 +565,9 @@ static void tell_sessions(struct local_sessions *sessions)
 static void settle(struct local_sessions *sessions, int64_t now_us)
 {
     const struct local_session *session;
-    TAILQ_FOREACH(session, &sessions->all, entry)
-    if (session->found && !session->record.named && (session->phase != LOCAL_OVER || is_unknown(session, now_us)))
-        return;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->found && !session->record.named && (session->phase != LOCAL_OVER || is_unknown(session, now_us)))
+            return;
     sessions->settled = true;
     lapse_guard_settled(sessions->guard);
 }

@@ -188,8 +188,7 @@ static lapse_result print_unused(struct cli *cli, int64_t from_ms, struct output
     lapse_result result = use_source_all(cli->client, cli->timeout_ms, cli_number(cli, "since"), unused, error);
     json_t *findings = lapse_is_ok(result) ? unused_findings(unused, from_ms, INT64_MAX) : NULL, *row;
     size_t i;
-    json_array_foreach(findings, i, row)
-    {
+    json_array_foreach (findings, i, row) {
         if (cli_output(cli) == CLI_JSON)
             output_json_line(cli->out, json_incref(row));
         else

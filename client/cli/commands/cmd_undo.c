@@ -103,8 +103,7 @@ static int print(struct cli *cli, const struct undo *undo)
         fputs("# Nothing was changed yet. Read each line, and run those that are right. The newest change is the "
               "first.\n",
               cli->out);
-    json_array_foreach(steps, i, step)
-    {
+    json_array_foreach (steps, i, step) {
         print_step(cli, step);
     }
     json_decref(steps);

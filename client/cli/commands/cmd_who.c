@@ -39,8 +39,7 @@ static void print_grants(FILE *out, const json_t *document)
 {
     size_t i;
     json_t *access;
-    json_array_foreach(audit_member(document, "access"), i, access)
-    {
+    json_array_foreach (audit_member(document, "access"), i, access) {
         fprintf(out, "%s\n", audit_text(access, "grant.id"));
     }
 }
@@ -154,8 +153,7 @@ static lapse_result read_each(struct asking *asking, const json_t *ids, struct l
     lapse_result result = lapse_ok();
     size_t i;
     json_t *id;
-    json_array_foreach(ids, i, id)
-    {
+    json_array_foreach (ids, i, id) {
         const struct lapse_evidence_args args = {json_string_value(id)};
         if (lapse_is_ok(result))
             result =

@@ -12,8 +12,7 @@ static const char *standing(const json_t *document, const char *what)
 {
     size_t i;
     json_t *check;
-    json_array_foreach(audit_member(document, "checks"), i, check)
-    {
+    json_array_foreach (audit_member(document, "checks"), i, check) {
         if (strcmp(audit_text(check, "what"), what) == 0)
             return audit_text(check, "standing");
     }

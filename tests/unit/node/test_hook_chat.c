@@ -119,8 +119,7 @@ Test(hook_chat, what_others_wrote_has_no_meaning_in_slack)
         json_array_get(json_object_get(json_array_get(json_object_get(value, "blocks"), 0), "elements"), 0);
     size_t i;
     int shown = 0;
-    json_array_foreach(json_object_get(section, "elements"), i, element)
-    {
+    json_array_foreach (json_object_get(section, "elements"), i, element) {
         shown += strcmp(hook_text(element, "text"), SHOWN) == 0;
         bool links = strcmp(hook_text(element, "type"), "link") == 0;
         expect(strcmp(hook_text(element, "type"), "text") == 0 ||
