@@ -44,7 +44,6 @@ sqlite_dep = dependency('sqlite3')
 jansson_dep = dependency('jansson')
 yaml_dep = dependency('yaml-0.1')
 inih_dep = dependency('inih')
-systemd_dep = dependency('libsystemd')
 seccomp_dep = dependency('libseccomp')
 curl_dep = dependency('libcurl', version: '>= 7.87')
 cjose_dep = dependency('cjose', version: '>= 0.6.2')
@@ -52,18 +51,34 @@ cjose_dep = dependency('cjose', version: '>= 0.6.2')
 jemalloc_dep = get_option('b_sanitize') != 'none' ? declare_dependency() : declare_dependency(
   dependencies: dependency('jemalloc', version: '>= 5.2'), compile_args: '-DLAPSE_JEMALLOC')
 pq_dep = dependency('libpq')
-mariadb_dep = dependency('libmariadb')
 threads_dep = dependency('threads')
 check_dep = dependency('check', required: get_option('tests'))
 # Debian 13 has nanopb's headers in a directory of their own, without a pkg-config file that names it.
 nanopb_dep = declare_dependency(dependencies: cc.find_library('protobuf-nanopb'),
   compile_args: cc.has_header('pb.h') ? [] : ['-isystem', '/usr/include/nanopb'])
 
-# One library a room, in the order in which they may include one another (docs/ARCHITECTURE.md).
-rooms = ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'bench', 'tests']
-fs = import('fs')
-foreach room : rooms
-  if fs.exists(room / 'meson.build')
-    subdir(room)
-  endif
+# Optional features (meson_options.txt). The tests cover all of them, so they require all of them.
+pam_dep = cc.find_library('pam', has_headers: 'security/pam_modules.h', required: get_option('pam'))
+systemd_dep = dependency('libsystemd', required: get_option('systemd'))
+mariadb_dep = dependency('libmariadb', required: get_option('mariadb'))
+if mariadb_dep.found()
+  mariadb_dep = declare_dependency(dependencies: mariadb_dep, compile_args: '-DLAPSE_MARIADB')
+endif
+features = {'pam': pam_dep.found(), 'mariadb': mariadb_dep.found(), 'systemd': systemd_dep.found(), 'bench': get_option('bench').allowed()}
+tests = get_option('tests').require(check_dep.found())
+foreach name, is_enabled : features
+  tests = tests.require(is_enabled, error_message: 'the tests require every feature; add -D@0@=enabled'.format(name))
 endforeach
+summary(features + {'tests': tests.allowed()}, section: 'Features', bool_yn: true)
+
+# The directories, in the order in which they may include one another (docs/ARCHITECTURE.md).
+fs = import('fs')
+foreach directory : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client']
+  subdir(directory)
+endforeach
+if features['bench']
+  subdir('bench')
+endif
+if tests.allowed()
+  subdir('tests')
+endif

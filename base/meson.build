@@ -9,3 +9,9 @@ base_lib = static_library('lapse-base', files(
   c_args: inih_args, implicit_include_directories: false, # our limits.h is not libc's
   override_options: busy_options, dependencies: [uv_dep, ssl_dep, inih_dep, threads_dep])
 base_dep = declare_dependency(link_with: base_lib, dependencies: [uv_dep, ssl_dep, inih_dep, threads_dep])
+
+# A separate library, so that liblapse does not depend on libsystemd.
+notify_deps = [base_dep, systemd_dep]
+notify_lib = static_library('lapse-notify', 'notify.c', c_args: features['systemd'] ? '-DLAPSE_SYSTEMD' : [],
+  implicit_include_directories: false, dependencies: notify_deps)
+notify_dep = declare_dependency(link_with: notify_lib, dependencies: notify_deps)

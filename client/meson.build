@@ -54,7 +54,7 @@ postgres_lib = static_library('lapse-postgres', files('postgres/pg_elsewhere.c',
 postgres_dep = declare_dependency(link_with: postgres_lib, dependencies: base_dep)
 
 # The agent, a subcommand, without the guard that it asks: its tests bring one of their own.
-agent_deps = [text_dep, proto_dep, authzen_dep, http1_dep, jansson_dep, seccomp_dep, systemd_dep, threads_dep]
+agent_deps = [text_dep, proto_dep, authzen_dep, http1_dep, jansson_dep, seccomp_dep, notify_dep, threads_dep]
 agent_lib = static_library('lapse-agent', schema_tables[1],
   files('agent/agent.c'),
   files('agent/config/callers.c', 'agent/config/config.c'),
@@ -84,7 +84,8 @@ pg_client_dep = declare_dependency(dependencies: [postgres_dep, pq_dep],
   link_with: static_library('lapse-pg-client', files('postgres/pg_receive.c'), dependencies: [base_dep, pq_dep]))
 standing_deps = [agent_dep, client_dep, jansson_dep, mariadb_dep, pg_client_dep]
 standing_lib = static_library('lapse-standing',
-  files('standing/findings.c', 'standing/mariadb.c', 'standing/postgresql.c', 'standing/scan.c', 'standing/scanner.c'),
+  files('standing/findings.c', 'standing/postgresql.c', 'standing/scan.c', 'standing/scanner.c'),
+  features['mariadb'] ? files('standing/mariadb.c') : [],
   implicit_include_directories: false, dependencies: standing_deps)
 standing_dep = declare_dependency(link_with: standing_lib, dependencies: standing_deps)
 
@@ -93,7 +94,8 @@ provisioner_deps = [agent_dep, client_dep, mariadb_dep, pg_client_dep, standing_
 provisioner_lib = static_library('lapse-provisioner',
   files(
   'provisioner/active_grants.c', 'provisioner/config.c', 'provisioner/connect.c', 'provisioner/database.c', 'provisioner/database_end.c', 'provisioner/exec.c',
-  'provisioner/mariadb.c', 'provisioner/origin.c', 'provisioner/postgresql.c', 'provisioner/provisioner.c', 'provisioner/server.c', 'provisioner/servers.c', 'provisioner/standing.c'),
+  'provisioner/origin.c', 'provisioner/postgresql.c', 'provisioner/provisioner.c', 'provisioner/server.c', 'provisioner/servers.c', 'provisioner/standing.c'),
+  features['mariadb'] ? files('provisioner/mariadb.c') : [],
   implicit_include_directories: false, dependencies: provisioner_deps)
 provisioner_dep = declare_dependency(link_with: provisioner_lib, dependencies: provisioner_deps)
 
@@ -119,22 +121,26 @@ mcp_lib = static_library('lapse-mcp',
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
 
 # The prober, a subcommand, too.
-probe_deps = [agent_dep, client_dep, http1_dep, http_client_dep, mariadb_dep, pg_client_dep, systemd_dep]
+probe_deps = [agent_dep, client_dep, http1_dep, http_client_dep, mariadb_dep, pg_client_dep, notify_dep]
 probe_lib = static_library('lapse-probe',
-  files('probe/config.c', 'probe/door.c', 'probe/exec.c', 'probe/http.c', 'probe/mariadb.c', 'probe/postgresql.c', 'probe/probe.c',
+  files('probe/config.c', 'probe/door.c', 'probe/exec.c', 'probe/http.c', 'probe/postgresql.c', 'probe/probe.c',
     'probe/round.c', 'probe/tally.c'),
+  features['mariadb'] ? files('probe/mariadb.c') : [],
   implicit_include_directories: false, dependencies: probe_deps)
 probe_dep = declare_dependency(link_with: probe_lib, dependencies: probe_deps)
 
 # The PAM module. It is loaded by programs that have no sanitizer's runtime; its parts are tested with them.
 pam_sources = files('pam/arguments.c', 'pam/ask.c', 'pam/orphans.c')
-pam_deps = [cc.find_library('pam'), jansson_dep]
-pam_lapse = shared_module('pam_lapse', pam_sources, 'pam/pam_lapse.c',
-  files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
-    '../proto/grant/network.c', '../proto/grant/reasons.c'),
-  name_prefix: '', link_args: '-Wl,-z,defs', # what is missing would only be noticed by whoever can't log in
-  gnu_symbol_visibility: 'hidden', implicit_include_directories: false, override_options: 'b_sanitize=none',
-  dependencies: pam_deps, install: true, install_dir: get_option('libdir') / 'security')
+pam_deps = [pam_dep, jansson_dep]
+if features['pam']
+  pam_lapse = shared_module('pam_lapse', pam_sources, 'pam/pam_lapse.c',
+    files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
+      '../proto/grant/network.c', '../proto/grant/reasons.c'),
+    name_prefix: '', link_args: '-Wl,-z,defs', # what is missing would only be noticed by whoever can't log in
+    gnu_symbol_visibility: 'hidden', implicit_include_directories: false, override_options: 'b_sanitize=none',
+    dependencies: pam_deps, install: true, install_dir: get_option('libdir') / 'security')
+  install_man('../docs/man/pam_lapse.8')
+endif
 
 # What is made of records: verified offline, told as a grant's story, counted. No network.
 audit_deps = [text_dep, client_dep, jansson_dep, zlib_dep]
@@ -192,8 +198,10 @@ cli_dep = declare_dependency(link_with: cli_lib,
   dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
 lapse_exe = executable('lapse', 'cli/main.c', dependencies: cli_dep, install: true)
 
-install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5', '../docs/man/pam_lapse.8')
-install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-mcp@.service', '../dist/lapse-mcp-stdio@.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
+install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5')
+if features['systemd']
+  install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-mcp@.service', '../dist/lapse-mcp-stdio@.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
+endif
 install_data('../dist/haproxy/lapse.lua', install_dir: get_option('datadir') / 'lapse/haproxy')
 install_data('../dist/nginx/lapse.conf', '../dist/nginx/console.conf', '../dist/haproxy/lapse.cfg', install_dir: get_option('datadir') / 'doc/lapse/examples',
   rename: ['nginx.conf', 'nginx-console.conf', 'haproxy.cfg'])

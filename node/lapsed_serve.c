@@ -11,9 +11,9 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/log_queue.h"
+#include "base/notify.h"
 #include "node/config/host_port.h"
 #include "node/lapsed_signals.h"
-#include "node/shared/notify.h"
 
 /* Takes the descriptors that the connections need. Where there are fewer, fewer connections are taken: clients must not
  * be able to use up those of the log and of the peers. */
@@ -60,7 +60,8 @@ static lapse_result serve(const struct lapsed_service *service, struct node *nod
         log_warn("metrics and health are served in clear text beyond this machine",
                  LOG_STR("host", service->config->http.host));
     (void)snprintf(status, sizeof status, "serving clients on port %u", (unsigned)ports.client);
-    notify_ready(status);
+    notify_status("%s", status);
+    notify_ready();
     if (service->serving != NULL)
         result = service->serving(service->arg, node, error);
     if (!lapse_is_ok(result))
@@ -85,7 +86,7 @@ static void reload(void *arg)
     notify_reloading();
     if (service->reload != NULL && !lapse_is_ok(service->reload(service->arg, &fresh, &error))) {
         log_error("configuration not reloaded; nothing has changed", LOG_STR("error", error.message));
-        notify_reloaded();
+        notify_ready();
         return;
     }
     raise_descriptors(&fresh);
@@ -107,6 +108,8 @@ int lapsed_serve(const struct lapsed_service *service)
     struct config config = *service->config;
     struct lapse_error error;
 
+    if (!lapse_is_ok(notify_check_support(&error)))
+        return lapsed_fail(&error);
     log_setup(service->config->log_level, service->config->log_format, 2);
     /* Memory holds private keys and grants: no core dumps. What the process makes is nobody else's to read. */
     const struct rlimit none = {0, 0};

@@ -20,10 +20,10 @@ lease_sources = [lease_frame_sources, files(
   'leases/lease_index.c', 'leases/lease_leader.c', 'leases/lease_node.c',
   'leases/lease_progress.c', 'leases/lease_report.c', 'leases/lease_table.c', 'shared/promise_gate.c')]
 
-node_deps = [proto_dep, json_dep, authzen_dep, raft_room_dep, https_dep, systemd_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
+node_deps = [proto_dep, json_dep, authzen_dep, raft_room_dep, https_dep, notify_dep, cjose_dep, http_client_dep, sqlite_dep, jemalloc_dep, threads_dep]
 node_lib = static_library('lapse-node', lease_sources, audit_codecs,
   files(
-    'shared/call_metrics.c', 'shared/expiry.c', 'shared/forced_exit.c', 'shared/heap.c', 'shared/mailbox.c', 'shared/memory.c', 'shared/metrics.c', 'shared/notify.c', 'shared/ring.c',
+    'shared/call_metrics.c', 'shared/expiry.c', 'shared/forced_exit.c', 'shared/heap.c', 'shared/mailbox.c', 'shared/memory.c', 'shared/metrics.c', 'shared/ring.c',
     'shared/side_file.c'),
   files(
     'config/bootstrap.c', 'config/config.c', 'config/config_check.c', 'config/config_value.c',
@@ -68,5 +68,7 @@ lapsed = executable('lapsed',
   c_args: version_args, implicit_include_directories: false, dependencies: node_dep, install: true, install_dir: get_option('sbindir'))
 
 install_man(meson.project_source_root() / 'docs/man/lapsed.8', meson.project_source_root() / 'docs/man/lapsed.conf.5')
-install_data(meson.project_source_root() / 'dist/lapsed.service', install_dir: 'lib/systemd/system')
+if features['systemd']
+  install_data(meson.project_source_root() / 'dist/lapsed.service', install_dir: 'lib/systemd/system')
+endif
 install_data(meson.project_source_root() / 'dist/lapsed.conf', install_dir: get_option('datadir') / 'doc/lapse/examples')

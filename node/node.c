@@ -16,6 +16,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/notify.h"
 #include "base/thread.h"
 #include "node/api/services.h"
 #include "node/certificates.h"
@@ -26,7 +27,6 @@
 #include "node/scim_port/scim_port.h"
 #include "node/shared/forced_exit.h"
 #include "node/shared/metrics.h"
-#include "node/shared/notify.h"
 #include "proto/api/health.h"
 
 /* Calls that are being answered when a stop is asked for get this long. */
@@ -246,7 +246,7 @@ static void on_reload(uv_async_t *reload)
         take_over(node, &fresh);
     else
         log_error("configuration not reloaded; nothing has changed", LOG_STR("error", error.message));
-    notify_reloaded();
+    notify_ready();
 }
 
 /* --- the start ---------------------------------------------------------------------------------------------------- */

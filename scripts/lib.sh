@@ -6,6 +6,9 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 # This release and no other: docs/libraft.md.
 libraft_version=0.22.1
 
+# The optional features of meson_options.txt. scripts/quickstart disables them in build/, so other scripts enable them explicitly.
+all_features=(-Dpam=enabled -Dmariadb=enabled -Dsystemd=enabled -Dbench=enabled)
+
 # All that is needed to build and to run; libraft-dev comes by itself, see install_libraft.
 packages=(
   meson ninja-build pkg-config gcc libc6-dev clang libclang-rt-dev git
@@ -122,7 +125,7 @@ compiler() {
 configure() {
   local dir=$1 cc=$2 reconfigure=()
   shift 2
-  [ ! -d "$dir/meson-private" ] || reconfigure=(--reconfigure)
+  [ ! -f "$dir/meson-private/coredata.dat" ] || reconfigure=(--reconfigure)
   CC=$(compiler "$cc") meson setup "${reconfigure[@]}" "$dir" "$root" "$@" >"$dir.log" 2>&1 || {
     cat "$dir.log" >&2
     return 1

@@ -4,12 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/notify.h"
 #include "client/console/internal.h"
 #include "client/login/browser.h"
 #include "net/listen.h"
@@ -208,7 +208,7 @@ static void serve(struct console *console, struct keeper *keeper)
     } else
         log_info("the console is ready", LOG_STR("url", console->options->company.url),
                  LOG_STR("address", console->options->address));
-    (void)sd_notify(0, "READY=1");
+    notify_ready();
     (void)uv_run(&keeper->loop, UV_RUN_DEFAULT);
 }
 
@@ -234,7 +234,9 @@ lapse_result console_run(const struct console_options *options, struct lapse_err
     struct console console = {.options = options, .gate = PTHREAD_MUTEX_INITIALIZER};
     struct keeper keeper;
     int fd = -1;
-    lapse_result result = check_address(options->address, error);
+    lapse_result result = notify_check_support(error);
+    if (lapse_is_ok(result))
+        result = check_address(options->address, error);
     if (!lapse_is_ok(result))
         return result;
     struct lapse_error taken;

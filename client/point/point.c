@@ -2,11 +2,11 @@
 
 #include <inttypes.h>
 #include <signal.h>
-#include <systemd/sd-daemon.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log_queue.h"
+#include "base/notify.h"
 
 /* Names of all settings and databases. */
 #define NAMES_MAX (16u * 1024)
@@ -18,7 +18,7 @@ static void on_state(void *arg, enum lapse_guard_state state, const char *messag
     const struct point *point = arg;
     const char *name = lapse_guard_state_name(state);
     message = message == NULL ? "" : message;
-    (void)sd_notifyf(0, "STATUS=%s%s%s", name, *message == '\0' ? "" : ": ", message);
+    notify_status("%s%s%s", name, *message == '\0' ? "" : ": ", message);
     if (state == LAPSE_GUARD_DECIDING)
         log_info("deciding", LOG_STR("state", name), LOG_STR("message", message));
     else
@@ -101,8 +101,7 @@ static void on_signal(uv_signal_t *handle, int signal)
         struct lapse_error error;
         buf_init(&changed, NAMES_MAX);
         buf_init(&held, NAMES_MAX);
-        /* The time is for Type=notify-reload, which later releases of systemd have. */
-        (void)sd_notifyf(0, "RELOADING=1\nMONOTONIC_USEC=%" PRIu64, uv_hrtime() / 1000);
+        notify_reloading();
         if (lapse_is_ok(point->callbacks.reload(point, &changed, &held, &error)))
             log_info("configuration reloaded",
                      LOG_SLICE("changed", changed.len > 0 ? buf_slice(&changed) : slice_str("nothing")));
@@ -111,7 +110,7 @@ static void on_signal(uv_signal_t *handle, int signal)
         if (held.len > 0)
             log_warn("these settings have changed, too, but stay as they were until this program is restarted",
                      LOG_SLICE("settings", buf_slice(&held)));
-        (void)sd_notify(0, "READY=1");
+        notify_ready();
         buf_free(&changed);
         buf_free(&held);
         point->catalog.told = false;
@@ -119,7 +118,7 @@ static void on_signal(uv_signal_t *handle, int signal)
         (void)read_certificate(point, false);
         return;
     }
-    (void)sd_notify(0, "STOPPING=1\nSTATUS=stopping");
+    notify_stopping();
     point->callbacks.stop(point, signal);
 }
 
@@ -130,7 +129,7 @@ static void on_timer(uv_timer_t *timer)
     int64_t paused_ms = clock_paused_news_ms();
     if (paused_ms > 0)
         log_warn("this machine was paused, and its clock with it", LOG_I64("ms", paused_ms));
-    (void)sd_notify(0, "WATCHDOG=1"); /* one that hangs ends nothing */
+    notify_watchdog(); /* one that hangs ends nothing */
     lapse_guard_get_status(point->guard, &status);
     point->put_out = status.state == LAPSE_GUARD_FENCED;
     if (point->callbacks.catalog != NULL)
@@ -159,8 +158,9 @@ lapse_result point_begin(struct point *point, const struct point_options *option
     CHECK(uv_timer_start(&point->timer, on_timer, point->callbacks.tick_ms, point->callbacks.tick_ms) == 0);
     point->timer.data = point;
     tls_watch_start(&point->certificate, &point->loop, &files, read_certificate, point);
-    lapse_result result =
-        history_file_open(config->state_directory, options->accept_new_history, &point->history, error);
+    lapse_result result = notify_check_support(error);
+    if (lapse_is_ok(result))
+        result = history_file_open(config->state_directory, options->accept_new_history, &point->history, error);
     if (lapse_is_ok(result))
         result = open_guard(point, options->guard, error);
     if (lapse_is_ok(result))
@@ -173,7 +173,7 @@ lapse_result point_begin(struct point *point, const struct point_options *option
 lapse_result point_serve(struct point *point, struct lapse_error *error)
 {
     const char *id = point->config->id;
-    (void)sd_notify(0, "READY=1");
+    notify_ready();
     (void)uv_run(&point->loop, UV_RUN_DEFAULT);
     if (!point->put_out)
         return lapse_ok();

@@ -106,6 +106,11 @@ static const char *missing_in(const struct probe_door *door)
         "url must be set: what is asked for?", "server must be set: how is it reached?",
         "server must be set: how is it reached?", "command must be set: which program repeats what it reads?",
         "server must be set: as whom, and where, does ssh log in?"};
+#ifndef LAPSE_MARIADB
+    if (door->kind == PROBE_MARIADB)
+        return "cannot use kind = mariadb: this program was built without MariaDB support. Rebuild it with "
+               "scripts/build (-Dmariadb=enabled)";
+#endif
     if (*door->resource == '\0' || *door->action == '\0')
         return "resource and action must be set: which grant opens it?";
     return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[door->kind] : NULL;

@@ -7,8 +7,12 @@ const struct door_kind *door_kind_of(enum probe_kind kind)
 {
     static const struct door_kind *const kinds[] = {
         [PROBE_HTTP] = &door_http,       [PROBE_POSTGRESQL] = &door_postgresql,
-        [PROBE_MARIADB] = &door_mariadb, [PROBE_EXEC] = &door_exec,
-        [PROBE_SSH] = &door_exec,        [PROBE_SUDO] = &door_exec};
+#ifdef LAPSE_MARIADB
+        [PROBE_MARIADB] = &door_mariadb,
+#endif
+        [PROBE_EXEC] = &door_exec,       [PROBE_SSH] = &door_exec,
+        [PROBE_SUDO] = &door_exec,
+    };
     return kinds[kind];
 }
 

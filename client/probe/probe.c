@@ -3,11 +3,11 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/notify.h"
 #include "client/point/metrics_port.h"
 #include "client/point/point.h"
 #include "client/probe/tally.h"
@@ -249,10 +249,10 @@ static bool is_ready(void *arg, char line[METRICS_READINESS_SIZE])
 static void wait_for_signal(const sigset_t *signals)
 {
     const struct timespec second = {.tv_sec = 1};
-    (void)sd_notify(0, "READY=1");
+    notify_ready();
     while (sigtimedwait(signals, NULL, &second) < 0)
-        (void)sd_notify(0, "WATCHDOG=1");
-    (void)sd_notify(0, "STOPPING=1");
+        notify_watchdog();
+    notify_stopping();
     log_info("stopping: grants of rounds that are under way are ended");
 }
 
@@ -272,7 +272,9 @@ lapse_result probe_run(const struct probe_config *config, struct lapse_error *er
     CHECK(pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0);
     struct prober *prober = prober_new(config);
     struct metrics_port port = {.config = &config->cluster, .render = render, .is_ready = is_ready, .arg = prober};
-    lapse_result result = metrics_port_start(&port, error);
+    lapse_result result = notify_check_support(error);
+    if (lapse_is_ok(result))
+        result = metrics_port_start(&port, error);
     if (lapse_is_ok(result)) {
         struct watcher *watchers = start_watchers(prober, watch_door);
         wait_for_signal(&signals);

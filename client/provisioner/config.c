@@ -87,6 +87,11 @@ static lapse_result get_database(void *config, const char *name, uint32_t line, 
 
 static const char *missing_in(const struct provisioner_database *database)
 {
+#ifndef LAPSE_MARIADB
+    if (database->kind == PROVISIONER_MARIADB)
+        return "cannot use kind = mariadb: this program was built without MariaDB support. Rebuild it with "
+               "scripts/build (-Dmariadb=enabled)";
+#endif
     if (*database->resource == '\0')
         return "resource must be set: of which resource is this the database?";
     if (*database->server == '\0')

@@ -1,7 +1,9 @@
 #include "client/provisioner/connect.h"
 
 #include <libpq-fe.h>
+#ifdef LAPSE_MARIADB
 #include <mysql.h>
+#endif
 #include <stdio.h>
 
 #include "base/check.h"
@@ -30,6 +32,7 @@ lapse_result connect_postgresql(const char *address, const char *application, PG
     return lapse_ok();
 }
 
+#ifdef LAPSE_MARIADB
 /* server = FILE [GROUP] */
 lapse_result connect_mariadb(const char *address, unsigned timeout_s, MYSQL **connection, struct lapse_error *error)
 {
@@ -56,3 +59,4 @@ lapse_result connect_mariadb(const char *address, unsigned timeout_s, MYSQL **co
     mysql_close(made);
     return result;
 }
+#endif

@@ -6,9 +6,13 @@
 
 const struct server_kind *server_kind_of(const struct provisioner_database *database)
 {
-    static const struct server_kind *const kinds[] = {[PROVISIONER_POSTGRESQL] = &server_postgresql,
-                                                      [PROVISIONER_MARIADB] = &server_mariadb,
-                                                      [PROVISIONER_EXEC] = &server_exec};
+    static const struct server_kind *const kinds[] = {
+        [PROVISIONER_POSTGRESQL] = &server_postgresql,
+#ifdef LAPSE_MARIADB
+        [PROVISIONER_MARIADB] = &server_mariadb,
+#endif
+        [PROVISIONER_EXEC] = &server_exec,
+    };
     return kinds[database->kind];
 }
 

@@ -1,12 +1,15 @@
 /* How the provisioner looks for standing access: at the first server of a database, since the others have its accounts. */
 #include <libpq-fe.h>
+#ifdef LAPSE_MARIADB
 #include <mysql.h>
+#endif
 
 #include "client/provisioner/connect.h"
 #include "client/provisioner/origin.h"
 #include "client/provisioner/provisioner.h"
 #include "client/standing/servers.h"
 
+#ifdef LAPSE_MARIADB
 #define BY_HAND_MAX (512u * 1024)
 
 /* Who has one of Lapse's roles at MariaDB from somebody else. A server that was started again has lost the provisioner's
@@ -55,6 +58,7 @@ static lapse_result look_at_mariadb(const struct provisioner_database *database,
     buf_free(&by_hand.list);
     return result;
 }
+#endif
 
 static lapse_result look(const void *section, const struct point_config *point, struct findings *findings,
                          struct lapse_error *error)
@@ -63,8 +67,12 @@ static lapse_result look(const void *section, const struct point_config *point, 
     const struct standing_own own = {database->roles, database->n_roles, .gives_roles = true,
                                      .switches_logins = database->login, .people = database->people};
     PGconn *connection = NULL;
+#ifdef LAPSE_MARIADB
     if (database->kind == PROVISIONER_MARIADB)
         return look_at_mariadb(database, point, &own, findings, error);
+#else
+    (void)point;
+#endif
     lapse_result result = connect_postgresql(database->server, "lapse provisioner: scan", &connection, error);
     if (lapse_is_ok(result))
         result = standing_scan_postgresql(connection, &own, findings, error);

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/notify.h"
 #include "node/config/bootstrap.h"
 #include "node/config/host_port.h"
 #include "node/core/core_audit.h"
@@ -15,7 +16,6 @@
 #include "node/core/core_refusals.h"
 #include "node/core/core_uses.h"
 #include "node/shared/metrics.h"
-#include "node/shared/notify.h"
 #include "proto/api/encode.h"
 #include "proto/command/levels.h"
 #include "proto/model.h"

@@ -1,6 +1,7 @@
 /* What the core looks at every now and then: gauges, readiness, disk space, memory, the watchdog, newcomers. */
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/notify.h"
 #include "node/core/core_audit.h"
 #include "node/core/core_barrier.h"
 #include "node/core/core_hooks.h"
@@ -8,7 +9,6 @@
 #include "node/core/core_refusals.h"
 #include "node/core/core_uses.h"
 #include "node/shared/metrics.h"
-#include "node/shared/notify.h"
 #include "proto/api/health.h"
 
 #define HOUSEKEEPING_MS 100
