@@ -50,7 +50,7 @@ void call_metrics_ended(size_t method, enum lapse_code code, int64_t took_us)
 
 static const char *labels_of(size_t method, char out[LABELS_SIZE])
 {
-    const char *path = atomic_load(&methods[method].path), *name = strrchr(path, '/');
+    const char *path = methods[method].path, *name = strrchr(path, '/');
     int service = name == path ? 0 : (int)(name - path) - 1; /* "/openapi.json" has none */
     (void)snprintf(out, LABELS_SIZE, "grpc_service=\"%.*s\",grpc_method=\"%s\"", service, path + 1, name + 1);
     return out;
