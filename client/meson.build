@@ -50,7 +50,8 @@ text_lib = static_library('lapse-text',
 text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep])
 
 # What stands in front of PostgreSQL must know of its protocol.
-postgres_lib = static_library('lapse-postgres', files('postgres/pg_elsewhere.c', 'postgres/pg_frames.c', 'postgres/pg_locks.c', 'postgres/pg_message.c', 'postgres/pg_passwords.c', 'postgres/pg_trace.c'), dependencies: base_dep)
+postgres_lib = static_library('lapse-postgres', files('postgres/pg_elsewhere.c', 'postgres/pg_frames.c', 'postgres/pg_locks.c', 'postgres/pg_message.c', 'postgres/pg_passwords.c', 'postgres/pg_trace.c'),
+  implicit_include_directories: false, dependencies: base_dep)
 postgres_dep = declare_dependency(link_with: postgres_lib, dependencies: base_dep)
 
 # The agent, a subcommand, without the guard that it asks: its tests bring one of their own.
@@ -81,7 +82,7 @@ agent_dep = declare_dependency(link_with: agent_lib, dependencies: agent_deps)
 
 # Standing access, for the provisioner and the proxy. They and the prober wait for libpq alike.
 pg_client_dep = declare_dependency(dependencies: [postgres_dep, pq_dep],
-  link_with: static_library('lapse-pg-client', files('postgres/pg_receive.c'), dependencies: [base_dep, pq_dep]))
+  link_with: static_library('lapse-pg-client', files('postgres/pg_receive.c'), implicit_include_directories: false, dependencies: [base_dep, pq_dep]))
 standing_deps = [agent_dep, client_dep, jansson_dep, mariadb_dep, pg_client_dep]
 standing_lib = static_library('lapse-standing',
   files('standing/findings.c', 'standing/postgresql.c', 'standing/scan.c', 'standing/scanner.c'),
@@ -196,7 +197,7 @@ cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories:
   dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
 cli_dep = declare_dependency(link_with: cli_lib,
   dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
-lapse_exe = executable('lapse', 'cli/main.c', dependencies: cli_dep, install: true)
+lapse_exe = executable('lapse', 'cli/main.c', implicit_include_directories: false, dependencies: cli_dep, install: true)
 
 install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5')
 if features['systemd']

@@ -17,7 +17,7 @@ net_lib = static_library('lapse-net',
   implicit_include_directories: false, dependencies: net_deps)
 # Its users need libcurl; liblapse does not.
 http_client_lib = static_library('lapse-http-client', 'http_client.c',
-  c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())], dependencies: [base_dep, curl_dep])
+  c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())], implicit_include_directories: false, dependencies: [base_dep, curl_dep])
 http_client_dep = declare_dependency(link_with: http_client_lib, dependencies: [base_dep, curl_dep])
 net_dep = declare_dependency(link_with: net_lib, dependencies: net_deps)
 # Servers of HTTP/1.1 need libmicrohttpd; liblapse does not.

@@ -10,6 +10,7 @@
 #include "net/http1/http1_server.h"
 #include "net/listen.h"
 #include "node/http_evaluation.h"
+#include "node/limits.h"
 #include "node/shared/metrics.h"
 #include "proto/api/authzen.h"
 

@@ -2,6 +2,7 @@
  *
  *   harden -> signals -> node_start -> READY=1 -> node_wait -> node_free */
 #include "node/lapsed.h"
+#include "node/limits.h"
 
 #include <stdio.h>
 #include <sys/resource.h>

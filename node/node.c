@@ -23,6 +23,7 @@
 #include "node/edge/edge.h"
 #include "node/http.h"
 #include "node/http_evaluation.h"
+#include "node/limits.h"
 #include "node/login_port/login_port.h"
 #include "node/scim_port/scim_port.h"
 #include "node/shared/forced_exit.h"

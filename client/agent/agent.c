@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "client/agent/http/ext_authz.h"
 #include "client/agent/http/http.h"
+#include "client/agent/limits.h"
 #include "client/agent/sessions/local.h"
 #include "client/agent/sessions/pam_services.h"
 #include "client/point/point.h"

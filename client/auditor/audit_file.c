@@ -8,7 +8,7 @@
 #include <zlib.h>
 
 #include "base/bytes.h"
-#include "base/limits.h"
+#include "client/limits.h"
 
 /* zlib's buffer: its default of 8 KiB takes a system call for every few lines. */
 #define READ_BYTES (128u * 1024)

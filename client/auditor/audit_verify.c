@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "base/wire.h"
 #include "client/auditor/audit_event.h"
+#include "client/limits.h"
 #include "client/text/audit_record.h"
 #include "proto/grant/chain.h"
 #include "proto/lapse/v1/grant.pb.h"

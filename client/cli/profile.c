@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/limits.h"
 #include "base/settings.h"
 #include "base/suggest.h"
 

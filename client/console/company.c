@@ -8,9 +8,9 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "base/limits.h"
 #include "base/log.h"
 #include "client/console/internal.h"
+#include "client/console/limits.h"
 #include "client/console/sessions.h"
 
 struct company {

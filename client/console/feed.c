@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "client/console/limits.h"
 #include "proto/api/json.h"
 
 #define CHUNK (32u * 1024)

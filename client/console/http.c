@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/console/internal.h"
+#include "client/console/limits.h"
 #include "client/console/routes.h"
 #include "client/reports/html_page.h"
 #include "net/http1/http1_server.h"

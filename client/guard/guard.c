@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/guard/guard_internal.h"
+#include "client/guard/limits.h"
 #include "net/tls/tls.h"
 #include "proto/grant/identifiers.h"
 

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/guard/guard_internal.h"
+#include "client/limits.h"
 #include "proto/model.h"
 
 #define POLL_US 5000 /* for the reaper's thread */

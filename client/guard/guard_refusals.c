@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/guard/limits.h"
 #include "proto/grant/hash.h"
 
 /* What is looked at for each refusal lies together; the rows' texts are for the one that is new. */

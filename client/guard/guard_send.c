@@ -8,6 +8,7 @@
 #include "base/wire.h"
 #include "client/guard/ending_times.h"
 #include "client/guard/guard_internal.h"
+#include "client/guard/limits.h"
 #include "proto/command/levels.h"
 
 #define TOKENS_MAX (LIMIT_GUARD_MESSAGES_PER_SECOND / 10)

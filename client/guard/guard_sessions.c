@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "client/guard/limits.h"
 
 #define FOLLOWERS_MAX 16 /* grants, each after the other, that a warning looks ahead */
 

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "client/guard/limits.h"
 #include "proto/grant/use_ledger.h"
 
 struct guard_tally *guard_tally_new(void)

@@ -13,6 +13,7 @@
 #include <pthread.h>
 
 #include "client/guard/guard_cache.h"
+#include "client/guard/limits.h"
 #include "proto/grant/use.h"
 
 /* Threads count apart from one another, each in its place. Those beyond this number share one. */

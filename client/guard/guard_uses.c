@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/guard/guard_internal.h"
+#include "client/guard/limits.h"
 
 #define USE_TIMEOUT_DEFAULT_MS 10000
 #define AGAIN_US 50000 /* after the cluster could not say */

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "client/lib/client.h"
 #include "client/mcp/access_internal.h"
+#include "client/mcp/limits.h"
 #include "proto/grant/reasons.h"
 
 /* How often a call that waits for an approver asks the cluster. Guards hear nothing of requests. */

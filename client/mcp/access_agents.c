@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "client/mcp/access_internal.h"
+#include "client/mcp/limits.h"
 #include "proto/grant/hash.h"
 
 static bool is_same(const struct mcp_agent *a, const struct mcp_agent *b)

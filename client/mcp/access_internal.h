@@ -14,6 +14,7 @@
 
 #include "base/async_notify.h"
 #include "client/mcp/access.h"
+#include "client/mcp/limits.h"
 #include "client/point/worker_pool.h"
 #include "proto/grant/grant.h"
 

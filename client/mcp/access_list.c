@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/mcp/access_internal.h"
+#include "client/mcp/limits.h"
 
 struct mcp_ask *mcp_access_list(struct mcp_access *access, const struct mcp_agent *agent, json_t *result,
                                 void (*callback)(void *arg), void *arg)

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/mcp/core_internal.h"
+#include "client/mcp/limits.h"
 
 static const struct mcp_server_ops *server_of(const struct mcp_call *call)
 {

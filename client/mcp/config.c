@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "client/mcp/limits.h"
 #include "net/tls/pem_file.h"
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/mcp/core_internal.h"
+#include "client/mcp/limits.h"
 #include "proto/grant/reasons.h"
 
 struct ending {

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "client/mcp/core_internal.h"
+#include "client/mcp/limits.h"
 
 #define META_SUBSCRIPTION "io.modelcontextprotocol/subscriptionId"
 

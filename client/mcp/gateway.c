@@ -18,6 +18,7 @@
 #include "client/mcp/advisory.h"
 #include "client/mcp/http_front.h"
 #include "client/mcp/http_server.h"
+#include "client/mcp/limits.h"
 #include "client/mcp/stdio_front.h"
 #include "client/mcp/stdio_server.h"
 #include "client/point/own_directory.h"

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/mcp/limits.h"
 
 void http_connection_close(struct http_connection *connection, bool gently)
 {

@@ -20,6 +20,7 @@
 #include "client/mcp/advisory.h"
 #include "client/mcp/http_connection.h"
 #include "client/mcp/http_text.h"
+#include "client/mcp/limits.h"
 #include "net/listen.h"
 #include "net/peer_user.h"
 #include "net/tcp_stream.h"

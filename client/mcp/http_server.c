@@ -23,6 +23,7 @@
 
 #include "base/check.h"
 #include "client/mcp/http_text.h"
+#include "client/mcp/limits.h"
 
 #define SET(transfer, option, value) CHECK(curl_easy_setopt((transfer)->easy, option, value) == CURLE_OK)
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/limits.h"
+#include "client/mcp/limits.h"
 #include "client/mcp/message.h"
 
 #define READ_BYTES (64u * 1024)

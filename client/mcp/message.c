@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "base/check.h"
-#include "base/limits.h"
+#include "client/mcp/limits.h"
 
 #define META_VERSION "io.modelcontextprotocol/protocolVersion"
 /* What jansson takes for one value or key, at most. */

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/limits.h"
+#include "client/mcp/limits.h"
 #include "client/program/keeper.h"
 #include "client/program/program.h"
 

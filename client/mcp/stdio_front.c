@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "client/include/lapse_governance.h"
 #include "client/mcp/advisory.h"
+#include "client/mcp/limits.h"
 #include "client/mcp/lines.h"
 #include "net/peer_user.h"
 

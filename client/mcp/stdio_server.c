@@ -15,6 +15,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/mcp/limits.h"
 #include "client/mcp/lines.h"
 #include "client/mcp/server_keeper.h"
 #include "client/program/program.h"

@@ -9,7 +9,6 @@
 
 #include <stdint.h>
 
-#include "base/limits.h"
 #include "base/result.h"
 
 struct pam_arguments {

@@ -9,6 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client/limits.h"
+
 #define RETRY_NS 10000000 /* while the agent's queue of connections is full */
 
 static int64_t now_ms(void)

@@ -19,6 +19,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "client/pam/ask.h"
 #include "client/pam/orphans.h"
 #include "proto/grant/reasons.h"

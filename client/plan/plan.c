@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "base/settings.h"
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyz"

@@ -10,7 +10,6 @@
 #include <limits.h>
 
 #include "base/bytes.h"
-#include "base/limits.h"
 
 #define PLAN_HOST_SIZE 128
 /* With "_write" or "-db" it fits the name of a role at PostgreSQL, and a certificate's common name. */

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "client/limits.h"
 #include "client/point/point.h"
 
 #define AGAIN_MS 2000

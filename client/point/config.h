@@ -3,6 +3,7 @@
 #ifndef LAPSE_CLIENT_POINT_CONFIG_H
 #define LAPSE_CLIENT_POINT_CONFIG_H
 
+#include "base/limits.h"
 #include "base/log.h"
 #include "base/settings.h"
 #include "client/point/readers.h"

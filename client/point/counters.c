@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "base/limits.h"
+#include "client/point/limits.h"
 
 #define LOG_WINDOW_US 10000000
 

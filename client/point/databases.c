@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "client/limits.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 

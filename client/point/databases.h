@@ -3,6 +3,7 @@
 #ifndef LAPSE_CLIENT_POINT_DATABASES_H
 #define LAPSE_CLIENT_POINT_DATABASES_H
 
+#include "client/limits.h"
 #include "client/point/config.h"
 
 /* role.ACTION = NAME: whoever may do the action has that role at the server, or works as it. */

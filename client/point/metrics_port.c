@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/exposition.h"
 #include "base/log.h"
+#include "client/limits.h"
 #include "net/listen.h"
 
 /* The first call comes when only the headers are there. An answer then makes libmicrohttpd close the connection: just right

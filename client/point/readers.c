@@ -2,6 +2,8 @@
 
 #include <netdb.h>
 
+#include "client/point/limits.h"
+
 static const char loopback[] = "127.0.0.0/8, ::1";
 
 lapse_result agent_readers_parse(const char *text, struct agent_readers *readers, struct lapse_error *error)

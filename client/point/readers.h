@@ -4,7 +4,7 @@
 
 #include <sys/socket.h>
 
-#include "base/limits.h"
+#include "client/point/limits.h"
 #include "proto/grant/network.h"
 
 struct agent_readers {

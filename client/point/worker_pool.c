@@ -5,8 +5,8 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "base/limits.h"
 #include "base/thread.h"
+#include "client/point/limits.h"
 
 struct worker_pool {
     pthread_mutex_t lock; /* guards the rest */

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "client/policy/issuer_yaml.h"
+#include "client/policy/limits.h"
 #include "client/policy/policy_yaml.h"
 #include "client/text/value.h"
 #include "proto/grant/identifiers.h"

@@ -7,6 +7,8 @@
 #include <yaml.h>
 
 #include "base/check.h"
+#include "client/limits.h"
+#include "client/policy/limits.h"
 
 /* Of a message, to leave room for the fault. */
 #define FILE_SHOWN_MAX 120

@@ -8,7 +8,6 @@
 #define LAPSE_CLIENT_POLICY_YAML_TREE_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
 
 enum yaml_kind { YAML_IS_TEXT, YAML_IS_LIST, YAML_IS_MAP };
 

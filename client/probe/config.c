@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/point/databases.h"
+#include "client/probe/limits.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 

@@ -4,6 +4,7 @@
 #define LAPSE_CLIENT_PROBE_CONFIG_H
 
 #include "client/point/config.h"
+#include "client/probe/limits.h"
 
 enum probe_kind { PROBE_HTTP, PROBE_POSTGRESQL, PROBE_MARIADB, PROBE_EXEC, PROBE_SSH, PROBE_SUDO };
 extern const char *const probe_kinds[];

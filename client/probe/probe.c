@@ -10,6 +10,7 @@
 #include "base/notify.h"
 #include "client/point/metrics_port.h"
 #include "client/point/point.h"
+#include "client/probe/limits.h"
 #include "client/probe/tally.h"
 
 #define HOUR_MS (3600ll * 1000)

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/limits.h"
+#include "client/provisioner/limits.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 

@@ -4,7 +4,9 @@
 #ifndef LAPSE_CLIENT_PROVISIONER_CONFIG_H
 #define LAPSE_CLIENT_PROVISIONER_CONFIG_H
 
+#include "client/limits.h"
 #include "client/point/databases.h"
+#include "client/provisioner/limits.h"
 #include "client/standing/findings.h"
 
 enum provisioner_kind { PROVISIONER_POSTGRESQL, PROVISIONER_MARIADB, PROVISIONER_EXEC };

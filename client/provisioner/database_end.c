@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/limits.h"
 #include "client/provisioner/database_internal.h"
 
 #define POLL_MS 5   /* while connections end */

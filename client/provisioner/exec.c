@@ -17,6 +17,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/provisioner/limits.h"
 #include "client/provisioner/server.h"
 
 #define OUTPUT_MAX (4u * 1024 * 1024)

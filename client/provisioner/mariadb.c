@@ -8,7 +8,9 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/limits.h"
 #include "client/provisioner/connect.h"
+#include "client/provisioner/limits.h"
 #include "client/provisioner/server.h"
 
 #define HOSTS_SIZE 4096 /* for about 16 hosts of an account */

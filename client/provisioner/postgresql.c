@@ -13,6 +13,7 @@
 #include "client/postgres/pg_message.h"
 #include "client/postgres/pg_receive.h"
 #include "client/provisioner/connect.h"
+#include "client/provisioner/limits.h"
 #include "client/provisioner/server.h"
 
 #define STATEMENT_SIZE 4096 /* with all names at their longest, quoted */

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "client/limits.h"
 #include "client/point/point.h"
 #include "client/provisioner/database.h"
 #include "client/provisioner/origin.h"

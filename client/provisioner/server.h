@@ -6,6 +6,7 @@
 #ifndef LAPSE_CLIENT_PROVISIONER_SERVER_H
 #define LAPSE_CLIENT_PROVISIONER_SERVER_H
 
+#include "client/limits.h"
 #include "client/provisioner/config.h"
 
 struct server;

@@ -3,6 +3,7 @@
 #ifndef LAPSE_CLIENT_PROVISIONER_SERVERS_H
 #define LAPSE_CLIENT_PROVISIONER_SERVERS_H
 
+#include "client/provisioner/limits.h"
 #include "client/provisioner/server.h"
 
 #define SERVERS_MAX (1 + LIMIT_PROVISIONER_SERVERS)

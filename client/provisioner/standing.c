@@ -4,6 +4,7 @@
 #include <mysql.h>
 #endif
 
+#include "client/limits.h"
 #include "client/provisioner/connect.h"
 #include "client/provisioner/origin.h"
 #include "client/provisioner/provisioner.h"

@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/log.h"
+#include "client/limits.h"
 #include "client/postgres/pg_elsewhere.h"
 #include "client/proxy/proxy.h"
 #include "client/proxy/server.h"

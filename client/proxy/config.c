@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/limits.h"
+#include "client/proxy/limits.h"
 
 /* ---- [proxy] */
 

@@ -4,7 +4,9 @@
 #ifndef LAPSE_CLIENT_PROXY_CONFIG_H
 #define LAPSE_CLIENT_PROXY_CONFIG_H
 
+#include "client/limits.h"
 #include "client/point/databases.h"
+#include "client/proxy/limits.h"
 #include "client/standing/findings.h"
 
 /* set.NAME = VALUE: sent when a session begins, so it outranks what the database has been given. */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/limits.h"
 #include "client/postgres/pg_elsewhere.h"
 
 void leftovers_init(struct leftovers *leftovers, const struct proxy_database *database)

@@ -4,6 +4,7 @@
 #ifndef LAPSE_CLIENT_PROXY_LEFTOVERS_H
 #define LAPSE_CLIENT_PROXY_LEFTOVERS_H
 
+#include "client/limits.h"
 #include "client/proxy/places.h"
 
 struct leftovers {

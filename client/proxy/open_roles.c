@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
+#include "client/limits.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 

@@ -8,6 +8,8 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/limits.h"
+#include "client/proxy/limits.h"
 #include "client/proxy/session.h"
 
 /* After a revocation the server has so long to end a session; a revocation waits as long for a proxy that is silent. */

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "client/limits.h"
 #include "client/postgres/pg_message.h"
 
 #define CONNECT_TIMEOUT_S "5"

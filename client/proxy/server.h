@@ -4,6 +4,7 @@
 
 #include <libpq-fe.h>
 
+#include "client/limits.h"
 #include "client/proxy/config.h"
 
 struct server_login {

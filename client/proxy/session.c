@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/log.h"
+#include "client/proxy/limits.h"
 #include "client/proxy/session_internal.h"
 
 /* When a client has left, its server process has so long to end by itself. */

@@ -14,6 +14,7 @@
 #include <uv.h>
 
 #include "base/async_notify.h"
+#include "client/limits.h"
 #include "client/point/point.h"
 #include "client/point/worker_pool.h"
 #include "client/proxy/config.h"

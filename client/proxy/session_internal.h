@@ -9,6 +9,7 @@
 #define LAPSE_CLIENT_PROXY_SESSION_INTERNAL_H
 
 #include "base/sha256.h"
+#include "client/limits.h"
 #include "client/postgres/pg_trace.h"
 #include "client/proxy/server.h"
 #include "client/proxy/session.h"

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "client/limits.h"
 #include "client/proxy/session_internal.h"
 #include "client/proxy/shared_role.h"
 #include "proto/grant/reasons.h"

@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "client/limits.h"
 #include "client/proxy/session_internal.h"
 
 #define TLS_RECORD_HANDSHAKE 0x16

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "client/limits.h"
 #include "client/postgres/pg_message.h"
 
 /* Somebody who is at work may set them again in between. */

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/postgres/pg_passwords.h"
+#include "client/proxy/limits.h"
 
 /* A statement with all that is kept of it. */
 #define KEY_MAX (3 * PG_TRACE_TEXT_MAX + 256)

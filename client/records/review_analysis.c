@@ -18,8 +18,8 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/duration.h"
-#include "base/limits.h"
 #include "client/auditor/audit_match.h"
+#include "client/limits.h"
 
 struct analysis {
     const struct review_input *facts;

@@ -9,6 +9,7 @@
 #include "client/auditor/audit_match.h"
 #include "client/auditor/audit_event.h"
 #include "client/lib/schema.h"
+#include "client/limits.h"
 #include "client/reports/report_internal.h"
 #include "client/reports/session_end.h"
 #include "proto/grant/grant.h"

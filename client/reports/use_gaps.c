@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/auditor/audit_event.h"
+#include "client/limits.h"
 #include "proto/command/levels.h"
 #include "proto/grant/grant.h"
 #include "proto/policy/power.h"

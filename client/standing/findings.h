@@ -12,6 +12,7 @@
 
 #include "base/limits.h"
 #include "base/result.h"
+#include "client/limits.h"
 
 /* The more urgent come first. A server's statement gives these numbers. */
 enum finding_kind {

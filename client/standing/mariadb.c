@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "client/limits.h"
 #include "client/standing/servers.h"
 
 #define STATEMENT_MAX (1024u * 1024)

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/limits.h"
 #include "client/postgres/pg_message.h"
 #include "client/postgres/pg_receive.h"
 #include "client/standing/servers.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/limits.h"
+#include "client/limits.h"
 #include "client/text/message_json.h"
 #include "proto/api/json.h"
 

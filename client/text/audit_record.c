@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/limits.h"
 #include "client/lib/schema.h"
+#include "client/limits.h"
 #include "proto/api/json.h"
 #include "proto/api/json_text.h"
 

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "net/grpc/grpc_http.h"
 #include "net/grpc/grpc_trace.h"
+#include "net/grpc/limits.h"
 
 struct grpc_server_counters grpc_server_counters;
 

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "net/grpc/grpc_request.h"
+#include "net/grpc/limits.h"
 
 /* What the server may send before it must wait: snapshots and pages come in megabytes. Nothing is allocated for it
  * before it arrives. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "net/grpc/limits.h"
 
 static const struct grpc_transcoder *transcoder_of(const struct grpc_call *call)
 {

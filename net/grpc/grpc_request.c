@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "net/grpc/grpc_trace.h"
+#include "net/grpc/limits.h"
 
 /* --- life --------------------------------------------------------------------------------------------------------- */
 

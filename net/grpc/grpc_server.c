@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "net/grpc/grpc_call.h"
+#include "net/grpc/limits.h"
 
 /* What a client may send before it must wait: a few of the largest messages a call, and a burst of calls a connection.
  */

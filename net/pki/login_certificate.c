@@ -7,6 +7,7 @@
 #include <openssl/x509v3.h>
 
 #include "base/check.h"
+#include "net/limits.h"
 #include "net/pki/pki_certificate.h"
 #include "net/pki/pki_file.h"
 #include "net/tls/certificate.h"

@@ -11,7 +11,6 @@
 #define LAPSE_NET_PKI_LOGIN_CERTIFICATE_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
 #include "net/stream.h"
 
 #define LOGIN_KEY_BYTES 32

@@ -8,7 +8,7 @@
 
 #include <openssl/pem.h>
 
-#include "base/limits.h"
+#include "net/tls/limits.h"
 
 static lapse_result read_fd(int fd, const char *path, bool secret, struct buf *out, struct lapse_error *error)
 {

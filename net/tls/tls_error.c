@@ -1,4 +1,5 @@
 /* Turns OpenSSL's errors into messages that a person can act on. The only place that knows its reason codes. */
+#include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
 #include <openssl/err.h>

@@ -2,6 +2,8 @@
  *
  * The files are read whole, with a bound, and parsed from memory; what comes out is one SSL_CTX that serves both roles
  * and never changes. All rules of the protocol that are fixed for Lapse are set here, in new_context. */
+#include "net/limits.h"
+#include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
 #include <pthread.h>

@@ -18,6 +18,7 @@
  *
  * Handshakes cost more than messages, and a crowd of them must not cost those who are in their leases. So a turn takes a
  * few handshake steps, and fewer while streams wait in that queue. */
+#include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
 #include <pthread.h>

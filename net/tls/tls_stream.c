@@ -6,6 +6,7 @@
  * OpenSSL never sees the socket: a BIO of ours takes ciphertext from `input` and leaves it in the loop's `output`,
  * which is sent after each call into OpenSSL. Calls from the owner only note what is wanted and mark the stream; the
  * work is done in tls_stream_service, from the loop, so that no callback runs on the owner's stack. */
+#include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
 #include <stdarg.h>

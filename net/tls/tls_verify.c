@@ -8,6 +8,7 @@
  * expired.
  *
  * Every refusal is written for whoever reads the log of this side. */
+#include "net/tls/limits.h"
 #include "net/tls/tls_internal.h"
 
 #include <arpa/inet.h>

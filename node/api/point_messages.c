@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "node/api/limits.h"
 #include "node/api/point_stream.h"
 #include "node/api/service_parse.h"
 #include "node/core/core_refusals.h"

@@ -19,6 +19,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "node/api/limits.h"
 #include "node/api/point_stream.h"
 #include "proto/api/encode.h"
 

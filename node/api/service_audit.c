@@ -20,6 +20,7 @@
 #include "node/audit/audit.h"
 #include "node/core/core_refusals.h"
 #include "node/edge/edge_internal.h"
+#include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/api/metadata.h"
 #include "proto/command/command.h"

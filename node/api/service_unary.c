@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "node/api/services.h"
 #include "node/edge/edge_internal.h"
+#include "node/limits.h"
 #include "node/shared/metrics.h"
 
 struct unary_call {

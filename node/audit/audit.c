@@ -1,4 +1,5 @@
 #include "node/audit/audit_internal.h"
+#include "node/audit/limits.h"
 
 #include <sqlite3.h>
 #include <stdlib.h>

@@ -18,7 +18,6 @@
 #include <stdatomic.h>
 
 #include "base/bytes.h"
-#include "base/limits.h"
 #include "node/audit/db/audit_catalog.h"
 #include "node/shared/mailbox.h"
 #include "proto/command/event_types.h"

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/wire.h"
 #include "node/audit/audit_internal.h"
+#include "node/audit/limits.h"
 #include "node/shared/metrics.h"
 #include "proto/lapse/v1/audit.pb.h"
 

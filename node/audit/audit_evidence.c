@@ -19,6 +19,7 @@
 
 #include "base/check.h"
 #include "node/audit/audit_internal.h"
+#include "node/audit/limits.h"
 #include "proto/grant/grant.h"
 #include "store/store.h"
 

@@ -10,6 +10,7 @@
  * When a gap is closed, the record before it must have the hash that the piece began with; otherwise the earlier
  * records are damaged. */
 #include "node/audit/audit_internal.h"
+#include "node/audit/limits.h"
 
 #include "base/check.h"
 #include "base/clock.h"

@@ -11,6 +11,7 @@
 #ifndef LAPSE_NODE_AUDIT_AUDIT_FRAME_H
 #define LAPSE_NODE_AUDIT_AUDIT_FRAME_H
 
+#include "base/limits.h"
 #include "node/audit/audit.h"
 #include "node/audit_codecs.h"
 

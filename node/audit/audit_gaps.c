@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "node/audit/audit_internal.h"
+#include "node/audit/limits.h"
 
 bool audit_gaps_lacks(const struct audit_gaps *tracker, uint64_t first, uint64_t last)
 {

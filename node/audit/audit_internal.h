@@ -20,6 +20,7 @@
 #include "node/audit/db/audit_db.h"
 #include "node/audit/audit_frame.h"
 #include "node/audit/audit_sign.h"
+#include "node/audit/limits.h"
 
 /* One thing that the core has told: an event, or (without bytes) where the chain stands now. */
 struct audit_item {

@@ -12,6 +12,7 @@
 #include "base/wire.h"
 #include "node/audit/audit_in_force.h"
 #include "node/audit/audit_internal.h"
+#include "node/limits.h"
 #include "proto/lapse/v1/audit.pb.h"
 #include "store/store.h"
 

@@ -3,6 +3,7 @@
  * A question is answered when the database has the records that it needs. Until then it stays in the queue, and others
  * overtake it. */
 #include "node/audit/audit_internal.h"
+#include "node/audit/limits.h"
 
 #include <errno.h>
 #include <stdlib.h>

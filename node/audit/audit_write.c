@@ -7,6 +7,7 @@
  * The items of a failed transaction stay in `batch` and are tried again. Meanwhile the queue fills up, and events for
  * which it has no room become a gap. */
 #include "node/audit/audit_internal.h"
+#include "node/audit/limits.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "node/core/core_barrier_internal.h"
 #include "node/core/core_lease.h"
+#include "node/limits.h"
 #include "node/shared/metrics.h"
 #include "proto/lapse/v1/grants.pb.h"
 

@@ -7,6 +7,7 @@
 
 #include "node/core/core.h"
 #include "node/core/core_memory.h"
+#include "node/limits.h"
 #include "node/shared/promise_gate.h"
 #include "node/shared/side_file.h"
 #include "proto/api/encode.h"

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "node/core/core_internal.h"
+#include "node/limits.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
 #include "proto/policy/policy.h"

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "node/core/core_internal.h"
 #include "node/leases/lease.h"
+#include "node/limits.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "proto/model.h"
 

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/core/core_internal.h"
+#include "node/limits.h"
 #include "node/shared/metrics.h"
 #include "node/shared/side_file.h"
 

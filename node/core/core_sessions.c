@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "node/core/core_internal.h"
+#include "node/limits.h"
 
 /* Looked at for one page. For each few hundred the store goes through all sessions of their point. */
 #define SCAN_MAX 512u

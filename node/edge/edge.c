@@ -1,4 +1,5 @@
 #include "node/edge/edge_internal.h"
+#include "node/limits.h"
 
 #include <stdio.h>
 #include <stdlib.h>

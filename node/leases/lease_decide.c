@@ -9,6 +9,7 @@
  * LAPSED, FENCED and LEFT end the instance. From that decision on it is never admitted again in this term, also when
  * the proposal got lost: whether it did is not known for sure. */
 #include "node/leases/lease_leader_internal.h"
+#include "node/limits.h"
 
 #include "base/check.h"
 

@@ -11,7 +11,6 @@
 #define LAPSE_NODE_LEASES_LEASE_FRAME_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
 #include "node/lease_codecs.h"
 #include "node/leases/lease_node.h"
 

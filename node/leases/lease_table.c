@@ -1,6 +1,7 @@
 /* What the leader knows of promises: for each registered point and each member, until when the last one runs at most.
  * The rows of 0010's table are bound_at, below; lease_table_bound takes the latest over all nodes. */
 #include "node/leases/lease_leader_internal.h"
+#include "node/limits.h"
 
 #include <stdlib.h>
 

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/thread.h"
+#include "node/login/limits.h"
 #include "node/login/oidc_line.h"
 #include "node/login/provider.h"
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "node/login/limits.h"
 
 /* Longer than a client keeps retrying, and than most certificates have left by then. */
 #define EXCHANGED_MS (3600LL * 1000)

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "node/login/limits.h"
 
 /* What a provider publishes seldom changes. While it is silent, the cached data stays in use. */
 #define FRESH_MS (3600LL * 1000)

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "node/login/limits.h"
 #include "node/login/provider.h"
 #include "proto/api/claims.h"
 #include "proto/grant/identifiers.h"

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
+#include "node/login/limits.h"
 
 #define REFUSE(error, ...) lapse_fail(error, LAPSE_UNAUTHENTICATED, __VA_ARGS__)
 #define RSA_BITS_MIN 2048u

@@ -1,3 +1,4 @@
+#include "node/limits.h"
 #include "node/login_port/login_port_internal.h"
 
 #include <ctype.h>

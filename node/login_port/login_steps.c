@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/random.h"
 #include "base/wire.h"
+#include "node/limits.h"
 #include "node/login_port/login_port_internal.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"

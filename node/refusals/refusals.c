@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "node/limits.h"
 #include "proto/grant/hash.h"
 
 /* What goes at once when there is no more room: the sorting for it takes 2 ms, which 512 new refusals share. One that is

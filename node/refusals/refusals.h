@@ -10,7 +10,7 @@
 #ifndef LAPSE_NODE_REFUSALS_REFUSALS_H
 #define LAPSE_NODE_REFUSALS_REFUSALS_H
 
-#include "base/limits.h"
+#include "node/limits.h"
 #include "proto/answers.h"
 
 struct refusals;

@@ -1,6 +1,7 @@
 /* A request's body becomes JSON. People write some of what is in it, and must not be able to make it unreadable. */
 #include <stdlib.h>
 
+#include "node/limits.h"
 #include "node/scim/scim_message.h"
 
 /* Objects, lists and commas in a body. Each takes up to 300 bytes when it is parsed; a member of a group has three. */

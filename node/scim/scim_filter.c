@@ -10,6 +10,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "node/scim/limits.h"
 #include "node/scim/scim_message.h"
 
 enum op { OP_EQ, OP_NE, OP_CO, OP_SW, OP_EW, OP_GT, OP_GE, OP_LT, OP_LE, OP_PR, OP_AND, OP_OR, OP_NOT, OP_WITHIN };

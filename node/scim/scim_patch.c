@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "node/scim/limits.h"
 #include "node/scim/scim_message.h"
 
 /* Elements of a list that is kept, which is emails; more are passed over. */

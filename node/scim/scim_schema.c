@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "node/limits.h"
 #include "node/scim/scim_message.h"
 
 #define CORE "urn:ietf:params:scim:schemas:core:2.0:"

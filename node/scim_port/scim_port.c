@@ -1,3 +1,4 @@
+#include "node/limits.h"
 #include "node/scim_port/scim_port_internal.h"
 
 #include <openssl/evp.h>

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/wire.h"
+#include "node/limits.h"
 #include "node/scim_port/scim_port_internal.h"
 #include "proto/model.h"
 

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/random.h"
+#include "node/limits.h"
 #include "node/scim_port/scim_port_internal.h"
 #include "proto/model.h"
 

@@ -1,5 +1,5 @@
 /* Converts field by field, in the order of the schema. The limits are the generated arrays' own sizes, so nothing is
- * counted twice; a test compares those with base/limits.h. */
+ * counted twice; a test compares those with the limits.h headers. */
 #include "proto/api/convert.h"
 
 #include <stdlib.h>

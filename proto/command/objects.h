@@ -8,7 +8,6 @@
 #define LAPSE_PROTO_COMMAND_OBJECTS_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
 
 /* The numbers are those of the disk format. */
 enum object_kind {

@@ -7,6 +7,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "proto/policy/identity_template.h"
+#include "proto/policy/limits.h"
 
 /* An issuer with all that it points to: its lists, and a copy of the bytes, into which its slices point. */
 struct decoded {

@@ -8,6 +8,7 @@
 #ifndef LAPSE_PROTO_POLICY_ISSUER_H
 #define LAPSE_PROTO_POLICY_ISSUER_H
 
+#include "proto/policy/limits.h"
 #include "proto/policy/policy.h"
 
 /* Members as in lapse.v1.Issuer and its parts, where they are explained. Lists are arrays. */

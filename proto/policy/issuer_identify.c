@@ -8,6 +8,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/grant/principal.h"
 #include "proto/policy/identity_template.h"
+#include "proto/policy/limits.h"
 #include "proto/policy/login.h"
 
 #define REFUSE(error, ...) lapse_fail(error, LAPSE_INVALID_ARGUMENT, __VA_ARGS__)

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "proto/policy/limits.h"
 
 struct slice login_name(struct slice subject, struct slice key, char name[LOGIN_NAME_SIZE])
 {

@@ -13,6 +13,7 @@
  *
  * A fallback rule gives way wherever an ordinary rule names the resource. Otherwise a request that fails the ordinary
  * rule would fall through to it. */
+#include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
 #include <stdio.h>

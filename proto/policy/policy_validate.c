@@ -3,6 +3,7 @@
  * Each check names the member and its item, so that the author finds the place (struct policy_place). Rules are checked
  * one by one, then against one another (policy_cover.c). A rule that can never apply is refused, too, since its author
  * meant something else. */
+#include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
 #include "base/check.h"

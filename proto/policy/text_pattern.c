@@ -13,6 +13,7 @@
  *
  * A character is a whole one (UTF-8), newlines included. A text that isn't UTF-8 matches nothing but the empty pattern.
  */
+#include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
 #include "base/check.h"

@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "raft/consensus/consensus_check.h"
 #include "raft/consensus/consensus_internal.h"
+#include "raft/limits.h"
 
 lapse_result consensus_deliver(struct consensus *core, int64_t now_ms, struct raft_message *message,
                                struct raft_update *update, const char *what, struct lapse_error *error)

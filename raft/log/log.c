@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/limits.h"
+#include "raft/limits.h"
 #include "raft/log/log_internal.h"
 
 /* A new log's first segment holds little more than a bootstrap; the next one has the configured size. */

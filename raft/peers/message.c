@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/wire.h"
+#include "raft/limits.h"
 
 static lapse_result written(const struct wire_writer *wire)
 {

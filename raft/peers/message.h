@@ -23,7 +23,6 @@
 #define LAPSE_RAFT_PEERS_MESSAGE_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
 #include "raft/peer_codecs.h"
 #include "raft/log/storage.h"
 

@@ -1,6 +1,7 @@
 #include "raft/peers/peer_frame.h"
 
 #include "base/check.h"
+#include "raft/limits.h"
 
 /* A larger buffer is freed once its frame is done. */
 #define KEEP_BYTES (64u * 1024)

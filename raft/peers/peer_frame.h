@@ -12,7 +12,6 @@
 #ifndef LAPSE_RAFT_PEERS_PEER_FRAME_H
 #define LAPSE_RAFT_PEERS_PEER_FRAME_H
 
-#include "base/limits.h"
 #include "base/wire.h"
 #include "raft/log/log.h"
 #include "raft/peers/directory_ids.h"

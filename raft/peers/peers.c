@@ -16,6 +16,7 @@
 #include <openssl/rand.h>
 
 #include "base/check.h"
+#include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
 
 #define ALPN "lapse-peer/1"

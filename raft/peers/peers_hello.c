@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
 
 static void link_up(struct link *link)

@@ -1,7 +1,9 @@
 #include "raft/replica/entry.h"
 
 #include "base/check.h"
+#include "base/limits.h"
 #include "base/wire.h"
+#include "raft/replica/limits.h"
 
 /* An item's own fields: tags, lengths, node and sequence. */
 #define ITEM_OVERHEAD 40u

@@ -6,7 +6,6 @@
 #define LAPSE_RAFT_REPLICA_ENTRY_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
 #include "raft/peer_codecs.h"
 
 #define ENTRY_VERSION 1u

@@ -6,6 +6,7 @@
  *
  * All state changes go through replica_watch: it compares state, leader and term with what they were, after every call
  * into consensus, and is the only place where leading begins and ends. */
+#include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
 
 #include <stdlib.h>

@@ -12,6 +12,8 @@
  * raft/time/throttle.h decides when, and how many deadlines at once.
  *
  * The store recognises repeated request keys; nothing is compared here. */
+#include "raft/limits.h"
+#include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
 
 #include <raft.h>

@@ -2,6 +2,7 @@
  *
  * The envelope is filled when a frame is made, not when it leaves: if a barrier holds it back, it only describes an
  * older moment, which all its readers assume anyway. */
+#include "raft/limits.h"
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

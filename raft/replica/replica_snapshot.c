@@ -9,6 +9,7 @@
  *
  * No snapshot is taken while one from the leader is arriving, and none is accepted from the leader while ours is being
  * taken: the two would disagree about the log. */
+#include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"

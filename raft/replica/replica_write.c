@@ -11,6 +11,8 @@
  * LIMIT_MAJORITY_MS. One without a key is sent again only when every earlier attempt was refused. If the first of two
  * attempts is refused, the second may still take effect, so the caller gets an answer only when that one is decided,
  * too. */
+#include "raft/limits.h"
+#include "raft/replica/limits.h"
 #include "raft/replica/replica_internal.h"
 
 #include <stdlib.h>

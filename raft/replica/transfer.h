@@ -20,6 +20,7 @@
 #ifndef LAPSE_RAFT_REPLICA_TRANSFER_H
 #define LAPSE_RAFT_REPLICA_TRANSFER_H
 
+#include "base/limits.h"
 #include "raft/log/storage.h"
 
 /* The most bytes that may be in flight. Anything beyond that is ignored, since it would fill our memory. */

@@ -13,7 +13,9 @@
 #include "proto/command/command_internal.h"
 #include "proto/command/levels.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
+#include "store/limits.h"
 
 /* The state that the command asks for has been there since `revision`. */
 static lapse_result unchanged(struct apply *apply, uint64_t revision)

@@ -9,8 +9,10 @@
 #include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/tasks.h"
 #include "store/governance/transition.h"
+#include "store/limits.h"
 
 static struct store_digest digest_of_barrier(const struct store *store, uint32_t item)
 {

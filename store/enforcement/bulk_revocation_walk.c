@@ -11,6 +11,8 @@
  * A restored store has no runs: it collects the remaining grants at once, off the loop. A grant that reached its own
  * deadline meanwhile may be in one node's runs and not in another's: it is passed over and not counted. */
 #include "store/enforcement/bulk_revocations.h"
+#include "store/enforcement/limits.h"
+#include "store/limits.h"
 
 #include <stdlib.h>
 

@@ -7,7 +7,9 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/transition.h"
+#include "store/limits.h"
 
 /* The index of the first bulk revocation that takes the grant; their number when there is none. */
 static uint32_t first_taking(const struct store *store, uint32_t slot)

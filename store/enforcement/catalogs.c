@@ -4,7 +4,9 @@
  *   SET_CATALOG --> kept under the point's id, through restarts --the id is free, or another's (point_owners.c)--> gone */
 #include "proto/grant/catalog.h"
 #include "store/enforcement/apply_points.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
+#include "store/limits.h"
 
 /* A principal with many ids makes room among its own: `*former` is that of the id which is longest without an instance. */
 static lapse_result check_room(struct apply *apply, const struct object **former)

@@ -6,7 +6,9 @@
 #include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
+#include "store/limits.h"
 
 bool point_owner_allows(const struct store *store, struct slice id, struct slice principal)
 {

@@ -9,6 +9,7 @@
 #include "base/minmax.h"
 #include "proto/model.h"
 #include "store/enforcement/apply_points.h"
+#include "store/enforcement/limits.h"
 
 /* 0: the grant isn't kept any more, or has never allowed anything. */
 static uint32_t slot_of(const struct store *store, const struct grant_use *use)

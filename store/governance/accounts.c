@@ -7,6 +7,8 @@
  *
  * The name that a provider gives a person counts once, for a new account, and only if nothing here is for that name. */
 #include "proto/policy/account.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 #include <stdlib.h>
 

@@ -12,7 +12,9 @@
 
 #include "base/check.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/limits.h"
 #include "store/governance/power.h"
+#include "store/limits.h"
 
 static struct campaign decoded(const struct object *object)
 {

@@ -13,6 +13,7 @@
 #include "store/governance/eligibility_index.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
+#include "store/limits.h"
 
 typedef lapse_result (*dispatch_fn)(struct apply *apply);
 

@@ -8,6 +8,8 @@
 #include "proto/grant/door_report.h"
 #include "proto/grant/identifiers.h"
 #include "store/governance/governance.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 #define DOOR_NAME_SIZE (LIMIT_PRINCIPAL + 1 + LIMIT_POLICY)
 _Static_assert(DOOR_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");

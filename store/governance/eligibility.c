@@ -13,9 +13,11 @@
 #include "proto/policy/policy.h"
 #include "store/governance/campaigns.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/limits.h"
 #include "store/governance/power.h"
 #include "proto/command/levels.h"
 #include "store/governance/transition.h"
+#include "store/limits.h"
 
 /* The object for an eligibility; its bytes lie in store->scratch. */
 static struct object object_of(struct store *store, const struct eligibility *eligibility)

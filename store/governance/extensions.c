@@ -1,6 +1,7 @@
 #include "store/governance/extensions.h"
 
 #include "proto/grant/terms.h"
+#include "store/limits.h"
 
 /* --- the grants of one access ------------------------------------------------------------------------------------- */
 

@@ -11,6 +11,7 @@
 #define LAPSE_STORE_GOVERNANCE_EXTENSIONS_H
 
 #include "store/governance/transition.h"
+#include "store/limits.h"
 
 /* Completes a request that names the grant it `extends` with that grant's terms. NOT_FOUND, PERMISSION_DENIED,
  * FAILED_PRECONDITION or OUT_OF_RANGE when the grant can't be extended, or not by this caller or for so long. */

@@ -36,6 +36,7 @@
 
 #include "proto/policy/login.h"
 #include "store/governance/transition.h"
+#include "store/limits.h"
 
 /* Form and limits of commands from COMMAND_APPLY_POLICY on. */
 lapse_result governance_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
+#include "store/limits.h"
 
 static const struct hold_module *const modules[] = {
     [HOLD_MOVERS] = &movers_hold_module,

@@ -29,6 +29,8 @@
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/accounts_index.h"
 #include "store/governance/holds.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 /* Who is said to have revoked a leaver's grants; the reason names the sender. */
 #define SCIM_PRINCIPAL "lapse:scim"

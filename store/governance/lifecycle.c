@@ -2,6 +2,8 @@
 #include "base/check.h"
 #include "proto/model.h"
 #include "store/governance/governance.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 struct lifecycle_settings store_lifecycle(const struct store *store)
 {

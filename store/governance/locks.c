@@ -20,6 +20,7 @@
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/governance.h"
 #include "store/governance/leavers.h"
+#include "store/governance/limits.h"
 #include "store/governance/login_shares.h"
 #include "store/governance/power.h"
 #include "store/governance/responsible.h"

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "proto/grant/hash.h"
+#include "store/governance/limits.h"
 
 struct share {
     uint32_t next; /* in the hash chain */

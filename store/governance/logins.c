@@ -15,7 +15,9 @@
 #include "store/enforcement/barrier_steps.h"
 #include "store/governance/governance.h"
 #include "store/governance/leavers.h"
+#include "store/governance/limits.h"
 #include "store/governance/login_shares.h"
+#include "store/limits.h"
 
 struct login logins_read(const struct object *object)
 {

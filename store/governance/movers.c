@@ -29,6 +29,8 @@
 #include "store/enforcement/barrier_steps.h"
 #include "store/governance/basis.h"
 #include "store/governance/holds.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 #define WORK slice_str("work")
 #define AGAIN slice_str("again") /* when it is due, a round is wanted */

@@ -6,6 +6,8 @@
  * A version is the revision of the event that made it. So no version of a name ever comes back, whatever was removed in
  * between, and a grant's version leads to its event in the audit log. */
 #include "proto/policy/policy.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 #include <stdlib.h>
 

@@ -7,6 +7,8 @@
  * barred: so the overdue reviews stand in an index, in the order of their names. There are few, and at most
  * LIMIT_REVIEWS (0.2 ms). */
 #include "proto/policy/review.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 #include <stdlib.h>
 

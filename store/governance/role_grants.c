@@ -14,6 +14,7 @@
 #include "proto/policy/policy.h"
 #include "proto/policy/review.h"
 #include "store/governance/eligibility_index.h"
+#include "store/governance/limits.h"
 #include "store/governance/power.h"
 
 /* --- the list ----------------------------------------------------------------------------------------------------- */

@@ -16,6 +16,7 @@
 #include "proto/model.h"
 #include "store/governance/accounts_index.h"
 #include "store/governance/campaigns.h"
+#include "store/governance/limits.h"
 #include "store/governance/power.h"
 
 static struct role_term term_of(const struct object *object)

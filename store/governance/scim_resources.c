@@ -12,6 +12,7 @@
 #include "proto/grant/principal.h"
 #include "proto/model.h"
 #include "store/governance/leavers.h"
+#include "store/governance/limits.h"
 
 /* How many former names of a group are remembered: the latest. */
 #define FORMER_NAMES 8u

@@ -10,6 +10,8 @@
 #include "proto/grant/lock.h"
 #include "proto/model.h"
 #include "store/governance/governance.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 
 /* The place behind all names that begin with `prefix`. */
 static uint32_t end_of(const struct store *store, enum object_kind kind, struct slice prefix)

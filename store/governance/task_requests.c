@@ -7,6 +7,7 @@
  *
  * Names carry tasks, not keys: an agent can have a new key whenever it likes. */
 #include "store/governance/tasks.h"
+#include "store/limits.h"
 
 #include <stdio.h>
 

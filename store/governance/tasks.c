@@ -10,6 +10,8 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/enforcement/bulk_revocations.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 #include "store/memory/pair.h"
 
 #define ID_LEN (GRANT_ID_TEXT_SIZE - 1)

@@ -23,6 +23,7 @@
 #include "store/governance/power.h"
 #include "store/governance/tasks.h"
 #include "store/governance/transition.h"
+#include "store/limits.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/command_validate.h"
 #include "store/operations/presenters.h"

@@ -15,7 +15,9 @@
 #include "store/governance/power.h"
 #include "proto/command/levels.h"
 #include "store/governance/tasks.h"
+#include "store/limits.h"
 #include "store/operations/apply_grants.h"
+#include "store/operations/limits.h"
 #include "store/operations/waiting.h"
 
 /* The step whose turn it is, and how many approvals it still needs. */

@@ -14,8 +14,10 @@
 #include "store/governance/power.h"
 #include "store/governance/responsible.h"
 #include "store/governance/tasks.h"
+#include "store/limits.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/binding.h"
+#include "store/operations/limits.h"
 #include "store/operations/presenters.h"
 #include "store/operations/waiting.h"
 

@@ -15,6 +15,7 @@
 #include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
 #include "store/governance/governance.h"
+#include "store/operations/limits.h"
 
 /* An entry of a catalog. */
 struct served {

@@ -1,4 +1,5 @@
 /* Questions about points and sessions. About barriers: barrier_steps.c. */
+#include "store/limits.h"
 #include "store/points.h"
 
 #include "store/state/internal.h"

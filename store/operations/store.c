@@ -1,5 +1,7 @@
 /* Making and freeing a store, and what can be read from it in O(1). */
 #include "store/enforcement/bulk_revocations.h"
+#include "store/limits.h"
+#include "store/operations/limits.h"
 #include "store/store.h"
 
 #include <stdlib.h>

@@ -6,6 +6,7 @@
 #include "store/governance/basis.h"
 #include "store/governance/governance.h"
 #include "store/operations/apply_grants.h"
+#include "store/operations/limits.h"
 
 bool waiting_is_for(const struct store *store, struct slice requester, const struct grant *terms)
 {

@@ -1,6 +1,7 @@
 /* Points come before barriers, and barriers before their receipts: so each record can be judged when it comes, but
  * for the sums over a barrier's receipts. A new store hands out its items in order: point `i` of a snapshot is item
  * i + 1. */
+#include "store/limits.h"
 #include "store/snapshot/restore.h"
 
 #include <stdlib.h>

@@ -1,3 +1,4 @@
+#include "store/limits.h"
 #include "store/snapshot/restore.h"
 
 #include <stdlib.h>

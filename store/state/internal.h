@@ -15,6 +15,7 @@
 #ifndef LAPSE_STORE_STATE_INTERNAL_H
 #define LAPSE_STORE_STATE_INTERNAL_H
 
+#include "store/limits.h"
 #include "store/memory/item_pool.h"
 #include "store/memory/strings.h"
 #include "store/memory/table.h"

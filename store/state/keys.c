@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "proto/grant/hash.h"
+#include "store/state/limits.h"
 
 static struct key_entry *entry_at(const struct keys *keys, uint32_t item)
 {

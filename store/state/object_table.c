@@ -5,7 +5,9 @@
 #include "base/check.h"
 #include "proto/command/command_internal.h"
 #include "proto/model.h"
+#include "store/limits.h"
 #include "store/state/digest.h"
+#include "store/state/limits.h"
 
 enum { OBJECT_FIELD_KIND = 1, OBJECT_FIELD_NAME = 2, OBJECT_FIELD_VALUE = 3, OBJECT_FIELD_DUE_MS = 4 };
 

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "proto/grant/hash.h"
+#include "store/limits.h"
 
 static uint64_t hash_instance(const struct points *points, const struct random_id *instance)
 {

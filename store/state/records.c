@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "proto/model.h"
+#include "store/limits.h"
 #include "store/memory/pair.h"
 #include "store/state/extra_approvals.h"
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "store/limits.h"
 #include "store/state/internal.h"
 
 struct task_slots {

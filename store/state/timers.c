@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "store/limits.h"
 #include "store/state/internal.h"
 
 #define CHILDREN 4u

@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/mcp/http_text.h"
+#include "client/mcp/limits.h"
 #include "client/mcp/mapping.h"
 #include "client/mcp/message.h"
 #include "proto/grant/grant.h"

@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

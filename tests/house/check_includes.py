@@ -49,6 +49,8 @@ class Plan:
         if folder == target or (folder, target) in self.exceptions:
             self.used.add((folder, target))
             return True
+        if header == f"{target}/limits.h" and is_below(folder, target):
+            return True
         if is_below(target, room):
             return target in self.folders.get(folder, [])
         return any(is_below(target, name) for name in self.rooms[room] + self.folders.get(folder, []))

@@ -5,6 +5,7 @@ test('guarantees name their tests', python, args: [files('check_guarantees.py'),
 test('links in the documents lead somewhere', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'once', timeout: 900)
 test('runbooks stop when a step gives nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'once', timeout: 900)
 test('each error has its entry', python, args: [files('check_errors.py'), meson.project_source_root()], suite: 'once', timeout: 900)
+test('the page of limits matches the headers', python, args: [files('check_limits.py')], suite: 'once', timeout: 900)
 test('each rule of the leases is needed', python, args: [files('check_leases.py'), meson.project_source_root()], suite: 'once', timeout: 900)
 test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'once', timeout: 900)
 # Not there, but for scripts/setup --tests and scripts/site: skipped.

@@ -17,6 +17,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "raft/limits.h"
 #include "tests/sim/attacker_frames.h"
 #include "tests/sim/node.h"
 

@@ -6,8 +6,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "base/limits.h"
 #include "base/result.h"
+#include "client/agent/limits.h"
 
 struct agent_callers {
     uint32_t uids[LIMIT_LOCAL_UIDS];

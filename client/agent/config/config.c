@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/agent/limits.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 

@@ -9,8 +9,8 @@
 #ifndef LAPSE_CLIENT_AGENT_CONNECTIONS_CLOSER_H
 #define LAPSE_CLIENT_AGENT_CONNECTIONS_CLOSER_H
 
-#include "base/limits.h"
 #include "base/result.h"
+#include "client/agent/limits.h"
 #include "client/agent/map/connection.h"
 
 struct closer;

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "client/agent/connections/sockets.h"
+#include "client/agent/limits.h"
 #include "proto/grant/hash.h"
 
 #define BUCKETS 16384u

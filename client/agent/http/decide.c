@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "client/agent/limits.h"
 
 struct agent_decider {
     struct lapse_guard *guard;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/limits.h"
 #include "net/listen.h"
 #include "net/grpc/grpc_server.h"
 #include "net/tcp_stream.h"

@@ -12,6 +12,8 @@
 #include "base/check.h"
 #include "client/agent/http/http_answer.h"
 #include "client/agent/http/program_events.h"
+#include "client/agent/limits.h"
+#include "client/limits.h"
 #include "net/http1/http1_server.h"
 #include "net/listen.h"
 #include "proto/api/authzen.h"

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/agent/limits.h"
 #include "client/point/point.h"
 #include "client/text/value.h"
 #include "net/http1/http1_server.h"

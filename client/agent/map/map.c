@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "base/check.h"
+#include "client/agent/limits.h"
 #include "proto/grant/token.h"
 #include "proto/grant/grant.h"
 

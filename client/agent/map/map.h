@@ -19,6 +19,7 @@
 #define LAPSE_CLIENT_AGENT_MAP_MAP_H
 
 #include "base/settings.h"
+#include "client/agent/limits.h"
 #include "client/agent/map/request_attributes.h"
 #include "client/include/lapse_guard.h"
 

@@ -1,4 +1,5 @@
 /* A [map NAME] section, key by key. */
+#include "client/agent/limits.h"
 #include "client/agent/map/map.h"
 
 #include "base/check.h"

@@ -2,6 +2,8 @@
 
 #include <strings.h>
 
+#include "client/agent/limits.h"
+
 void agent_request_add(struct agent_request *request, struct slice name, struct slice value)
 {
     if (request->n_headers == LIMIT_AGENT_HEADERS)

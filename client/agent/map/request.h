@@ -4,7 +4,7 @@
 #ifndef LAPSE_CLIENT_AGENT_MAP_REQUEST_H
 #define LAPSE_CLIENT_AGENT_MAP_REQUEST_H
 
-#include "base/limits.h"
+#include "client/agent/limits.h"
 #include "client/agent/map/connection.h"
 
 struct agent_header {

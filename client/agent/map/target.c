@@ -1,6 +1,7 @@
 #include "client/agent/map/target.h"
 
 #include "base/check.h"
+#include "client/agent/limits.h"
 
 /* In a decoded path: what begins parameters, is a slash on Windows, or ends a path. */
 #define TWO_MEANINGS ";\\#?"

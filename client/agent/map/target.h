@@ -10,7 +10,7 @@
 #define LAPSE_CLIENT_AGENT_MAP_TARGET_H
 
 #include "base/bytes.h"
-#include "base/limits.h"
+#include "client/agent/limits.h"
 
 struct agent_target {
     char path[LIMIT_AGENT_PATH + 1]; /* decoded, without the slash before it; "" for "/" */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "client/agent/limits.h"
 #include "proto/grant/grant.h"
 
 #define SEGMENTS_MAX 32

@@ -12,6 +12,8 @@
 #ifndef LAPSE_CLIENT_AGENT_MAP_TEMPLATE_H
 #define LAPSE_CLIENT_AGENT_MAP_TEMPLATE_H
 
+#include "base/limits.h"
+#include "client/agent/limits.h"
 #include "client/agent/map/request.h"
 #include "client/agent/map/target.h"
 

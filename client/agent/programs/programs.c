@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "client/agent/limits.h"
 #include "client/agent/programs/program_files.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"

@@ -14,7 +14,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
+#include "client/agent/limits.h"
 #include "client/agent/sessions/local_sessions.h"
+#include "client/limits.h"
 #include "net/listen.h"
 
 #define BACKLOG 64

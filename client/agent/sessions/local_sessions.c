@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "client/agent/limits.h"
 #include "client/agent/sessions/local.h"
 #include "client/agent/sessions/session_terminal.h"
 #include "proto/grant/reasons.h"

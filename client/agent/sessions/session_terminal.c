@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/text.h"
+#include "client/limits.h"
 #include "proto/grant/reasons.h"
 
 #define STREAMS 3 /* standard input, output and error: one of them is the terminal where somebody reads */

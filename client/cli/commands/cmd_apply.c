@@ -18,6 +18,7 @@
 #include "client/cli/output.h"
 #include "client/cli/policies.h"
 #include "client/lib/schema.h"
+#include "client/limits.h"
 #include "client/policy/policy_diff.h"
 #include "client/records/record_source.h"
 #include "proto/policy/power.h"

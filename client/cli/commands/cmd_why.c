@@ -11,7 +11,6 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
-#include "base/limits.h"
 #include "client/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "node/audit/limits.h"
 
 #define VERSION 3 /* 1 and 2 were audit.db */
 

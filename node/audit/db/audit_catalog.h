@@ -6,8 +6,8 @@
 #ifndef LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 #define LAPSE_NODE_AUDIT_DB_AUDIT_CATALOG_H
 
-#include "base/limits.h"
 #include "node/audit/db/sqlite_file.h"
+#include "node/audit/limits.h"
 
 #define AUDIT_KEY_BYTES 32
 

@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "node/audit/limits.h"
 
 #define CATALOG_NAME "catalog.db"
 #define OLD_NAME "audit.db" /* the single file used before there were segments */

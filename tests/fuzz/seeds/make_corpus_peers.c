@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "raft/consensus/members.h"
+#include "raft/limits.h"
 #include "raft/peers/message.h"
 #include "raft/peers/peer_frame.h"
 #include "raft/replica/entry.h"

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "store/state/limits.h"
 #include "tests/sim/node.h"
 #include "tests/sim/oracle/oracle_internal.h"
 

@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "client/agent/http/http.h"
+#include "client/agent/limits.h"
 #include "client/point/point.h"
 #include "proto/api/authzen.h"
 #include "proto/grant/token.h"

@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 
 #include "base/check.h"
+#include "client/agent/limits.h"
 #include "client/agent/map/map.h"
 #include "net/pki/pki.h"
 #include "tests/unit/unit.h"

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/agent/limits.h"
 #include "client/pam/arguments.h"
 #include "tests/unit/unit.h"
 

@@ -1,3 +1,4 @@
+#include "client/limits.h"
 #include "client/provisioner/config.h"
 #include "tests/unit/agent/config_file.h"
 

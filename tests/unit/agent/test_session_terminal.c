@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "client/agent/sessions/session_terminal.h"
+#include "client/limits.h"
 #include "tests/unit/unit.h"
 
 static const struct agent_question question = {.resource = "host/web1", .action = "sudo"};

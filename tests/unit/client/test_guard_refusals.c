@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "client/guard/guard_refusals.h"
+#include "client/guard/limits.h"
 #include "tests/unit/unit.h"
 
 static void refuse(struct guard_refusals *refusals, const char *subject, const char *resource, int64_t now_us)

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/guard/guard_tally.h"
+#include "client/guard/limits.h"
 #include "client/include/lapse.h"
 #include "proto/grant/use_ledger.h"
 #include "proto/model.h"

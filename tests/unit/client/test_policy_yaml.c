@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "client/limits.h"
+#include "client/policy/limits.h"
 #include "client/policy/policy_diff.h"
 #include "client/policy/policy_test.h"
 #include "tests/unit/unit.h"

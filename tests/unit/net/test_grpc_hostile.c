@@ -5,6 +5,7 @@
 
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
+#include "net/grpc/limits.h"
 #include "tests/e2e/grpc_echo/echo_service.h"
 #include "tests/unit/net/grpc_raw.h"
 #include "tests/unit/unit.h"

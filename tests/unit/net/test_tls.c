@@ -1,6 +1,7 @@
 /* Who is let in: handshakes, refusals, reloads, files. Real sockets on a real loop. */
 #include <arpa/inet.h>
 
+#include "net/tls/limits.h"
 #include "tests/unit/net/tls_harness.h"
 
 TestSuite(tls, .init = set_up, .fini = tear_down, .timeout = TEST_TIMEOUT_S);

@@ -1,6 +1,7 @@
 /* What a TLS stream does with bytes, and how it ends. Real sockets on a real loop. */
 #include <netinet/tcp.h>
 
+#include "net/tls/limits.h"
 #include "tests/unit/net/tls_harness.h"
 
 #include <netinet/tcp.h>

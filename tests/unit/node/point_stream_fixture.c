@@ -12,6 +12,7 @@
 #include "node/api/services.h"
 #include "node/core/core_internal.h"
 #include "node/core/core_refusals.h"
+#include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
 #include "tests/unit/client/watch_event.h"

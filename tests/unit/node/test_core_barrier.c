@@ -8,8 +8,10 @@
 #include "base/clock.h"
 #include "node/core/core_barrier.h"
 #include "node/core/core_lease.h"
+#include "node/limits.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
+#include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "net/visitors.h"
 #include "node/http.h"
+#include "node/limits.h"
 #include "node/shared/metrics.h"
 #include "tests/unit/unit.h"
 

@@ -1,5 +1,6 @@
 /* Whose question a provider is asked next, and that no refresh token is lost on the way. */
 
+#include "node/login/limits.h"
 #include "node/login/oidc_line.h"
 #include "tests/unit/unit.h"
 

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "net/grpc/grpc_client.h"
+#include "node/api/limits.h"
 #include "node/api/point_stream.h"
 #include "tests/unit/node/point_stream_fixture.h"
 #include "tests/unit/unit.h"

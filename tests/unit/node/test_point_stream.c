@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "net/grpc/grpc_client.h"
+#include "node/api/limits.h"
 #include "proto/api/encode.h"
 #include "proto/grant/lock.h"
 #include "tests/unit/node/point_stream_fixture.h"

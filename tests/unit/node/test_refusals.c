@@ -1,6 +1,7 @@
 /* What was refused, kept within bounds (G8). */
 #include <stdio.h>
 
+#include "node/limits.h"
 #include "node/refusals/refusals.h"
 #include "tests/unit/unit.h"
 

@@ -6,6 +6,7 @@
 #include "proto/api/claims.h"
 #include "proto/api/json.h"
 #include "proto/policy/identity_template.h"
+#include "proto/policy/limits.h"
 #include "tests/unit/unit.h"
 
 #define PEOPLE "\"name\": \"corp\", \"url\": \"https://login.corp.example\", \"client_id\": \"lapse\""

@@ -2,6 +2,7 @@
  * no limit is wider than gRPC's. tests/e2e/test_json.py uses real services. */
 
 #include "base/wire.h"
+#include "net/grpc/limits.h"
 #include "proto/api/json_transcoder.h"
 #include "proto/lapse/v1/grants.pb.h"
 #include "tests/unit/net/grpc_raw.h"

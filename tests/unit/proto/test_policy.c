@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "base/limits.h"
+#include "proto/policy/limits.h"
 #include "tests/unit/proto/policy_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "proto/policy/limits.h"
 #include "tests/unit/proto/policy_fixture.h"
 #include "tests/unit/unit.h"
 

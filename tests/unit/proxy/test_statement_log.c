@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "client/proxy/limits.h"
 #include "client/proxy/statement_log.h"
 #include "tests/unit/unit.h"
 

@@ -1,8 +1,11 @@
 /* Frames between nodes: what is written is read again, and nothing else is. */
 
+#include "base/limits.h"
 #include "base/wire.h"
+#include "raft/limits.h"
 #include "raft/peers/message.h"
 #include "raft/replica/entry.h"
+#include "raft/replica/limits.h"
 #include "tests/sim/prng.h"
 #include "tests/unit/unit.h"
 

@@ -1,6 +1,7 @@
 /* Whole sets of peers on one loop, over real sockets and certificates; and the frame reader alone. */
 #include <signal.h>
 
+#include "raft/limits.h"
 #include "raft/peers/peer_frame.h"
 #include "raft/peers/peers.h"
 #include "tests/unit/net/tls_fixture.h"

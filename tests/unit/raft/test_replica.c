@@ -2,6 +2,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "store/operations/limits.h"
+#include "store/state/limits.h"
 #include "tests/sim/virtual_disk.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "store/limits.h"
+#include "store/state/limits.h"
 
 const char *const model_networks[MODEL_NETWORKS] = {"10.0.0.0/8", "10.0.0.0/16", "10.0.0.0/24", "10::/16"};
 

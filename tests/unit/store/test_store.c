@@ -1,6 +1,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "store/limits.h"
+#include "store/state/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -2,6 +2,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "store/enforcement/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "store/enforcement/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/command/levels.h"
+#include "store/limits.h"
 #include "store/memory/order.h"
 #include "store/operations/command_validate.h"
 #include "tests/unit/store/points_fixture.h"

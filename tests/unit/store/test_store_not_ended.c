@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "proto/grant/lock.h"
+#include "store/enforcement/limits.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/store/points_fixture.h"

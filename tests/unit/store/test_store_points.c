@@ -5,6 +5,8 @@
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
+#include "store/enforcement/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "store/governance/rules.h"
+#include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -14,6 +14,7 @@
 #include "proto/command/event_types.h"
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
+#include "store/governance/limits.h"
 #include "store/governance/rules.h"
 #include "tests/unit/store/random/random_commands.h"
 #include "tests/unit/store/way_in.h"

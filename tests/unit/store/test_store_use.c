@@ -3,6 +3,7 @@
 
 #include "proto/command/levels.h"
 #include "proto/model.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "node/audit/audit_sign.h"
 #include "node/audit/db/audit_db.h"
+#include "node/audit/limits.h"
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 

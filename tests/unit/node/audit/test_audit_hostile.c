@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/audit/db/audit_db.h"
+#include "node/audit/limits.h"
 #include "tests/unit/node/audit/audit_fixture.h"
 #include "tests/unit/unit.h"
 

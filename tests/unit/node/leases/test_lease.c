@@ -5,7 +5,9 @@
 
 #include "base/check.h"
 #include "node/leases/lease_leader_internal.h"
+#include "node/limits.h"
 #include "proto/command/levels.h"
+#include "store/limits.h"
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "node/leases/lease_leader_internal.h"
+#include "store/limits.h"
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
 

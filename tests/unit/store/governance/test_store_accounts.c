@@ -7,6 +7,8 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/issuer.h"
 #include "proto/policy/policy.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/governance/logins_fixture.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"

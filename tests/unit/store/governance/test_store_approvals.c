@@ -4,6 +4,8 @@
 
 #include "base/check.h"
 #include "proto/grant/lock.h"
+#include "store/limits.h"
+#include "store/operations/limits.h"
 #include "store/state/internal.h"
 #include "tests/unit/store/governance/governed_fixture.h"
 #include "tests/unit/unit.h"

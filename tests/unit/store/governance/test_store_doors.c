@@ -4,6 +4,8 @@
 #include "base/check.h"
 #include "proto/command/levels.h"
 #include "store/governance/governance.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -8,6 +8,8 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
 #include "store/governance/governance.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

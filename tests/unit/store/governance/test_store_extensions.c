@@ -1,6 +1,7 @@
 /* Extensions: what they take over, how long they can prolong an access, and which grants end together. */
 
 #include "proto/grant/terms.h"
+#include "store/limits.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -7,6 +7,8 @@
 #include "proto/grant/lock.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
+#include "store/limits.h"
+#include "store/operations/limits.h"
 #include "tests/unit/store/governance/logins_fixture.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"

@@ -2,7 +2,10 @@
  * when they change. */
 #include <stdio.h>
 
+#include "proto/policy/limits.h"
 #include "store/governance/governance.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -6,6 +6,7 @@
 #include "proto/grant/standing.h"
 #include "proto/model.h"
 #include "store/governance/governance.h"
+#include "store/governance/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

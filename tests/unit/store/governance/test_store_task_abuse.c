@@ -1,6 +1,9 @@
 /* What a greedy agent or a stranger may try with tasks. */
 #include <stdio.h>
 
+#include "proto/policy/limits.h"
+#include "store/governance/limits.h"
+#include "store/limits.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -8,6 +8,7 @@
 #include "proto/model.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
+#include "store/governance/limits.h"
 #include "tests/unit/store/random/random_logins.h"
 
 static const char *const people[] = {"user:dev0", "user:dev1", "user:dev2",       "user:dev10", "user:app0",

@@ -1,0 +1,22 @@
+/* Limits that only client/console/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_CLIENT_CONSOLE_LIMITS_H
+#define LAPSE_CLIENT_CONSOLE_LIMITS_H
+
+/* Maximum number of connections to the console. Each browser has a stream and a few requests. */
+#define LIMIT_CONSOLE_CONNECTIONS 4096u
+/* Maximum number of idle or unauthenticated connections to the console. */
+#define LIMIT_CONSOLE_STRANGERS 1024u
+/* Maximum memory of one connection to the console. */
+#define LIMIT_CONSOLE_CONNECTION_BYTES (64u * 1024)
+/* Idle timeout of a connection to the console. */
+#define LIMIT_CONSOLE_IDLE_S 75u
+/* Maximum number of users who are logged in to one console. Each needs two threads. */
+#define LIMIT_CONSOLE_SESSIONS 1000u
+/* Unfinished logins of one browser: tabs that were left at the issuer's page. */
+#define LIMIT_CONSOLE_ATTEMPTS 8u
+/* Maximum size of the events that a browser has not read: a snapshot of about 50,000 grants. */
+#define LIMIT_CONSOLE_UNREAD_BYTES (64u * 1024 * 1024)
+/* Maximum size of the events that are kept for tabs that join later: minutes of a busy cluster. */
+#define LIMIT_CONSOLE_KEPT_BYTES (1024u * 1024)
+
+#endif

@@ -1,0 +1,26 @@
+/* Limits that only client/guard/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_CLIENT_GUARD_LIMITS_H
+#define LAPSE_CLIENT_GUARD_LIMITS_H
+
+/* Open sessions in one process, including those that the cluster isn't told of: about 500 bytes each. */
+#define LIMIT_GUARD_SESSIONS 1048576u
+/* Maximum number of calls that a guard tracks as possibly still running at a server, one for each grant and resource.
+ * Beyond it, every revocation names the enforcement point until the grants of the untracked calls have ended. */
+#define LIMIT_GUARD_ASKED_CALLS 1024u
+/* How long after its grant has ended revocations still report a call that may be running at a server. */
+#define LIMIT_GUARD_ASKED_MS (60 * 60 * 1000)
+/* The size of a guard's cache, unless its application sets another bound: about 400 bytes each. */
+#define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
+/* Calls of lapse_guard_use that wait for the cluster at once in one process. */
+#define LIMIT_GUARD_USES 1024u
+/* Maximum number of grants whose uses a guard counts in thread-local memory (16 bytes for each grant and thread). */
+#define LIMIT_GUARD_BUSY_GRANTS 4096u
+/* Number of uses between two collections after which a grant is counted in thread-local memory. */
+#define LIMIT_GUARD_BUSY_USES 256u
+/* How many messages a point sends in a second, well below what a node accepts from one stream, and at once as many as
+ * gather in 100 ms. */
+#define LIMIT_GUARD_MESSAGES_PER_SECOND 4000u
+/* Maximum number of unreported refusals in one of a guard's sets. */
+#define LIMIT_GUARD_REFUSALS_PER_SET 8u
+
+#endif

@@ -1,0 +1,25 @@
+/* Limits that only net/grpc/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_NET_GRPC_LIMITS_H
+#define LAPSE_NET_GRPC_LIMITS_H
+
+/* Maximum number of concurrent HTTP/2 streams on one connection. */
+#define LIMIT_STREAMS_PER_CONNECTION 128u
+/* Maximum rate of PING, SETTINGS, PRIORITY, WINDOW_UPDATE and empty DATA frames from one connection. */
+#define LIMIT_CONTROL_FRAMES_PER_SECOND 1000u
+/* Maximum rate of stream resets by either side of one connection. */
+#define LIMIT_RESETS_PER_SECOND 100u
+/* Number of bytes that a call queues before its producer must wait. */
+#define LIMIT_CALL_QUEUE (64u * 1024)
+/* Number of bytes that a connection queues before it accepts no new calls. Otherwise a client that requests pages and
+ * reads none would hold 512 MiB. */
+#define LIMIT_CONNECTION_QUEUE (16u * 1024 * 1024)
+/* When the client accepts nothing of a finished answer for this long, the connection ends. */
+#define LIMIT_ANSWER_STALL_MS 30000u
+/* Longest silence on a plain HTTP stream. Proxies close a stream that is silent for a minute. */
+#define LIMIT_STREAM_SILENCE_MS 15000u
+/* How long a connection may be without calls and frames. */
+#define LIMIT_CONNECTION_IDLE_MS 300000u
+/* Time within which a request, or a connection's first frame, must arrive completely. */
+#define LIMIT_REQUEST_MS 10000u
+
+#endif

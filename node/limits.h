@@ -1,0 +1,60 @@
+/* Limits that only node/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_NODE_LIMITS_H
+#define LAPSE_NODE_LIMITS_H
+
+#include "base/limits.h"
+
+/* How many refused calls of one principal are logged in a minute; the others are counted. So a hostile principal fills
+ * at most 30 MB a day. */
+#define LIMIT_REFUSALS_LOGGED 60u
+/* Maximum number of enforcement points in one lookup response. A client needs only one. */
+#define LIMIT_POINTS_FOUND 64u
+/* A point is ended when it has had no stream for this long and its promises have run out. */
+#define LIMIT_POINT_ABSENT_MS 60000u
+/* Calls that wait for a barrier on one node, and the barriers that it follows for them (8 KiB each). A revocation
+ * beyond this takes effect and is answered PENDING at once. */
+#define LIMIT_BARRIER_WAITS 8192u
+/* Maximum number of connections to the SCIM port that have not sent a request. */
+#define LIMIT_SCIM_CONNECTIONS 256u
+/* Maximum number of concurrent requests of one SCIM client. */
+#define LIMIT_SCIM_REQUESTS 16u
+/* Maximum total size of the bodies of one SCIM client's concurrent requests. */
+#define LIMIT_SCIM_BODIES (16u * 1024 * 1024)
+/* Maximum size of a SCIM request about a group: 80,000 members in Okta's format. */
+#define LIMIT_SCIM_GROUP_BODY (8u * 1024 * 1024)
+/* Maximum size of a SCIM request about a user. */
+#define LIMIT_SCIM_USER_BODY (64u * 1024)
+/* Maximum number of resources in one SCIM response. */
+#define LIMIT_SCIM_PAGE 200u
+/* Maximum number of refusal rows that a node keeps, one for each kind of refusal (typically 300 bytes). */
+#define LIMIT_REFUSALS 4096u
+/* Maximum total length of the strings of one refusal row. */
+#define LIMIT_REFUSAL_BYTES 1536u
+/* Maximum number of refusal rows in one response. */
+#define LIMIT_REFUSALS_FOUND 100u
+/* One principal's share of LIMIT_PAGES_HELD: sixty full pages. */
+#define LIMIT_PAGES_HELD_PER_PRINCIPAL (128ull * 1024 * 1024)
+/* Maximum memory for pages of grants that are being built or are unread, and for enforcement points' reports that wait
+ * for the log. */
+#define LIMIT_PAGES_HELD (512ull * 1024 * 1024)
+/* A page that reaches this size ends early, with a token for the rest, so that one more grant always fits in a
+ * message. */
+#define LIMIT_PAGE_BYTES (LIMIT_MESSAGE_OUT / 2)
+/* Maximum number of connections to a node's HTTP port. The port serves a scraper, load balancers and an operator, and
+ * must withstand 500 unauthenticated connections a second that last half a second each. */
+#define LIMIT_HTTP_CONNECTIONS 256u
+/* Time after which a node closes a silent HTTP/1.1 connection. */
+#define LIMIT_HTTP_TIMEOUT_S 10u
+/* Maximum memory of one HTTP/1.1 connection to a node. */
+#define LIMIT_HTTP_CONNECTION_BYTES (16u * 1024)
+/* Maximum number of connections to the login port that have not sent a request. It allows for slow handshakes while 500
+ * other connections a second arrive. With four times as many, polling them would take longer than the handshakes. */
+#define LIMIT_LOGIN_CONNECTIONS 256u
+/* Maximum number of connections to the login port that wait for their response (40 KiB each). */
+#define LIMIT_LOGIN_VISITS 1024u
+/* What a person or workload sends to log in: a token with many groups, and a certificate request. */
+#define LIMIT_LOGIN_REQUEST (48u * 1024)
+/* Certificates and keys as the login port reads and makes them. */
+#define LIMIT_LOGIN_PEM (64u * 1024)
+
+#endif

@@ -1,0 +1,17 @@
+/* Limits that only raft/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_RAFT_LIMITS_H
+#define LAPSE_RAFT_LIMITS_H
+
+/* A leader that can't commit stops accepting commands at this size of its uncommitted log, and of the commands from
+ * other nodes that are not in the log yet. */
+#define LIMIT_UNCOMMITTED_BYTES (64u * 1024 * 1024)
+/* Size of one segment file of the Raft log. */
+#define LIMIT_SEGMENT_BYTES (64u * 1024 * 1024)
+/* Maximum size of a frame between nodes. It holds one AppendEntries with several entries, or a snapshot chunk. */
+#define LIMIT_PEER_FRAME (8u * 1024 * 1024)
+/* The sender is unknown before its Hello, so nothing longer than a full Hello with its refusal is buffered. */
+#define LIMIT_PEER_HELLO 1024u
+/* Reports of refused connections on the peer port, per 10 s. */
+#define LIMIT_PEER_REFUSALS 20u
+
+#endif

@@ -1,0 +1,34 @@
+/* Limits that only store/enforcement/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_STORE_ENFORCEMENT_LIMITS_H
+#define LAPSE_STORE_ENFORCEMENT_LIMITS_H
+
+/* The value of LIMIT_POINTS below feature level 4. */
+#define LIMIT_POINTS_LEVEL_3 16384u
+/* The value of LIMIT_POINTS_GONE below feature level 4. */
+#define LIMIT_POINTS_GONE_LEVEL_3 16384u
+/* One principal's share of LIMIT_POINTS_GONE. The newest entries are kept. */
+#define LIMIT_POINTS_GONE_PER_PRINCIPAL 256u
+/* Instances of one id that have not ended yet. A point that restarts faster than its leases run out must wait. */
+#define LIMIT_POINT_INSTANCES 4u
+/* The value of LIMIT_POINT_OWNERS below feature level 4. */
+#define LIMIT_POINT_OWNERS_LEVEL_3 65536u
+/* One principal's share of LIMIT_POINT_OWNERS. */
+#define LIMIT_POINT_OWNERS_PER_PRINCIPAL 1024u
+/* How long an enforcement point's id stays reserved while no instance is registered. */
+#define LIMIT_POINT_OWNED_MS (30LL * 24 * 3600 * 1000)
+/* Maximum number of catalogs of one principal. */
+#define LIMIT_CATALOGS_PER_PRINCIPAL 128u
+/* Number of open barriers up to which LIMIT_RECEIPTS_OPEN applies. The removal of one enforcement point may complete
+ * all of them in one step. */
+#define LIMIT_BARRIERS_OPEN_FEW 512u
+/* An enforcement point earns one use record in this time, or in as many milliseconds as there are points: 100 records a
+ * second for one point, and 1,000 for all together. */
+#define LIMIT_USE_RECORD_MS 10u
+/* Maximum credit for use records (LIMIT_USE_RECORD_MS) that an enforcement point can accumulate. */
+#define LIMIT_USE_SAVED_MS (600 * 1000)
+/* Initial credit for use records (LIMIT_USE_RECORD_MS) of an enforcement point. */
+#define LIMIT_USE_ADVANCE_MS 2000
+/* Maximum number of live grants that one slice of a bulk revocation scans in memory order (1 ms). */
+#define LIMIT_BULK_REVOCATION_SCAN 25000u
+
+#endif

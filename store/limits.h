@@ -1,0 +1,84 @@
+/* Limits that only store/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_STORE_LIMITS_H
+#define LAPSE_STORE_LIMITS_H
+
+#include "base/limits.h"
+
+/* How far in the future a grant may start. */
+#define LIMIT_NOT_BEFORE_AHEAD_MS_MAX (90LL * 24 * 3600 * 1000)
+/* Default time after which an undecided request times out. */
+#define LIMIT_PENDING_MS_DEFAULT (24LL * 3600 * 1000)
+/* Maximum number of live grants, which bounds the store's memory (300 bytes each). */
+#define LIMIT_LIVE_GRANTS 4000000u
+/* Maximum number of ended grants that stay readable. */
+#define LIMIT_ENDED_GRANTS 1000000u
+/* How many grants of one access may be live at a time, because each extended the previous one before it ended. One
+ * command ends them all. */
+#define LIMIT_EXTENSIONS 8u
+/* Maximum number of remembered enforcement points that disappeared while something was still open. */
+#define LIMIT_POINTS_GONE LIMIT_POINTS
+/* The newest changes of points that a store remembers for its readers: those of 16 full commands. */
+#define LIMIT_POINT_CHANGES 4096u
+/* Maximum number of enforcement point ids that stay reserved for their principal while no instance is registered. */
+#define LIMIT_POINT_OWNERS (2 * LIMIT_POINTS)
+/* Maximum number of catalogs. A catalog lists what a proxy or provisioner serves. Listing what a user may request reads
+ * all catalogs, in a few milliseconds. */
+#define LIMIT_CATALOGS 1024u
+/* Barriers whose points are followed at once. Of a revocation beyond this, only the commit is known. */
+#define LIMIT_BARRIERS_OPEN 65536u
+/* Receipts, 24 bytes each and their reasons: how many of finished barriers are kept, and how many open barriers may
+ * wait for. Below feature level 4 both share this number. */
+#define LIMIT_RECEIPTS 1000000u
+/* Maximum number of open sessions. One principal's enforcement points get at most half. Beyond the limit a new session
+ * is rejected, and the access with it. */
+#define LIMIT_SESSIONS 262144u
+/* A bulk revocation whose index yields at most this many grants revokes them in the command itself, even while others
+ * are in progress (2 ms). */
+#define LIMIT_BULK_REVOCATION_AT_ONCE 1000u
+/* Maximum number of index members that one slice of a bulk revocation examines (1 ms). They are scattered in memory. */
+#define LIMIT_BULK_REVOCATION_LOOKS 10000u
+/* Maximum number of grants in one slice of a bulk revocation when a policy of up to LIMIT_RULES_PER_POLICY rules
+ * evaluates each grant (5 ms). It must not exceed LIMIT_BULK_REVOCATION_AT_ONCE. */
+#define LIMIT_BULK_REVOCATION_JUDGED 1000u
+/* The part of LIMIT_BULK_REVOCATIONS that is reserved for offboarding, so that other revocations cannot block it. */
+#define LIMIT_BULK_REVOCATIONS_KEPT 16u
+/* Names of people, each owned by the first person who logged in with it. */
+#define LIMIT_NAME_OWNERS 65536u
+/* Accounts of people. Each keeps a name and the last groups. */
+#define LIMIT_ACCOUNTS 65536u
+/* Disabled accounts. Those that have never logged in get half of the places at most. */
+#define LIMIT_LEAVERS 262144u
+/* Maximum number of eligibilities. */
+#define LIMIT_ELIGIBILITIES 65536u
+/* Maximum number of recertification campaigns. */
+#define LIMIT_CAMPAIGNS 256u
+/* Open break-glass reviews. When there are too many, break-glass requests are refused. */
+#define LIMIT_REVIEWS 4096u
+/* Maximum number of probe targets that have been reported within LIMIT_DOOR_KEPT_MS. */
+#define LIMIT_DOORS 1024u
+/* Maximum number of databases that are scanned for standing access (docs/decisions/0063-standing-access.md). */
+#define LIMIT_STANDING_SCANS 1024u
+/* Maximum number of standing access findings in the cluster. */
+#define LIMIT_STANDING_FINDINGS 131072u
+/* Maximum number of holds, which are mass revocations that await confirmation. */
+#define LIMIT_HOLDS 256u
+/* Maximum number of people in all holds. */
+#define LIMIT_HELD 131072u
+/* Maximum of the lifecycle setting that limits how many movers lose access without confirmation. */
+#define LIMIT_MOVERS_MAX 1000u
+/* Factor by which all causes together may exceed the limit of movers. */
+#define LIMIT_MOVERS_CAUSES 10u
+/* People whose grants stay because their hold was dismissed. */
+#define LIMIT_MOVERS_SPARED 32768u
+/* Maximum number of possible movers that are queued for individual checks. With more, all grants are scanned. */
+#define LIMIT_MOVERS_QUEUED 64u
+/* Confirmed holds that are being carried out at once. */
+#define LIMIT_MOVERS_CONFIRMED 8u
+/* Maximum number of stored tasks. */
+#define LIMIT_TASKS 32768u
+/* Maximum number of AI agents and helpers in all tasks. */
+#define LIMIT_TASK_MEMBERS 131072u
+/* Live grants and open requests of one task: one command ends them all. */
+#define LIMIT_TASK_GRANTS LIMIT_BULK_REVOCATION_AT_ONCE
+
+#endif

@@ -1,0 +1,13 @@
+/* Limits that only store/state/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_STORE_STATE_LIMITS_H
+#define LAPSE_STORE_STATE_LIMITS_H
+
+/* How long an idempotency key is remembered. */
+#define LIMIT_REQUEST_ID_WINDOW_MS (600LL * 1000)
+/* Maximum number of users and groups of all SCIM clients. A client gets no more than it leaves free, which is half if
+ * it is the only client. */
+#define LIMIT_SCIM_RESOURCES 262144u
+/* Maximum number of group memberships of all SCIM clients. It is shared like LIMIT_SCIM_RESOURCES. */
+#define LIMIT_SCIM_MEMBERS 524288u
+
+#endif
