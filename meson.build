@@ -52,7 +52,7 @@ jemalloc_dep = get_option('b_sanitize') != 'none' ? declare_dependency() : decla
   dependencies: dependency('jemalloc', version: '>= 5.2'), compile_args: '-DLAPSE_JEMALLOC')
 pq_dep = dependency('libpq')
 threads_dep = dependency('threads')
-check_dep = dependency('check', required: get_option('tests'))
+criterion_dep = dependency('criterion', required: get_option('tests'))
 # Debian 13 has nanopb's headers in a directory of their own, without a pkg-config file that names it.
 nanopb_dep = declare_dependency(dependencies: cc.find_library('protobuf-nanopb'),
   compile_args: cc.has_header('pb.h') ? [] : ['-isystem', '/usr/include/nanopb'])
@@ -65,7 +65,7 @@ if mariadb_dep.found()
   mariadb_dep = declare_dependency(dependencies: mariadb_dep, compile_args: '-DLAPSE_MARIADB')
 endif
 features = {'pam': pam_dep.found(), 'mariadb': mariadb_dep.found(), 'systemd': systemd_dep.found(), 'bench': get_option('bench').allowed()}
-tests = get_option('tests').require(check_dep.found())
+tests = get_option('tests').require(criterion_dep.found())
 foreach name, is_enabled : features
   tests = tests.require(is_enabled, error_message: 'the tests require every feature; add -D@0@=enabled'.format(name))
 endforeach

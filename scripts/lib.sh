@@ -14,7 +14,7 @@ packages=(
   meson ninja-build pkg-config gcc libc6-dev clang libclang-rt-dev git
   libuv1-dev libssl-dev libnghttp2-dev nanopb libnanopb-dev libmicrohttpd-dev libhttp-parser-dev libgnutls28-dev libjansson-dev libyaml-dev libinih-dev libsystemd-dev libseccomp-dev
   zlib1g-dev liburcu-dev libxxhash-dev libutf8proc-dev libsqlite3-dev libcurl4-openssl-dev libcjose-dev libjemalloc-dev protobuf-compiler
-  check python3-grpcio python3-grpc-tools python3-protobuf curl iproute2 libpam0g-dev libpq-dev libmariadb-dev
+  libcriterion-dev python3-grpcio python3-grpc-tools python3-protobuf curl iproute2 libpam0g-dev libpq-dev libmariadb-dev
 )
 # What the tests put Lapse beside. Servers: see install_quietly.
 test_packages=(nginx haproxy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime abigail-tools

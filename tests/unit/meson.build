@@ -1,12 +1,13 @@
-# One program for each room: all test_NAME.c in its folder, and the fixtures that they need. Where a test plays a part of the product
-# itself, it has a program of its own. They are built and run with the sanitizers (scripts/test).
+# Each directory declares its Criterion programs in unit_programs: name -> [sources, dependencies, optional C arguments].
+# A test that replaces a part of the product needs a program of its own. scripts/test builds and runs them with sanitizers.
 #
 #   ninja -C build tests/unit/test-store && build/tests/unit/test-store --filter 'locks/*'
 #
-# LAPSE_FEW: long random runs are short ones with sanitizers, which make them ten times as slow.
+# LAPSE_FEW shortens long random runs, which sanitizers make ten times slower.
 unit_env = ['SOURCE_ROOT=' + meson.project_source_root()] + (get_option('b_sanitize') == 'none' ? [] : ['LAPSE_FEW=1'])
-# Their tests leave nothing behind, so they need no process each: that costs as much as the tests themselves.
-one_process = ['core-barrier', 'point-stream', 'raft', 'store', 'store-next']
+unit_dep = declare_dependency(dependencies: criterion_dep,
+  link_whole: static_library('unit', 'unit.c', 'no_certificates.c', dependencies: criterion_dep),
+  link_args: '-Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file')
 virtual_disk = files('../sim/virtual_disk.c')
 echo_service = files('../e2e/grpc_echo/echo_service.c')
 
@@ -14,11 +15,15 @@ foreach room : ['base', 'net', 'proto', 'store', 'raft', 'node', 'client', 'agen
   unit_programs = {}
   subdir(room)
   foreach name, what : unit_programs
-    program = executable('test-' + name, what[0], files('unit.c'), dependencies: [what[1], check_dep], c_args: what.get(2, []),
-        # Nobody needs them to be fast. With a part of the product among the sources gcc warns of what isn't so.
+    program = executable('test-' + name, what[0], dependencies: [what[1], unit_dep], c_args: what.get(2, []),
+        # Tests compile faster without optimization. The core-* programs include product sources, for which gcc gives false warnings at -O0.
         override_options: 'optimization=@0@'.format(name.startswith('core-') ? 1 : 0))
-    test(name, program, suite: 'unit', timeout: 900, priority: name in ['node', 'client'] ? 1 : 0, # they wait most
-      env: unit_env + (name in one_process ? ['CK_FORK=no'] : []))
+    test(name, program, suite: 'unit', timeout: 1200, env: unit_env, priority: name in ['node', 'client', 'store'] ? 1 : 0) # longest first
     checked += program
   endforeach
 endforeach
+
+planted_faults = executable('planted-faults', 'runner/planted_faults.c', dependencies: [unit_dep, threads_dep], override_options: 'optimization=0')
+test('runner', python, suite: 'unit', timeout: 300,
+  args: [files('runner/test_runner.py'), planted_faults, 'Runner'] + (get_option('b_sanitize') == 'address,undefined' ? ['Sanitizers'] : []))
+checked += planted_faults

@@ -1,54 +1,73 @@
-/* Usage: test-ROOM [--filter 'SUITE/NAME'] [--list]
+/* The main function of every unit test program: Criterion's runner (see --help), with stricter rules for success.
  *
- * The filter is a pattern of the shell. CK_FORK=no runs all tests in one process, which is quicker and good for a debugger: only for
- * programs whose tests leave nothing behind. */
+ * Criterion 2.4 on its own reports success for a test that leaks memory or calls exit(0), and for a filter that
+ * matches nothing. It also has no default timeout. runner/test_runner.py checks each rule that this file adds.
+ *
+ * Exit code: 0 if all selected tests passed, 77 if some were skipped and the others passed, 1 otherwise. */
 
-#include <fnmatch.h>
+#include <criterion/hooks.h>
+#include <criterion/internal/ordered-set.h>
+#include <criterion/options.h>
+#include <criterion/stats.h>
 #include <stdarg.h>
+#include <stdatomic.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "tests/unit/unit.h"
 
-#define TIMEOUT_S 600
+#define DEFAULT_TIMEOUT_S 600
+#define EXIT_SKIPPED 77
 
-static struct unit_test *first, **end = &first;
-static pid_t running; /* the program itself, until all tests are over */
+/* ---- In the process of a test ---- */
 
-void unit_add(struct unit_test *test)
+static pid_t test_pid;
+static atomic_bool *has_failed; /* Shared with the children that the test forks. */
+
+/* The leak check runs after Criterion has recorded the result. At that point Criterion ignores the exit code, but not a
+ * signal. These defaults apply however the program is started. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
 {
-    *end = test;
-    end = &test->next;
+    return "abort_on_error=1";
+}
+
+const char *__ubsan_default_options(void);
+const char *__ubsan_default_options(void)
+{
+    return "halt_on_error=1:abort_on_error=1:print_stacktrace=1";
+}
+
+__attribute__((constructor)) static void share_failure_flag(void)
+{
+    test_pid = getpid();
+    has_failed = mmap(NULL, sizeof *has_failed, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (has_failed == MAP_FAILED)
+        abort();
+}
+
+__attribute__((destructor)) static void abort_if_failed(void)
+{
+    if (getpid() == test_pid && atomic_load(has_failed))
+        abort();
 }
 
 void unit_failed(const char *file, int line, const char *what, const char *format, ...)
 {
-    char message[4096];
+    char detail[4096], message[8192];
     va_list arguments;
+    atomic_store(has_failed, true);
     va_start(arguments, format);
-    (void)vsnprintf(message, sizeof message, format, arguments);
+    (void)vsnprintf(detail, sizeof detail, format, arguments);
     va_end(arguments);
-    _ck_assert_failed(file, line, what, "%s%s%s", what, message[1] != '\0' ? ":" : "", message);
-    abort(); /* it doesn't return: tests run in processes of their own */
-}
-
-/* A test that calls exit() in the program's own process would end the others unseen. */
-static void refuse_early_end(void)
-{
-    if (getpid() != running)
-        return;
-    fputs("a test has ended the program: it needs a process of its own\n", stderr);
+    (void)snprintf(message, sizeof message, "%s%s%s", what, detail[1] != '\0' ? ":" : "", detail);
+    /* A forked child has no connection to the runner. */
+    if (getpid() == test_pid)
+        criterion_send_assert(&(struct criterion_assert_stats){.message = message, .file = file, .line = line});
+    else
+        fprintf(stderr, "%s:%d: expectation failed in a child process: %s\n", file, line, message);
+    /* criterion_abort_test() calls longjmp(), which is valid only in the main thread. */
     _exit(EXIT_FAILURE);
-}
-
-void unit_skip(const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    fputs("skipped: ", stderr);
-    (void)vfprintf(stderr, format, arguments);
-    va_end(arguments);
-    fputc('\n', stderr);
-    exit(EXIT_SUCCESS);
 }
 
 bool unit_same_text(const char *a, const char *b)
@@ -59,57 +78,71 @@ bool unit_same_text(const char *a, const char *b)
     return false;
 }
 
-static const struct unit_test *suite_of(const struct unit_test *test)
+/* ---- In the runner ---- */
+
+static size_t n_run, n_torn_down, n_skipped, n_exited_early;
+
+/* Criterion does not call this hook for tests that the filter excludes. */
+ReportHook(POST_TEST)(struct criterion_test_stats *stats)
 {
-    static const struct unit_test none;
-    for (const struct unit_test *suite = first; suite != NULL; suite = suite->next)
-        if (suite->body.name == NULL && strcmp(suite->suite, test->suite) == 0)
-            return suite;
-    return &none;
+    const struct criterion_test *test = stats->test;
+    n_run++;
+    if (stats->test_status == CR_STATUS_SKIPPED) {
+        n_skipped++;
+        fprintf(stderr, "skipped: %s/%s: %s\n", test->category, test->name, stats->message ? stats->message : "");
+    }
+    /* Criterion measures the duration only of a test whose body returns. */
+    bool expects_exit = test->data->exit_code != 0 || test->data->signal != 0;
+    if (stats->test_status == CR_STATUS_PASSED && stats->elapsed_time == 0 && !expects_exit) {
+        n_exited_early++;
+        fprintf(stderr, "%s/%s exited before the end of its body\n", test->category, test->name);
+    }
 }
 
-static void add_to(Suite *suite, const struct unit_test *test)
+/* Criterion does not call this hook if a .fini function exits, and still counts that test as passed. */
+ReportHook(POST_FINI)(struct criterion_test_stats *stats)
 {
-    const struct unit_test *all = suite_of(test);
-    TCase *tcase = tcase_create(test->body.name);
-    tcase_set_timeout(tcase, test->timeout > 0 ? test->timeout : all->timeout > 0 ? all->timeout : TIMEOUT_S);
-    tcase_add_checked_fixture(tcase, test->init != NULL ? test->init : all->init,
-                              test->fini != NULL ? test->fini : all->fini);
-    _tcase_add_test(tcase, &test->body, 0, test->exit_code, 0, 1);
-    suite_add_tcase(suite, tcase);
+    (void)stats;
+    n_torn_down++;
+}
+
+/* Criterion's --timeout only shortens the timeouts that tests declare. */
+static void set_default_timeouts(struct criterion_test_set *tests)
+{
+    FOREACH_SET (struct criterion_suite_set *suite, tests->suites) {
+        if (suite->tests == NULL || (suite->suite.data != NULL && suite->suite.data->timeout > 0))
+            continue;
+        FOREACH_SET (struct criterion_test *test, suite->tests) {
+            if (test->data->timeout == 0)
+                test->data->timeout = DEFAULT_TIMEOUT_S;
+        }
+    }
+}
+
+static int run_tests(struct criterion_test_set *tests)
+{
+    /* Meson runs the programs in parallel instead. */
+    if (criterion_options.jobs > 1) {
+        fputs("cannot run tests in parallel, because Criterion 2.4 then loses timeouts; omit --jobs\n", stderr);
+        return EXIT_FAILURE;
+    }
+    criterion_options.jobs = 1;
+    set_default_timeouts(tests);
+    if (!criterion_run_all_tests(tests) || n_exited_early > 0 || n_torn_down != n_run) {
+        fputs("FAILED: see the failures, crashes and warnings above\n", stderr);
+        return EXIT_FAILURE;
+    }
+    if (n_run == 0) {
+        fputs("no test matches the filter; --list shows the tests, and a filter has the form 'SUITE/NAME'\n", stderr);
+        return EXIT_FAILURE;
+    }
+    return n_skipped > 0 ? EXIT_SKIPPED : EXIT_SUCCESS;
 }
 
 int main(int argc, char **argv)
 {
-    const char *filter = argc == 3 && strcmp(argv[1], "--filter") == 0 ? argv[2] : "*";
-    bool list = argc == 2 && strcmp(argv[1], "--list") == 0;
-    if (argc > 1 && !list && argc != 3) {
-        fprintf(stderr, "usage: %s [--filter 'SUITE/NAME'] [--list]\n", argv[0]);
-        return 2;
-    }
-    Suite *suite = suite_create(argv[0]);
-    SRunner *runner = srunner_create(suite);
-    int n = 0;
-    for (const struct unit_test *test = first; test != NULL; test = test->next) {
-        char name[512];
-        if (test->body.name == NULL)
-            continue;
-        (void)snprintf(name, sizeof name, "%s/%s", test->suite, test->body.name);
-        if (fnmatch(filter, name, 0) != 0)
-            continue;
-        n++;
-        if (list)
-            puts(name);
-        else
-            add_to(suite, test);
-    }
-    if (n == 0)
-        fprintf(stderr, "no test is called \"%s\": see --list\n", filter);
-    running = getpid();
-    (void)atexit(refuse_early_end);
-    srunner_run_all(runner, CK_NORMAL);
-    running = 0;
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return n == 0 || failed > 0 ? 1 : 0;
+    struct criterion_test_set *tests = criterion_initialize();
+    int status = criterion_handle_args(argc, argv, true) ? run_tests(tests) : EXIT_SUCCESS;
+    criterion_finalize(tests);
+    return status;
 }
