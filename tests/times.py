@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Usage: scripts/test-times [BUILD_DIR...]
+"""Usage: tests/times.py [BUILD_DIR...]
 
 Prints where the time of scripts/test went, as a table in Markdown: for each build directory (without arguments: build*/) its build, and its
 tests by kind, with the five that took longest. It reads what a run leaves there: .ninja_log and meson-logs/*.json.
@@ -45,7 +45,7 @@ def tests_by_kind(directory):
             try:
                 test = json.loads(line)
             except ValueError:
-                sys.exit(f"test-times: {log} has a line that isn't whole: do tests run just now?")
+                sys.exit(f"times.py: {log} has a line that isn't whole: do tests run just now?")
             suites, _, name = test["name"].rpartition(" / ")
             kind = next((KINDS[suite] for suite in suites.partition(":")[2].split("+") if suite in KINDS), "end to end, and others")
             kinds[kind].append((test["starttime"], test["duration"], name))
@@ -67,7 +67,7 @@ def main(*names):
     directories = [pathlib.Path(name).resolve() for name in names] or sorted(ROOT.glob("build*/"))
     directories = [directory for directory in directories if (directory / ".ninja_log").exists()]
     if not any(log for directory in directories for log in directory.glob("meson-logs/*.json")):
-        sys.exit(f"test-times: no tests have run in {' or '.join(names) or ROOT / 'build*'}: run scripts/test first")
+        sys.exit(f"times.py: no tests have run in {' or '.join(names) or ROOT / 'build*'}: run scripts/test first")
     print("| part | wall | what takes it |\n|---|---|---|")
     whole = []
     for part, spans, what in (row for directory in directories for row in rows(directory)):

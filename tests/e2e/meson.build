@@ -6,11 +6,11 @@ test('dev cluster', find_program('test_dev_cluster.sh'), args: [meson.project_so
 test('install', find_program('test_install.sh'), args: [meson.project_source_root(), meson.project_build_root(), lapsed],
   suite: 'once', timeout: 300)
 test('library keeps its ABI', find_program('../../scripts/check-abi'), args: [liblapse], suite: 'once', timeout: 300)
-test('json clients', find_program('../../scripts/check-json'), suite: 'once', timeout: 600,
+test('json clients', find_program('json_clients/run.sh'), suite: 'once', timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [openapi, descriptor_set, lapsed, lapse_exe])
 test('scim', python, args: [files('scim/test_scim.py')], suite: 'e2e', timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('scim beside another server', find_program('../../scripts/check-scim'), suite: 'once', timeout: 600,
+test('scim beside another server', find_program('scim/run_peer.sh'), suite: 'once', timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'guide']
   test('mcp ' + name, python, args: [files('mcp/test_@0@.py'.format(name))], suite: name == 'guide' ? 'once' : 'e2e', timeout: 1800,

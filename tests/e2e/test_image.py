@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The image of scripts/image under podman, by the commands of docs/INSTALL.md, with a real cluster, PostgreSQL and nginx.
 
-As root, by scripts/test-packages. LAPSE_IMAGE is the image's file."""
+As root, by tests/machines/test_packages.sh. LAPSE_IMAGE is the image's file."""
 
 import http.server
 import json

@@ -26,7 +26,7 @@ lapse cluster roles set user:operator operator"""
 
 
 class OnCall(Reader):
-    """On the machine from which the cluster is administered. What is done on others by ssh: scripts/test-incidents."""
+    """On the machine from which the cluster is administered. What is done on others by ssh: tests/machines/test_incidents.sh."""
 
     def __init__(self, test):
         super().__init__(test, PAGE, nodes=3)

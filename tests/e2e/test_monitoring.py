@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Usage: scripts/check-monitoring [--files]
+"""Usage: tests/e2e/test_monitoring.py [--files]
 
 Checks dist/monitoring, in less than a minute; with --files only the first two, which need no cluster:
 
@@ -24,7 +24,7 @@ import tempfile
 import types
 import urllib.parse
 
-ROOT = pathlib.Path(__file__).resolve().parent.parent
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "tests" / "e2e" / folder) for folder in ("", "databases", "mcp", "servers")]
 from documents import block  # noqa: E402
 from gateway import Gateway  # noqa: E402
@@ -50,7 +50,7 @@ def promtool(*args, where=MONITORING):
 
 def insist(truth, complaint):
     if not truth:
-        sys.exit(f"check-monitoring: {complaint}")
+        sys.exit(f"test_monitoring.py: {complaint}")
 
 
 # --- the files alone
@@ -237,7 +237,7 @@ def main():
         print(__doc__.strip())
         return 0 if sys.argv[1] in ("-h", "--help") else 64
     if shutil.which("prometheus") is None:
-        print('check-monitoring: skipped, prometheus is missing: install the package "prometheus"')
+        print('skipped: prometheus is missing: install the package "prometheus"')
         return EXIT_SKIPPED
     alerts = (MONITORING / ALERTS).read_text()
     check_rules()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""lapse cluster plan, and the steps of its run.sh that need no other machine. scripts/test-first-day has the others."""
+"""lapse cluster plan, and the steps of its run.sh that need no other machine. tests/machines/test_first_day.sh has the others."""
 
 import os
 import pathlib

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-threads
+# Usage: tests/e2e/test_threads.sh
 #
 # Looks for data races between a node's threads. Builds lapsed with ThreadSanitizer into build-threads/, and runs three such nodes with two
 # edges each: enforcement points register, ping and confirm revocations, and a node dies. scripts/test --long calls it.
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../scripts/lib.sh"
 
 case ${1:-} in
 '') ;;
 --help | -h) usage; exit 0 ;;
-*) die "there is no \"$1\"; try scripts/test-threads --help" ;;
+*) die "there is no \"$1\"; try tests/e2e/test_threads.sh --help" ;;
 esac
 [ -x "$root/build/bench/lapse-bench" ] || die "build/ has no Lapse; build it: scripts/build"
 

@@ -9,7 +9,7 @@ test('the page of limits matches the headers', python, args: [files('check_limit
 test('each rule of the leases is needed', python, args: [files('check_leases.py'), meson.project_source_root()], suite: 'once', timeout: 900)
 test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'once', timeout: 900)
 # Not there, but for scripts/setup --tests and scripts/site: skipped.
-test('each alert has its test', python, args: [files('../../scripts/check-monitoring'), '--files'], suite: 'once', timeout: 900,
+test('each alert has its test', python, args: [files('../e2e/test_monitoring.py'), '--files'], suite: 'once', timeout: 900,
   env: ['LAPSE_BUILD=' + meson.project_build_root()])
 # scripts/site and scripts/package check the site, too. Its packages take longer to install than all other tests' together.
 if run_command('/usr/bin/python3', '-c', 'import furo, myst_parser, sphinx_copybutton', check: false).returncode() == 0

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-first-day [DIR [ROUND...]]
+# Usage: tests/machines/test_first_day.sh [DIR [ROUND...]]
 #
-# From fresh Debian machines (scripts/machines.sh) to the first person's SELECT, by the commands of docs/operations/install.md as they
+# From fresh Debian machines (tests/machines/machines.sh) to the first person's SELECT, by the commands of docs/operations/install.md as they
 # are printed. DIR has the packages (build-packages). As root; it takes some minutes. The rounds:
 #
 #   straight     on a terminal; counts commands and minutes. Then disks are lost, and settings change
@@ -9,7 +9,7 @@
 #   company      with the company's authority, and sudo instead of root
 #   adopted      a cluster that was installed by hand, as the documents had it before plans, gets one
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
 
 case ${1:-} in

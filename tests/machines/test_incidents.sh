@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-incidents [DIR]
+# Usage: tests/machines/test_incidents.sh [DIR]
 #
 # Brings a cluster of three Debian machines into trouble, and out of it by the commands of docs/operations/incidents.md and
 # restore.md as they are printed. DIR has the packages (build-packages). As root; it takes some minutes.
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
 
 case ${1:-} in

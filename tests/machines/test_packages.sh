@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-packages [--repository | --image] [DIR]
+# Usage: tests/machines/test_packages.sh [--repository | --image] [DIR]
 #
 # Installs the packages of DIR (build-packages, where scripts/package puts them) on a fresh Debian 12, and does all that
 # docs/tutorial.md says, by its commands as they are printed. Then upgrades, removes and purges them. The machine is a container:
-# scripts/machines.sh. As root; it takes some minutes. Before that it tests the image under podman, and the apt repository; with an
+# tests/machines/machines.sh. As root; it takes some minutes. Before that it tests the image under podman, and the apt repository; with an
 # option, only that one.
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
 
 only=''
 case ${1:-} in
 --help | -h) usage; exit 0 ;;
 --repository | --image) only=$1; shift ;;
--*) die "there is no \"$1\"; try scripts/test-packages --help" ;;
+-*) die "there is no \"$1\"; try tests/machines/test_packages.sh --help" ;;
 esac
 dir=$(realpath "${1:-$root/build-packages}")
 

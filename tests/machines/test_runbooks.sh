@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-runbooks [DIR [OLD]]
+# Usage: tests/machines/test_runbooks.sh [DIR [OLD]]
 #
-# Does what the runbooks in docs/operations/ say, by their commands as they are printed, on Debian machines (scripts/machines.sh), while
+# Does what the runbooks in docs/operations/ say, by their commands as they are printed, on Debian machines (tests/machines/machines.sh), while
 # somebody works in a database and others get access and lose it. DIR has the packages (build-packages, where scripts/package puts
 # them), OLD those of the last release, to be upgraded (DIR). As root; it takes some minutes.
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
 
 case ${1:-} in

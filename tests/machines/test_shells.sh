@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-shells [DIR]
+# Usage: tests/machines/test_shells.sh [DIR]
 #
 # ssh and sudo with pam_lapse on a machine with systemd and its logins (pam_systemd), set up as docs/tutorial.md says, from the
 # packages of DIR (build-packages, where scripts/package puts them): whether a revocation ends all that a session has started, and
-# whether systemd minds. The machine is a container: scripts/machines.sh. As root; it takes a minute or two.
+# whether systemd minds. The machine is a container: tests/machines/machines.sh. As root; it takes a minute or two.
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../scripts/lib.sh"
 . "$(dirname "$0")/machines.sh"
 
 case ${1:-} in

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Usage: scripts/check-json
+# Usage: tests/e2e/json_clients/run.sh
 #
 # Whether programs that we didn't write understand the API as JSON: a validator of OpenAPI reads its description, and the client
 # of the Connect protocol makes calls. Both come from npm, once for each build directory. Ends with 77 (skipped) without a network.
 set -eu
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../../scripts/lib.sh"
 
 case ${1:-} in
 --help | -h) usage; exit 0 ;;

@@ -1,4 +1,4 @@
-"""The API as JSON, as others understand it. scripts/check-json runs this, and installs what it needs from npm."""
+"""The API as JSON, as others understand it. tests/e2e/json_clients/run.sh runs this, and installs what it needs from npm."""
 
 import json
 import pathlib

@@ -13,7 +13,7 @@ PAGE = "docs/operations/certificates.md"
 # What the page's commands do on other machines, each a directory here.
 REMOTE = {
     "scp": 'to=${@: -1}; cp "${@:1:$#-1}" "$MACHINES/${to%%:*}${to#*:}"',
-    # The files that a plan's run.sh puts on the machines, with new keys for `renew`. scripts/test-runbooks follows the page with the real one.
+    # The files that a plan's run.sh puts on the machines, with new keys for `renew`. tests/machines/test_runbooks.sh follows the page with the real one.
     "run.sh": """set -e
         put() { cp pki/$1 "$MACHINES/$2/etc/lapse/$3"; }
         for id in 1 2 3; do

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-console [TEST...]
+# Usage: tests/e2e/pages/run.sh [TEST...]
 #
 # The pages of `lapse console` in Chromium, on real clusters: people ask, approve and revoke while nodes die and logins end, and
 # a page of somebody else's tries to. Takes what scripts/build has built. It installs what is missing, needs the network for that,
 # and takes some minutes. TEST: for example Access or Looks.test_by_keyboard_alone.
 # With LAPSE_PICTURES=DIR it leaves a picture of each page there: wide and narrow, light and dark.
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../../scripts/lib.sh"
 
 case ${1:-} in
 --help | -h) usage; exit 0 ;;

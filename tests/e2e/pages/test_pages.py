@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The console's pages in Chromium, on real clusters: see scripts/test-console."""
+"""The console's pages in Chromium, on real clusters: see tests/e2e/pages/run.sh."""
 
 import contextlib
 import functools

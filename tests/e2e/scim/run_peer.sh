@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Usage: scripts/check-scim
+# Usage: tests/e2e/scim/run_peer.sh
 #
 # Whether the SCIM port does with providers' messages what a server that we didn't write does. That one comes from npm, once for
 # each build directory. Ends with 77 (skipped) without a network.
 set -eu
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../../scripts/lib.sh"
 
 case ${1:-} in
 --help | -h) usage; exit 0 ;;

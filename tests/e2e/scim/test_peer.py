@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Each provider's messages do the same to Lapse as to npm's scimmy-routers, except where that refuses them. Run by scripts/check-scim."""
+"""Each provider's messages do the same to Lapse as to npm's scimmy-routers, except where that refuses them. Run by tests/e2e/scim/run_peer.sh."""
 
 import pathlib
 import unittest

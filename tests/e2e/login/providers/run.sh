@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Usage: scripts/test-login [TEST...]
+# Usage: tests/e2e/login/providers/run.sh [TEST...]
 #
 # People log in with Chromium, by Debian's glewlwyd and by npm's oidc-provider, and work on a database until the provider, or
 # an operator, ends it. Takes what scripts/build has built. It installs what is missing, needs the network for that, and takes
 # some minutes. TEST: test_glewlwyd, test_oidc_provider or test_a_code_that_is_typed_in_elsewhere.
 set -euo pipefail
-. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/../../../../scripts/lib.sh"
 
 case ${1:-} in
 --help | -h) usage; exit 0 ;;

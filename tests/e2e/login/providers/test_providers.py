@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """People log in by real providers, with a real browser, and what they may do ends with what the provider says of them.
 
-Run by scripts/test-login, which installs what it needs."""
+Run by tests/e2e/login/providers/run.sh, which installs what it needs."""
 
 import json
 import pathlib
