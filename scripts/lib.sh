@@ -18,7 +18,7 @@ packages=(
 )
 # What the tests put Lapse beside. Servers: see install_quietly.
 test_packages=(nginx haproxy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime abigail-tools
-  postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests spin zsh fish)
+  postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
 # What scripts/site makes pages with.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
 # What scripts/bench-peers measures Lapse beside, and draws with; without hiredis Lapse is built without the Redis kind.

@@ -9,7 +9,8 @@ can't be the machine's doing is never run again:
   - a test that shows a guarantee: named after one (test_G5_...), or in docs/guarantees.md; or any test that says "G5: ..." or "G5 broken: ..."
   - a crash, or what a sanitizer found
 
-The last line counts: N passed, N failed, N skipped. Exit code:
+The last line counts: N passed, N failed, N skipped. The lines before it name the failed and the skipped tests. A Python test file that
+skips any of its cases, or runs none, counts as skipped. Exit code:
 
   0  nothing failed
   1  a test failed, or the tests could not be run
@@ -28,10 +29,12 @@ import sys
 import time
 
 GUARANTEES = pathlib.Path(__file__).resolve().parents[1] / "docs/guarantees.md"
-WITH_CLUSTERS = {"e2e", "fault", "once"}
+RETRYABLE_SUITES = {"e2e", "fault", "house", "peers"}
 # As an oracle, CHECK (base/check.h) and sanitizers say it, and tests/e2e/harness.py of a process that a signal ended, other than SIGKILL and SIGTERM.
 FINAL = re.compile(r"\bG\d+( broken)?: |can't happen: |Sanitizer|runtime error: |exited -(?!9\b|15\b)")
 PASSED, SKIPPED = {"OK", "EXPECTEDFAIL"}, {"SKIP"}
+# Python's unittest exits with 0 in both cases.
+SKIPPED_CASES = re.compile(r"^OK \(.*skipped=|^Ran 0 tests ", flags=re.M)
 
 Pause = collections.namedtuple("Pause", "begin length processor")
 
@@ -46,12 +49,19 @@ class Test:
         suites, _, self.name = self.noted["name"].rpartition(" / ")
         self.suites = set(suites.partition(":")[2].split("+"))
         self.output = self.noted.get("stdout", "") + self.noted.get("stderr", "")
+        if self.result == "OK" and SKIPPED_CASES.search(self.output):
+            self.result = "SKIP"
+
+    def skip_reason(self):
+        """Returns the reasons that the test printed, or else its last line of output."""
+        reasons = re.findall(r"\bskipped[:,]? (.+)|^(Ran 0 tests) ", self.output, flags=re.M)
+        return "; ".join(dict.fromkeys(map("".join, reasons))) or self.output.strip().rpartition("\n")[2]
 
     def is_final(self):
         """No pause explains such a failure."""
         failed = re.findall(r"^(?:FAIL|ERROR): (\w+)", self.output, flags=re.M)
         page = GUARANTEES.read_text(encoding="utf-8")
-        return (self.suites.isdisjoint(WITH_CLUSTERS) or FINAL.search(self.output) is not None
+        return (self.suites.isdisjoint(RETRYABLE_SUITES) or FINAL.search(self.output) is not None
                 or any(name.startswith("test_G") or f"`{name}`" in page for name in failed))
 
     def pauses(self, pauses):
@@ -108,8 +118,8 @@ def main(build, logbase, *args):
     run = Run(build, logbase)
     tests, content, pauses = run.measured(args)
     failed = [test for test in tests if test.result not in PASSED | SKIPPED]
-    skipped = sum(test.result in SKIPPED for test in tests)
-    passed = len(tests) - len(failed) - skipped
+    skipped = [test for test in tests if test.result in SKIPPED]
+    passed = len(tests) - len(failed) - len(skipped)
     final = any(test.is_final() for test in failed)
     # A test that took too long or was ended says nothing of why: only one that said "failed" by itself is run again.
     if len(failed) == 1 and not final and failed[0].noted["returncode"] == 1 and failed[0].pauses(pauses):
@@ -117,7 +127,14 @@ def main(build, logbase, *args):
             failed, passed, content = [], passed + 1, True
     # A run that failed without a failed test did not run at all, or tested nothing.
     n_failed = len(failed) or int(not content or not tests)
-    print(f"{passed} passed, {n_failed} failed, {skipped} skipped")
+    print(f"Results in {run.log('.txt')}:")
+    for test in failed:
+        print(f"FAILED: {test.name} (log: {run.log('.txt')})")
+    if n_failed and not failed:
+        print(f"FAILED: meson test found no test in {build}, or could not run")
+    for test in skipped:
+        print(f"SKIPPED: {test.name}: {test.skip_reason()}")
+    print(f"{passed} passed, {n_failed} failed, {len(skipped)} skipped")
     return 3 if final else int(n_failed > 0)
 
 

@@ -72,6 +72,11 @@ def rounds(short, long):
     return long if os.environ.get("LAPSE_LONG") == "1" else short
 
 
+def long_run_only(test):
+    """Decorates a case that only scripts/test --all runs. Other runs omit the case, because a skip indicates a missing prerequisite."""
+    return test if IS_LONG else None
+
+
 def short_run_has(*names):
     """For a class that repeats another one's cases in a second set-up: the other cases are left to the long run."""
     def choose(cls):

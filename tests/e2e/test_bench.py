@@ -21,7 +21,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "servers"))
 
 import documents  # noqa: E402
 import postgres  # noqa: E402
-from harness import BUILD, Cluster, LAPSE, ROOT, eventually, load_tests, messages, rounds, run  # noqa: E402, F401
+from harness import BUILD, Cluster, LAPSE, ROOT, eventually, load_tests, long_run_only, messages, rounds, run  # noqa: E402, F401
 
 BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
@@ -128,8 +128,7 @@ class BenchTest(unittest.TestCase):
         self.assertEqual(set(known_scenarios()) - set(SCENARIOS), set())
 
     def measures_what_it_says(self, scenario):
-        if scenario not in known_scenarios():
-            self.skipTest("not in this build")
+        self.assertIn(scenario, known_scenarios())
         if scenario == "database" and not (postgres.programs() and shutil.which("pgbouncer", path=f"{os.environ['PATH']}:/usr/sbin")):
             self.skipTest("install postgresql and pgbouncer")
         samples, values = SCENARIOS[scenario]
@@ -173,7 +172,7 @@ class BenchTest(unittest.TestCase):
     def test_a_follower_dies(self):
         self.assertEqual(self.measure("failover", "--victim", "follower")["settings"]["victim"], "follower")
 
-    @unittest.skipUnless(rounds(False, True), "in the long run")
+    @long_run_only
     def test_the_points_of_a_leader_that_stops_or_hangs_come_to_the_others(self):
         for fault in "stop", "freeze":
             report = self.measure("points", "--victim", "leader", "--fault", fault)

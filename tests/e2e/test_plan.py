@@ -38,10 +38,8 @@ class Plan(unittest.TestCase):
         for name, text in self.files().items():
             self.assertNotRegex(text, "@[A-Z_]+@", name)
         self.assertRegex(run(LAPSED, "--config", self.dir / "node2/lapsed.conf", "--print-config").stdout, r"(?m)^id = 2$")
-        if shutil.which("promtool"):
-            run("promtool", "check", "config", self.dir / "prometheus.yml")
-        if shutil.which("shellcheck"):
-            run("shellcheck", "-x", "-P", "SCRIPTDIR", self.dir / "run.sh", *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db")))
+        run("promtool", "check", "config", self.dir / "prometheus.yml")
+        run("shellcheck", "-x", "-P", "SCRIPTDIR", self.dir / "run.sh", *(self.dir / part / "install.sh" for part in ("node1", "backup", "orders-db")))
 
     def test_nothing_gets_into_a_script_that_a_shell_would_run(self):
         for args in (["a.org;id"], ["$(id).org"], ["a.org\nid"], ["--domain", "a`id`", "a"], ["--name", "a b", "a.org"],

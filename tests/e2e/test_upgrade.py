@@ -8,7 +8,7 @@ import threading
 import time
 import unittest
 
-from harness import BUILD, IS_LONG, LAPSED, LONG_LEASES, Cluster, eventually, generated, grpc, principal, refused
+from harness import BUILD, LAPSED, LONG_LEASES, Cluster, eventually, generated, grpc, long_run_only, principal, refused
 from probe import Probe
 
 NEXT = BUILD / "tests" / "next" / "lapsed-next"
@@ -119,7 +119,7 @@ class Upgrade(unittest.TestCase):
         cluster.assert_one_history()
         self.old_one_is_turned_away(second)
 
-    @unittest.skipUnless(IS_LONG, "it waits for something that must not happen")
+    @long_run_only  # It waits for an event that must not occur.
     def test_the_preference_for_a_leader_rests_while_releases_differ(self):
         cluster, leader, (best, other) = self.cluster, self.cluster.leader(), self.cluster.followers()
         self.restart(other, NEXT)

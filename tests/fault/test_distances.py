@@ -16,7 +16,7 @@ from queue import SimpleQueue
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
 import network  # noqa: E402
-from harness import IS_LONG, LONG_LEASES, Cluster, eventually, generated  # noqa: E402
+from harness import LONG_LEASES, Cluster, eventually, generated, long_run_only  # noqa: E402
 from probe import WithProbes  # noqa: E402
 
 HERE, FAR = "10.78.0.1", "10.78.0.2"
@@ -67,7 +67,7 @@ class Distances(WithProbes):
         self.assertIn(FAR, self.probe("one-too-many", nodes=self.seen_from(near)).wait_deciding().status()["endpoint"])
         self.assertLessEqual(self.cluster.nodes[0].metric("lapse_connections_refused_total"), 1, "to be measured is no refusal")
 
-    @unittest.skipUnless(IS_LONG, "the point waits before it looks again")
+    @long_run_only  # The enforcement point waits a long time before it checks again.
     def test_a_point_comes_back_without_a_denial(self):
         near = self.cluster.followers()[0]
         point = self.probe("edge", nodes=self.seen_from(near), lease_ms=6000).wait_deciding()

@@ -6,7 +6,6 @@ import hashlib
 import json
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 
@@ -41,9 +40,8 @@ def faults():
     for name, text in files.items():
         if name not in ("licences.txt", "preact.js") and re.search(r"https?://(?!www\.w3\.org/2000/svg)", text):
             yield f"{name}: names an address elsewhere"
-    if shutil.which("node"):
-        checked = subprocess.run(["node", "--experimental-vm-modules", "--no-warnings", "-e", PARSE], input=json.dumps(scripts), capture_output=True, text=True, check=True)
-        yield from checked.stdout.splitlines()
+    checked = subprocess.run(["node", "--experimental-vm-modules", "--no-warnings", "-e", PARSE], input=json.dumps(scripts), capture_output=True, text=True, check=True)
+    yield from checked.stdout.splitlines()
 
 
 wrong = list(faults())

@@ -142,7 +142,7 @@ class Offers(unittest.TestCase):
 
     def test_shells_complete_resources_and_actions(self):
         certificate, key, _ = self.cluster.pki.files("dev1")
-        for shell in filter(shutil.which, ("bash", "fish")):
+        for shell in "bash", "fish":
             for line, expected in (("lapse connect db/", [ORDERS, "db/secret/merger"]), ("lapse connect db/secret/merger --action ", ["read"]),
                                    (f"lapse request --cert {certificate} --key={key} --resource db/", [ORDERS])):
                 with self.subTest(shell=shell, line=line):  # on a busy machine it may give up

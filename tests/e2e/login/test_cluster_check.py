@@ -8,7 +8,7 @@ import signal
 import unittest
 
 from login_cluster import Issuer, LoginCluster  # first: it finds the others
-from harness import BUILD, FAKETIME, IS_LONG, LAPSE, LAPSED, Cluster, eventually, free_ports, run
+from harness import BUILD, FAKETIME, LAPSE, LAPSED, Cluster, eventually, free_ports, long_run_only, run
 
 
 class Check(unittest.TestCase):
@@ -134,7 +134,8 @@ class Check(unittest.TestCase):
         self.finds_soon(1, [f"failed node {one.endpoint}: .*can't read by a quorum", f"failed node {two.endpoint}: .* -- The port is open",
                             "failed voters : 0 of 3"], "--endpoints", f"{one.endpoint},{two.endpoint}")
 
-    @unittest.skipUnless(IS_LONG and FAKETIME, "needs a second cluster, and faketime")
+    @long_run_only  # It starts a second cluster.
+    @unittest.skipUnless(FAKETIME, "faketime is not installed")
     def test_another_cluster_an_old_backup_a_full_disk_and_an_upgrade_that_is_not_finished(self):
         other = Cluster(nodes=1, name="other")
         other.issued = lambda: self.cluster.pki

@@ -21,8 +21,5 @@ mapfile -t missing < <(missing_packages "${wanted[@]}")
 
 # Looks for what keeps people from using a page.
 axe=$build/axe-core
-if [ ! -f "$axe/node_modules/axe-core/axe.min.js" ]; then
-  mkdir -p "$axe"
-  npm install --silent --no-audit --no-fund --prefix "$axe" axe-core@4
-fi
+npm_fetch "$build" axe-core axe-core@4
 LAPSE_BUILD=$build LAPSE_AXE=$axe/node_modules/axe-core/axe.min.js exec /usr/bin/python3 "$root/tests/e2e/pages/test_pages.py" "$@"

@@ -2,4 +2,4 @@
 unit_programs += {'bench': [files(
     'fake_system.c', 'test_bench.c', 'test_bench_links.c', 'test_bench_peers.c', 'test_bench_standstill.c', 'test_bench_writer_pool.c'), bench_dep]}
 # The model of docs/scale.md, and that page's tables.
-test('propagation', python, args: files('test_propagation.py'), suite: 'once', timeout: 300)
+test('propagation', python, args: files('test_propagation.py'), suite: 'unit', timeout: 300)

@@ -21,8 +21,5 @@ mapfile -t missing < <(missing_packages "${wanted[@]}")
 
 # The last one that runs with Debian 12's Node.
 provider=$build/oidc-provider
-if [ ! -d "$provider/node_modules/oidc-provider" ]; then
-  mkdir -p "$provider"
-  npm install --silent --no-audit --no-fund --prefix "$provider" oidc-provider@8
-fi
+npm_fetch "$build" oidc-provider oidc-provider@8
 LAPSE_BUILD=$build LAPSE_OIDC_PROVIDER=$provider exec /usr/bin/python3 "$root/tests/e2e/login/providers/test_providers.py" "${@/#/Story.}"
