@@ -42,7 +42,7 @@ FAKETIME = next((f"{path}:libc.so.6" for path in glob.glob("/usr/lib/*/faketime/
 # Otherwise clang's address sanitizer reads the clock within malloc, faketime calls malloc for that, and the program never starts.
 os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":allocator_release_to_os_interval_ms=-1"
 PATIENCE_S = 180
-# `scripts/test --long`. "1": every case, with as many rounds as a fault that is seldom seen may take; "cases": with the usual rounds.
+# `scripts/test --all`. "1": every case, with as many rounds as a fault that is seldom seen may take; "cases": with the usual rounds.
 IS_LONG = os.environ.get("LAPSE_LONG") in ("1", "cases")
 
 USERS = {

@@ -4,16 +4,16 @@ test('lapse cli', find_program('test_lapse_cli.sh'), args: [lapse_exe, lapsed], 
 test('dev cluster', find_program('test_dev_cluster.sh'), args: [meson.project_source_root(), meson.project_build_root()], suite: 'e2e',
   timeout: 300, depends: [lapsed, lapse_exe])
 test('install', find_program('test_install.sh'), args: [meson.project_source_root(), meson.project_build_root(), lapsed],
-  suite: 'once', timeout: 300)
-test('library keeps its ABI', find_program('../../scripts/check-abi'), args: [liblapse], suite: 'once', timeout: 300)
-test('json clients', find_program('json_clients/run.sh'), suite: 'once', timeout: 600,
+  suite: ['e2e', 'once'], timeout: 300)
+test('library keeps its ABI', find_program('../../scripts/check-abi'), args: [liblapse], suite: ['e2e', 'once'], timeout: 300)
+test('json clients', find_program('json_clients/run.sh'), suite: ['e2e', 'once'], timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [openapi, descriptor_set, lapsed, lapse_exe])
-test('scim', python, args: [files('scim/test_scim.py')], suite: 'e2e', timeout: 1800,
+test('scim', python, args: [files('scim/test_scim.py'), '-v'], suite: 'e2e', timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
-test('scim beside another server', find_program('scim/run_peer.sh'), suite: 'once', timeout: 600,
+test('scim beside another server', find_program('scim/run_peer.sh'), suite: ['e2e', 'once'], timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 foreach name : ['gateway', 'access', 'calls', 'tasks', 'helpers', 'guide']
-  test('mcp ' + name, python, args: [files('mcp/test_@0@.py'.format(name))], suite: name == 'guide' ? 'once' : 'e2e', timeout: 1800,
+  test('mcp ' + name, python, args: [files('mcp/test_@0@.py'.format(name)), '-v'], suite: name == 'guide' ? ['e2e', 'once'] : 'e2e', timeout: 1800,
     env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [lapsed, lapse_exe])
 endforeach
 subdir('grpc_echo')
@@ -44,27 +44,26 @@ e2e_folders = {
 }
 # What runs in these runs in others, too: sanitizers would see nothing new in minutes. Who may do what is decided by the store, which the
 # simulator and its unit tests run with them. faketime must be loaded before all else, and so must they.
-e2e_once = ['bench', 'bench_links', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
+# With -v, unittest prints the reason for each skipped case, which tests/run.py reports.
 foreach name : e2e_tests
   folder = ''
   foreach where, names : e2e_folders
     folder = name in names ? where / '' : folder
   endforeach
-  if name == 'bench_links' and not find_program('nats-server', '/usr/sbin/nats-server', required: false).found()
-    continue # all its cases would be skipped, and that must not count as passed: scripts/setup --bench
-  endif
+  suites = [name == 'bench_links' ? 'peers' : 'e2e'] + (name in e2e_once ? ['once'] : [])
   parts = e2e_parts.get(name, 1)
   foreach part : range(1, parts + 1)
-    test(name.replace('_', ' ') + (parts > 1 ? ' @0@'.format(part) : ''), python, args: [files(folder + 'test_@0@.py'.format(name))],
-      suite: name in e2e_once ? 'once' : 'e2e', timeout: 1800, priority: name in e2e_long ? 1 : 0,
+    test(name.replace('_', ' ') + (parts > 1 ? ' @0@'.format(part) : ''), python, args: [files(folder + 'test_@0@.py'.format(name)), '-v'],
+      suite: suites, timeout: 1800, priority: name in e2e_long ? 1 : 0,
       env: ['LAPSE_BUILD=' + meson.project_build_root(), 'LAPSE_PART=@0@/@1@'.format(part, parts)],
       depends: [lapsed, lapsed_next, lapse_exe, guard_probe, pam_lapse, lapse_bench])
   endforeach
 endforeach
 
-test('store bench', store_bench, args: ['--grants', '2000'], suite: 'once', timeout: 900)
-test('many points', many_points_bench, args: ['5000'], suite: 'once', timeout: 900)
-test('many points, all that a cluster takes', many_points_bench, suite: 'long', timeout: 3600)
+test('store bench', store_bench, args: ['--grants', '2000'], suite: ['e2e', 'once'], timeout: 900)
+test('many points', many_points_bench, args: ['5000'], suite: ['e2e', 'once'], timeout: 900)
+test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 'once', 'long'], timeout: 3600)
 # A script beside a lapse-bench that the test plays: nothing that a sanitizer could see.
-test('bench peers', python, args: [files('test_bench_peers.py')], suite: 'once', timeout: 1800,
+test('bench peers', python, args: [files('test_bench_peers.py'), '-v'], suite: ['e2e', 'once'], timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: lapse_bench)

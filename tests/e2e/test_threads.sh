@@ -2,7 +2,7 @@
 # Usage: tests/e2e/test_threads.sh
 #
 # Looks for data races between a node's threads. Builds lapsed with ThreadSanitizer into build-threads/, and runs three such nodes with two
-# edges each: enforcement points register, ping and confirm revocations, and a node dies. scripts/test --long calls it.
+# edges each: enforcement points register, ping and confirm revocations, and a node dies.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/lib.sh"
 
@@ -14,7 +14,7 @@ esac
 [ -x "$root/build/bench/lapse-bench" ] || die "build/ has no Lapse; build it: scripts/build"
 
 threads=$root/build-threads
-configure "$threads" gcc -Dtests=disabled -Db_sanitize=thread -Db_lundef=false -Doptimization=0 -Dc_args=-g1
+configure "$threads" gcc -Dtests=disabled "${all_features[@]}" -Db_sanitize=thread -Db_lundef=false -Doptimization=0 -Dc_args=-g1
 ninja -C "$threads" node/lapsed
 rm -f "$threads"/race.*
 # The sanitizer sees neither libuv's close nor our openat, and takes a descriptor's number that is used again for the same file.

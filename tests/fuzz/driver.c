@@ -4,7 +4,7 @@
  *
  *   fuzz-NAME CORPUS-DIRECTORY [MUTATIONS [SEED]]
  *
- * With LAPSE_LONG in the environment (scripts/test --long) there are four times as many mutations. */
+ * With LAPSE_LONG in the environment (scripts/test --all) there are four times as many mutations. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>

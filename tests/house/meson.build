@@ -1,17 +1,13 @@
 # The rules of docs/ARCHITECTURE.md.
-test('includes run one way', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-test('C files are formatted', python, args: [files('check_format.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-test('links in the documents lead somewhere', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-test('runbooks stop when a step gives nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-test('each error has its entry', python, args: [files('check_errors.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-test('the page of limits matches the headers', python, args: [files('check_limits.py')], suite: 'once', timeout: 900)
-test('each rule of the leases is needed', python, args: [files('check_leases.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'once', timeout: 900)
-# Not there, but for scripts/setup --tests and scripts/site: skipped.
-test('each alert has its test', python, args: [files('../e2e/test_monitoring.py'), '--files'], suite: 'once', timeout: 900,
+test('includes run one way', python, args: [files('check_includes.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('C files are formatted', python, args: [files('check_format.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('guarantees name their tests', python, args: [files('check_guarantees.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('links in the documents lead somewhere', python, args: [files('check_links.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('runbooks stop when a step gives nothing', python, args: [files('check_runbooks.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('each error has its entry', python, args: [files('check_errors.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('the page of limits matches the headers', python, args: [files('check_limits.py')], suite: 'house', timeout: 900)
+test('each rule of the leases is needed', python, args: [files('check_leases.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('the console\'s pages are complete', python, args: [files('check_pages.py'), meson.project_source_root()], suite: 'house', timeout: 900)
+test('each alert has its test', python, args: [files('../e2e/test_monitoring.py'), '--files'], suite: 'house', timeout: 900,
   env: ['LAPSE_BUILD=' + meson.project_build_root()])
-# scripts/site and scripts/package check the site, too. Its packages take longer to install than all other tests' together.
-if run_command('/usr/bin/python3', '-c', 'import furo, myst_parser, sphinx_copybutton', check: false).returncode() == 0
-  test('links of the site lead somewhere', files('../../docs/site/build'), args: [meson.current_build_dir() / 'site'], suite: 'long', timeout: 600)
-endif
+test('scripts/test selects suites and counts results', python, args: [files('test_suites.py')], suite: 'house', timeout: 600)

@@ -1,0 +1,150 @@
+#!/usr/bin/python3
+"""Tests scripts/test and .ci/run. Most cases run copies of them in a tiny project with its own suites, so Lapse is not built."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+SCRIPTS = {
+    "scripts/setup": "true",
+    "scripts/package": "echo run >>packaged; [ ! -e broken ]",
+    "passes": "true",
+    "records": 'build=$1; shift; echo "${build##*/} $*" >>"$build/../recorded"',
+    "fails": "exit 5",
+    "skips": "echo 'skipped: frobnicator is missing'; exit 77",
+    "skips-a-case": "echo \"test_a ... skipped 'frobnicator is missing'\"; echo 'OK (skipped=1)'",
+}
+MESON_OPTIONS = "option('unit', type: 'boolean')\n" + "".join(
+    f"option('{name}', type: 'feature')\n" for name in re.findall(r"option\('(\w+)', type: 'feature'", (ROOT / "meson_options.txt").read_text()))
+
+
+def run(program, *arguments):
+    env = {name: value for name, value in os.environ.items() if not name.startswith("LAPSE_")}
+    return subprocess.run([program, *arguments], env=env, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+
+
+class Arguments(unittest.TestCase):
+    def test_the_list_has_every_suite_and_explains_what_it_needs(self):
+        result = run(ROOT / "scripts/test", "--list")
+        self.assertEqual(result.returncode, 0, result.stdout)
+        declared = re.findall(r"^suite (\S+) +(\S+) +'(.*?)' +'(.*?)' ?(.*)$", (ROOT / "tests/suites.sh").read_text(), re.M)
+        self.assertIn("unit", [suite[0] for suite in declared])
+        for name, runs_in, needs, description, script in declared:
+            self.assertIn(runs_in, ("default", "--all"))
+            self.assertRegex(result.stdout, rf"(?m)^{name} +{runs_in} +{needs or '-'} +{re.escape(description)}$")
+            for need in needs.split():
+                self.assertRegex(result.stdout, rf"(?m)^  {need} ")
+            self.assertTrue(not script or os.access(ROOT / script, os.X_OK), script)
+
+    def test_wrong_arguments_are_rejected(self):
+        for arguments, error in {
+            "--suite unti": 'unknown suite "unti"; the suites are: unit ',
+            "--suite @": 'unknown suite "@"',
+            "--suite": "--suite requires a name",
+            "--suite --fast": "--suite requires a name",
+            "--all --fast": "--all cannot be combined",
+            "--suite unit --all": "--all cannot be combined",
+            "--list --all": "--list cannot be combined",
+            "unit": 'unknown argument "unit"',
+        }.items():
+            with self.subTest(arguments):
+                result = run(ROOT / "scripts/test", *arguments.split())
+                self.assertEqual(result.returncode, 1)
+                self.assertIn(error, result.stdout)
+
+
+class Project(unittest.TestCase):
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="lapse-suites-")))
+        for path in "scripts/test", "scripts/lib.sh", ".ci/run", "tests/run.py", "docs/guarantees.md":
+            (self.root / path).parent.mkdir(exist_ok=True)
+            shutil.copy(ROOT / path, self.root / path)
+        for path, body in SCRIPTS.items():
+            (self.root / path).write_text(f"#!/bin/sh\n{body}\n")
+            (self.root / path).chmod(0o755)
+
+    def declare(self, *suites):
+        (self.root / "tests/suites.sh").write_text("".join(f"suite {suite}\n" for suite in suites))
+
+    def expect(self, command, status, last_line, *notes):
+        program, *arguments = command.split()
+        result = run(self.root / program, *arguments)
+        self.assertEqual((result.returncode, result.stdout.splitlines()[-1]), (status, last_line), result.stdout)
+        for note in notes:
+            self.assertRegex(result.stdout.partition("== summary")[2], note)
+
+
+class ScriptSuites(Project):
+    def test_suites_are_selected(self):
+        self.declare("a default '' A passes", "b --all '' B passes", "c --all '' C fails")
+        self.expect("scripts/test", 0, "1 passed, 0 failed, 0 skipped")
+        self.expect("scripts/test --suite b --suite a --suite b", 0, "2 passed, 0 failed, 0 skipped")
+        self.expect("scripts/test --all", 1, "2 passed, 1 failed, 0 skipped", "FAILED: c: fails exited with 5")
+
+    def test_a_skip_is_named_and_fails_only_in_ci_and_with_all(self):
+        for script in "skips", "skips-a-case":
+            self.declare("a default '' A passes", f"b default '' B {script}")
+            self.expect("scripts/test", 0, "1 passed, 0 failed, 1 skipped", "SKIPPED: b: .*frobnicator is missing")
+            for command in "scripts/test --all", ".ci/run":
+                self.expect(command, 1, "1 passed, 1 failed, 0 skipped", "SKIPPED: b: .*frobnicator is missing")
+
+    def test_a_prerequisite_is_built_once(self):
+        self.declare("a default debs A passes", "b default debs B passes")
+        self.expect("scripts/test", 0, "2 passed, 0 failed, 0 skipped")
+        self.assertEqual((self.root / "packaged").read_text(), "run\n")
+
+    def test_a_failed_prerequisite_fails_only_the_suites_that_need_it(self):
+        self.declare("a default debs A passes", "b default '' B passes")
+        (self.root / "broken").touch()
+        self.expect("scripts/test", 1, "1 passed, 1 failed, 0 skipped", 'FAILED: a: its prerequisite "debs" failed')
+
+
+class MesonSuites(Project):
+    def declare_tests(self, *tests, project="project('lapse')\n"):
+        (self.root / "meson_options.txt").write_text(MESON_OPTIONS)
+        (self.root / "meson.build").write_text(project + "".join(
+            f"test('{script}', find_program('./{script}'), suite: {suites})\n" for script, suites in tests))
+
+    def test_suites_are_selected_and_skips_are_counted(self):
+        self.declare("e2e default build A", "house default build B", "peers --all build C")
+        self.declare_tests(("passes", ["e2e", "once"]), ("skips", ["house"]), ("skips-a-case", ["house"]), ("fails", ["peers"]),
+                           ("fails", ["e2e", "long"]))
+        self.expect("scripts/test", 0, "1 passed, 0 failed, 2 skipped", "SKIPPED: skips: .*frobnicator", "SKIPPED: skips-a-case: .*frobnicator")
+        self.expect(".ci/run", 1, "1 passed, 2 failed, 0 skipped")
+        self.expect("scripts/test --suite peers", 1, "0 passed, 1 failed, 0 skipped", "FAILED: fails")
+
+    def test_an_empty_suite_and_a_test_without_a_suite_fail(self):
+        self.declare("e2e default build A", "house default build B")
+        self.declare_tests(("passes", ["e2e"]), ("fails", ["once"]), ("skips", []))
+        self.expect("scripts/test", 1, "1 passed, 2 failed, 0 skipped", "FAILED: house: .* has no tests", "belong to no suite.*fails.*skips")
+
+    def test_each_mode_uses_the_right_builds(self):
+        self.declare(*(f"{name} default {'tools' if name == 'unit' else 'build'} A" for name in ("unit", "sim", "e2e")))
+        self.declare_tests(project="""project('lapse', 'c')
+            alias_target('checked', custom_target(output: 'checked.out', command: 'true', capture: true))
+            foreach name, suites : {'unit': 'unit', 'sim G1': 'sim', 'e2e': 'e2e', 'once': ['e2e', 'once'], 'long': ['e2e', 'once', 'long']}
+              test(name, find_program('./records'), args: [meson.project_build_root(), name], suite: suites)
+            endforeach
+            """)
+        log = self.root / "recorded"
+        for arguments, expected in {
+            "--suite unit": ["build-sanitize unit"],
+            "--fast": ["build unit", "build sim G1 --seeds 20", "build e2e", "build once"],
+            "": ["build sim G1", "build e2e", "build once", "build-sanitize unit", "build-sanitize sim G1 --seeds 5"],
+            "--all": ["build unit", "build sim G1", "build sim G1 --seeds 400", "build e2e", "build once", "build long",
+                      "build-sanitize-clang unit", "build-sanitize-clang sim G1 --seeds 5", "build-sanitize-clang e2e"],
+        }.items():
+            with self.subTest(arguments):
+                log.write_text("")
+                self.expect(f"scripts/test {arguments}", 0, f"{len(expected)} passed, 0 failed, 0 skipped")
+                self.assertCountEqual(re.sub(r" --first \d+", "", log.read_text()).splitlines(), expected)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

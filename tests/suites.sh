@@ -1,0 +1,37 @@
+# The test suites, in the order of scripts/test --list. Each line declares one:
+#
+#   suite NAME RUNS-IN NEEDS DESCRIPTION [SCRIPT]
+#
+# A suite without SCRIPT consists of the Meson tests that have NAME among their suites. SCRIPT installs its own Debian packages. It exits
+# with 0 for success, or prints "skipped: REASON" and exits with 77 if it lacks a program from outside Debian.
+#
+# RUNS-IN is "default" (scripts/test without arguments, and --all) or "--all". NEEDS lists prerequisites:
+#
+#     tools  the compilers, libraries and servers of scripts/setup --tests
+#     build  tools, and the optimized programs in build/
+#     npm    packages from npm; the tests are skipped if npm cannot fetch them
+#     bench  the systems that the benchmark compares Lapse with (scripts/setup --bench)
+#     debs   the Debian packages of Lapse in build-packages/ (scripts/package)
+#     root   root privileges; some e2e, fault and unit tests also require them
+#
+# Two further Meson suites are labels. "once" excludes a cluster test from the run with sanitizers, and "long" restricts a test to --all.
+# shellcheck shell=bash
+
+suite unit       default 'tools'       'Criterion tests of single modules, with sanitizers'
+suite fuzz       default 'tools'       'Mutated input for every parser, with sanitizers'
+suite sim        default 'build'       'Deterministic simulation with injected faults'
+suite e2e        default 'build npm'   'Real clusters with real clients, proxies and databases'
+suite fault      default 'build'       'Attacks, partitions and failing disks against real clusters'
+suite chaos      default 'build'       'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
+suite house      default 'build'       'Formatting, includes, links, documents and the test runner'
+suite peers      --all   'bench build' 'The benchmark against NATS and ZooKeeper'
+suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/test_threads.sh
+suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/e2e/test_monitoring.py
+suite console    --all   'build npm'   'The console in Chromium' tests/e2e/pages/run.sh
+suite login      --all   'build npm'   'Logins with Chromium and two OpenID providers' tests/e2e/login/providers/run.sh
+suite site       --all   ''            'The documentation site builds and its links resolve' scripts/site
+suite packages   --all   'root debs'   'Packages, apt repository, image and tutorial on a fresh machine' tests/machines/test_packages.sh
+suite shells     --all   'root debs'   'ssh and sudo with pam_lapse under systemd' tests/machines/test_shells.sh
+suite runbooks   --all   'root debs'   'The runbooks of docs/operations/ on several machines' tests/machines/test_runbooks.sh
+suite incidents  --all   'root debs'   'The incident and restore procedures on several machines' tests/machines/test_incidents.sh
+suite first-day  --all   'root debs'   'Installation, from fresh machines to the first query' tests/machines/test_first_day.sh
