@@ -9,13 +9,16 @@ libraft_version=0.22.1
 # The optional features of meson_options.txt. scripts/quickstart disables them in build/, so other scripts enable them explicitly.
 all_features=(-Dpam=enabled -Dmariadb=enabled -Dsystemd=enabled -Dbench=enabled)
 
-# All that is needed to build and to run; libraft-dev comes by itself, see install_libraft.
-packages=(
-  meson ninja-build pkg-config gcc libc6-dev clang libclang-rt-dev git
-  libuv1-dev libssl-dev libnghttp2-dev nanopb libnanopb-dev libmicrohttpd-dev libhttp-parser-dev libgnutls28-dev libjansson-dev libyaml-dev libinih-dev libsystemd-dev libseccomp-dev
-  zlib1g-dev liburcu-dev libxxhash-dev libutf8proc-dev libsqlite3-dev libcurl4-openssl-dev libcjose-dev libjemalloc-dev protobuf-compiler
-  libcriterion-dev python3-grpcio python3-grpc-tools python3-protobuf curl iproute2 libpam0g-dev libpq-dev libmariadb-dev
+# The packages that scripts/quickstart needs: lapsed and lapse without optional features. scripts/setup adds libraft-dev.
+minimal_packages=(
+  meson ninja-build pkg-config gcc libc6-dev protobuf-compiler python3-protobuf nanopb curl iproute2
+  libcjose-dev libcurl4-openssl-dev libgnutls28-dev libhttp-parser-dev libinih-dev libjansson-dev libjemalloc-dev libmicrohttpd-dev
+  libnanopb-dev libnghttp2-dev libpq-dev libseccomp-dev libsqlite3-dev libssl-dev liburcu-dev libutf8proc-dev libuv1-dev libxxhash-dev
+  libyaml-dev zlib1g-dev
 )
+# The packages that a complete build needs.
+packages=("${minimal_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git
+  libcriterion-dev python3-grpcio python3-grpc-tools)
 # What the tests put Lapse beside. Servers: see install_quietly.
 test_packages=(nginx haproxy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime abigail-tools
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
@@ -36,6 +39,39 @@ say() {
 # Prints the comment at the top of the script: its help.
 usage() {
   sed -n '2,/^[^#]/{/^#/s/^# \{0,1\}//p}' "$0"
+}
+
+# Redraws the progress line of run_step until it is killed. show_progress LOG TITLE START
+show_progress() {
+  while kill -0 $$ 2>/dev/null; do
+    printf '\r\e[K%s... %s(%d s)' "$2" "$(tail -n 1 "$1" | grep -oE '^\[[0-9]+/[0-9]+\] ')" $((SECONDS - $3))
+    sleep 0.5
+  done
+}
+
+# Runs a command with its output appended to LOG, and prints one progress line. If the command fails, prints the tail of LOG and exits.
+# run_step LOG TITLE COMMAND...
+run_step() {
+  local log=$1 title=$2 start=$SECONDS status=0 progress=''
+  say "$title" >>"$log"
+  if [ -t 1 ]; then
+    show_progress "$log" "$title" "$start" &
+    progress=$!
+  else
+    printf '%s... ' "$title"
+  fi
+  "${@:3}" </dev/null >>"$log" 2>&1 || status=$?
+  if [ -n "$progress" ]; then
+    kill "$progress"
+    wait "$progress" || true
+    printf '\r\e[K%s... ' "$title"
+  fi
+  if [ "$status" -ne 0 ]; then
+    echo failed
+    tail -n 30 "$log" >&2
+    die "the step \"$title\" failed with exit code $status; the complete log is $log"
+  fi
+  echo "done ($((SECONDS - start)) s)"
 }
 
 as_root() {
@@ -75,41 +111,6 @@ install_quietly() {
 
 libraft_is_there() {
   [[ $(installed_version libraft-dev) == "$libraft_version"-* ]]
-}
-
-# The newest libraft-dev of this release that apt knows; empty when there is none.
-libraft_offered() {
-  apt-cache madison libraft-dev | awk -F'|' '{ gsub(/ /, "", $2); print $2 }' | sort -rVu | grep -m 1 "^$libraft_version-"
-}
-
-# The mirror this machine already uses, so that a private one is used for backports, too.
-debian_mirror() {
-  apt-get indextargets --format '$(REPO_URI) $(CODENAME) $(COMPONENT)' 'Created-By: Packages' |
-    awk -v codename="$1" '$2 == codename && $3 == "main" { print $1; exit }'
-}
-
-add_backports() {
-  local mirror keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-  mirror=$(debian_mirror "$1")
-  [ -n "$mirror" ] || die "no apt source of Debian $1 is set up; add its backports suite, then run this again"
-  say "adding $1-backports from $mirror"
-  {
-    printf 'Types: deb\nURIs: %s\nSuites: %s-backports\nComponents: main\n' "$mirror" "$1"
-    [ ! -f "$keyring" ] || printf 'Signed-By: %s\n' "$keyring"
-  } | as_root tee /etc/apt/sources.list.d/lapse-backports.sources >/dev/null
-  as_root apt-get update -q
-}
-
-# Debian 13 has it in main, Debian 12 in backports only.
-install_libraft() {
-  local codename offered suite=()
-  codename=$(. /etc/os-release && printf '%s' "${VERSION_CODENAME:-}")
-  if [ -z "$(libraft_offered)" ] && [ "$codename" = bookworm ]; then
-    add_backports "$codename"
-  fi
-  offered=$(libraft_offered) || die "apt offers no libraft-dev $libraft_version; use Debian 12 with backports, or Debian 13"
-  [ "$codename" != bookworm ] || suite=(-t "$codename-backports")
-  as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${suite[@]}" "libraft-dev=$offered"
 }
 
 # The compiler, through ccache where there is one.
