@@ -2,9 +2,10 @@
 """Usage: sources.py SOURCE OUT
 
 Puts the pages of the site together, for Sphinx: the Markdown files as they are, the manual pages, and the API from the comments of the schemas.
-README.md is the first page, and the lists below its heading "Documentation" are the menu."""
+README.md is the first page, and the lists in docs/README.md are the menu."""
 
 import html
+import os
 import pathlib
 import re
 import shutil
@@ -66,7 +67,7 @@ class Sources:
         if path == self.root / "README.md":
             name = name.replace("README.md", "index.md")
         elif path == self.root / metrics.TABLE:
-            name = "docs/metrics.md"
+            name = os.path.relpath(self.root / "docs/metrics.md", page.parent)
         elif path.parent.name == "man" or path.suffix == ".proto":
             name += ".md"
         elif path.is_dir():
@@ -85,18 +86,20 @@ class Sources:
         entries = "\n".join(f"- [{text}]({page}.md)" for page, text in pages)
         self.write(f"{name}/index.md", f"# {heading}\n\n{about}\n\n{entries}\n\n" + toctree(heading, [page for page, _ in pages]))
 
-    def menu(self, readme):
-        """A toctree for each list below "Documentation": of the first link in each of its lines."""
-        section = re.search(r"^## Documentation$(.*?)^## ", readme, re.M | re.S)[1]
-        kinds = re.findall(r"^\*\*(.*?)\*\*(.*?)(?=^\*\*|\Z)", section, re.M | re.S)
-        links = {kind: re.findall(r"^- \[(.*?)\]\(([^)#:]+)\.md\)", text, re.M) for kind, text in kinds}
-        return "".join(toctree(kind, [f"{words[0].upper()}{words[1:]} <{page}>" for words, page in pages]) for kind, pages in links.items())
+    def menu(self):
+        """Returns a toctree for each section of docs/README.md, with the first link of each list item."""
+        sections = re.findall(r"^## (.*?)$(.*?)(?=^## |\Z)", (self.out / "docs/README.md").read_text(), re.M | re.S)
+        menu = toctree("Overview", ["docs/README"])
+        for heading, text in sections:
+            links = re.findall(r"^- \[(.*?)\]\(([^)#:]+)\.md\)", text, re.M)
+            menu += toctree(heading, [f"{words} <{os.path.normpath(f'docs/{page}')}>" for words, page in links])
+        return menu
 
     def put_together(self):
         for page in self.markdown_files:
             self.write(page.relative_to(self.root), self.markdown(page))
         readme = self.out / "README.md"
-        self.write("index.md", readme.read_text() + "\n" + self.menu(readme.read_text()))
+        self.write("index.md", readme.read_text() + "\n" + self.menu())
         readme.unlink()
         manuals = sorted((self.root / "docs/man").iterdir())
         for path in manuals:

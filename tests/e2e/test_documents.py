@@ -9,6 +9,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -37,11 +38,30 @@ class DocumentsTest(unittest.TestCase):
         env = {**os.environ, "LAPSE_BUILD": str(harness.BUILD), "LAPSE_PORT": str(ports_in_a_row()), "LAPSE_TIMEOUT": f"{harness.PATIENCE_S}s", "XDG_CONFIG_HOME": str(work)}
         self.addCleanup(harness.run, DEV_CLUSTER, "stop", work / "cluster", env=env, check=False)
         said = harness.run(ROOT / "scripts/quickstart", "--dir", work / "cluster", env=env).stdout
-        self.assertRegex(said, r"(?s)connections at the service: 1\n.*denied everywhere after.*connections at the service: 0\n")
-        self.assertRegex(said, r"(?s)orders-feed: ENFORCED.*Enforcement +PRESENT")
-        self.assertNotRegex(said, "NOT.ENDED")
+        self.assertRegex(said, r"(?s)connections at the service: 1\n.*lapse revoke, which returns after.*connections at the service: 0\n")
+        evidence = (work / "cluster/evidence.txt").read_text()
+        self.assertRegex(evidence, r"(?s)orders-feed: ENFORCED.*Enforcement +PRESENT")
+        self.assertNotRegex(said + evidence, "NOT.ENDED")
         if postgres.programs():
-            self.assertIn("processes of dev1 at the server now: 0", said)
+            self.assertRegex(said, r"Sessions at the server: 1\n.*Sessions at the server: 0\n")
+        self.assertLessEqual(len(said.splitlines()), 45, "the limit is 60 lines, and a first run needs up to 15 to install and build")
+
+        def without_values(text):
+            return re.sub(r"\b[0-9A-Z]{26}\b|\d+|(?<=curl: ).*", "N", text).splitlines()
+        for line in without_values(documents.block("README.md", "== A revocation closes")):
+            self.assertIn(line, without_values(said), "the README's transcript is out of date")
+
+        *_, open_console, _, stop_cluster = said.splitlines()
+        with subprocess.Popen(["bash", "-c", f"{open_console} --no-browser --listen 127.0.0.1:0"], env=env, stderr=subprocess.PIPE, text=True,
+                              start_new_session=True) as console:
+            try:
+                address = re.search(r"http://\S+", console.stderr.readline())[0]
+                self.assertIn("<title>", harness.run("curl", "-fsS", "--noproxy", "*", address).stdout)
+            finally:
+                os.killpg(console.pid, signal.SIGTERM)
+        harness.run("bash", "-c", stop_cluster, env=env)
+        status = harness.run(DEV_CLUSTER, "status", work / "cluster", env=env | {"LAPSE_TIMEOUT": "100ms"}, check=False).stdout
+        self.assertEqual(status.count("does not run"), 3)
 
     def test_using(self):
         reader = Reader(self, "docs/using.md")
