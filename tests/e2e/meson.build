@@ -67,4 +67,4 @@ test('many points, all that a cluster takes', many_points_bench, suite: ['e2e', 
 # A script beside a lapse-bench that the test plays: nothing that a sanitizer could see.
 test('bench peers', python, args: [files('test_bench_peers.py'), '-v'], suite: ['e2e', 'once'], timeout: 1800,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: lapse_bench)
-test('minimal build', python, args: [files('test_minimal_build.py')], suite: 'long', timeout: 1800)
+test('minimal build', python, args: [files('test_minimal_build.py')], suite: ['e2e', 'once', 'long'], timeout: 1800)
