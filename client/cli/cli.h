@@ -88,12 +88,6 @@ extern const struct cli_section {
     const char *title;
     const struct cli_command *first;
 } cli_sections[]; /* ends with a NULL title */
-/* The name of a command that has become part of another. It keeps working; only that command's help mentions it. */
-extern const struct cli_alias {
-    const char *name; /* "audit tail" */
-    const struct cli_command *command;
-    const char *flag; /* a switch of `command` that the name implies; NULL: none */
-} cli_aliases[];      /* ends with a NULL name */
 extern const struct cli_flag cli_global_flags[];
 extern const struct cli_exit_text {
     int code;
@@ -114,7 +108,6 @@ struct cli_value {
 /* One run of a command. Borrows argv and the environment. */
 struct cli {
     const struct cli_command *command;
-    const struct cli_alias *alias; /* by which it was called; NULL: by its name */
     const char *operands[CLI_OPERANDS_MAX];
     int n_operands;
     char *const *program; /* arguments behind "--", ended by NULL; NULL: no "--" */
@@ -137,7 +130,7 @@ struct cli {
 /* Returns INVALID_ARGUMENT with the fault and a remedy. `cli->command` is set as soon as it is known, also on failure, so that
  * the error can refer to its help. It is NULL with `cli->help` for help on all commands, or on the group in `cli->operands`. */
 lapse_result cli_parse(struct cli *cli, int argc, char *const *argv, struct lapse_error *error) LAPSE_MUST_USE;
-/* Finds the command whose name or alias is `words[0..n)`, or the longest beginning of them; *used: number of words in that. */
+/* Finds the command whose name is `words[0..n)`, or the longest beginning of them; *used: number of words in that. */
 const struct cli_command *cli_find(const char *const *words, int n, int *used);
 /* Whether a command's name begins with `words[0..n)`, or equals them. */
 bool cli_name_begins(const char *name, const char *const *words, int n);

@@ -1,4 +1,4 @@
-/* All commands, in the order of `lapse help`, and their older names. */
+/* All commands, in the order of `lapse help`. */
 #include "base/limits.h"
 #include "client/cli/command.h"
 
@@ -144,16 +144,6 @@ const struct cli_section cli_sections[] = {
     {"If you run the cluster", &command_cluster_status},
     {"About this program", &command_completion},
     {NULL, NULL}};
-
-const struct cli_alias cli_aliases[] = {
-    {"revoke-matching", &command_revoke},
-    {"cancel", &command_drop},
-    {"complete", &command_drop},
-    {"scim receipts", &command_barrier},
-    {"audit tail", &command_audit_query, "follow"},
-    {"cluster roles terms", &command_cluster_roles_list, "terms"},
-    {"lifecycle holds", &command_lifecycle_show, "holds"},
-    END};
 
 const struct cli_exit_text cli_exit_texts[] = {
     {CLI_OK, "done; a check says yes"},

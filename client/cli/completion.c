@@ -109,11 +109,7 @@ static void print_bash_words(FILE *out)
 
 static void print_bash_case(FILE *out, const struct cli_command *command)
 {
-    fputs("    ", out);
-    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
-        if (alias->command == command)
-            fprintf(out, "\"%s\"|\"%s \"*|", alias->name, alias->name);
-    fprintf(out, "\"%s\"|\"%s \"*) offer=\"", command->name, command->name);
+    fprintf(out, "    \"%s\"|\"%s \"*) offer=\"", command->name, command->name);
     print_next_words(out, command->name);
     if (strcmp(command->name, "completion") == 0)
         fputs("bash zsh fish", out);
@@ -244,8 +240,6 @@ static void print_fish(FILE *out)
         print_fish_word(out, command->name, command->summary);
         print_fish_flags(out, command->name, command);
     }
-    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
-        print_fish_flags(out, alias->name, alias->command);
 }
 
 bool cli_print_completion(FILE *out, const char *shell)

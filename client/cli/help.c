@@ -128,10 +128,6 @@ void cli_print_command(FILE *out, const struct cli_command *command)
         fputc('\n', out);
         print_wrapped(out, command->details, 0, 0);
     }
-    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
-        if (alias->command == command)
-            fprintf(out, "\nThe older \"lapse %s\" still works%s%s.\n", alias->name,
-                    alias->flag == NULL ? "" : ": it means --", alias->flag == NULL ? "" : alias->flag);
     print_flags(out, "Flags", command->flags);
     if (command->remote) {
         print_flags(out, "Flags for all commands", cli_global_flags);

@@ -80,10 +80,6 @@ static void print_command(FILE *out, const struct cli_command *command)
         fputs(".Pp\n", out);
         print_text(out, command->details);
     }
-    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
-        if (alias->command == command)
-            fprintf(out, ".Pp\nThe older\n.Ql lapse %s\nstill works%s%s.\n", alias->name,
-                    alias->flag == NULL ? "" : ": it means \\-\\-", alias->flag == NULL ? "" : alias->flag);
     print_flags(out, command->flags);
     for (const struct cli_example *e = command->examples; e != NULL && e->what != NULL; e++) {
         char what[256];

@@ -33,21 +33,11 @@ bool cli_name_begins(const char *name, const char *const *words, int n)
     return true;
 }
 
-static const struct cli_alias *alias_named(const char *const *words, int n)
-{
-    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++)
-        if (words_of(alias->name) == n && cli_name_begins(alias->name, words, n))
-            return alias;
-    return NULL;
-}
-
 const struct cli_command *cli_find(const char *const *words, int n, int *used)
 {
     for (int take = n < WORDS_MAX ? n : WORDS_MAX; take > 0; take--) {
-        const struct cli_alias *alias = alias_named(words, take);
         for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
-            if (alias != NULL ? command == alias->command
-                              : words_of(command->name) == take && cli_name_begins(command->name, words, take)) {
+            if (words_of(command->name) == take && cli_name_begins(command->name, words, take)) {
                 *used = take;
                 return command;
             }
@@ -224,9 +214,6 @@ static void find_command(struct cli *cli, int argc, char *const *argv, bool *is_
     }
     for (int i = 0; i < used; i++)
         is_word[places[i]] = true;
-    cli->alias = alias_named(words, used);
-    if (cli->alias != NULL && cli->alias->flag != NULL)
-        cli->values[cli->n_values++] = (struct cli_value){flag_find(cli->command, slice_str(cli->alias->flag)), "", 0};
 }
 
 static lapse_result take_operand(struct cli *cli, const char *text, struct lapse_error *error)

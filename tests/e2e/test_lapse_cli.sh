@@ -214,28 +214,24 @@ help_of_a_group_lists_its_commands() {
     expect 64 "help of nothing" lapse help clu
 }
 
-joined_commands_keep_their_older_names() {
+merged_commands_select_by_state_and_flags() {
     new_grant ACTIVE
-    expect 5 "cancel still leaves an active grant alone" as dev1 lapse cancel "$GRANT"
     expect 64 "an id and a filter" as operator lapse revoke "$GRANT" --subject user:dev1
     expect 64 "neither" as operator lapse revoke --state ACTIVE
     expect 0 "drop" as dev1 lapse drop "$GRANT"
     says COMPLETED
     new_grant PENDING
-    expect 5 "complete still leaves a request alone" as dev1 lapse complete "$GRANT"
     for _ in 1 2; do
         expect 0 "drop, and the same again" as dev1 lapse drop "$GRANT" --request-id dropped-once
         says CANCELLED
     done
-    expect 6 "only a responsible person is a filter, too" as operator lapse revoke-matching --responsible user:oncall
-    expect 0 "tail" as operator lapse audit tail --from-revision 1 --count 1
+    expect 6 "only a responsible person is a filter, too" as operator lapse revoke --responsible user:oncall
+    expect 0 "follow" as operator lapse audit query --follow --from-revision 1 --limit 1
     says INITIALIZED
     expect 64 "following has no end in time" as operator lapse audit query --follow --to -1h
-    expect 0 "holds alone" as operator lapse lifecycle holds
+    expect 0 "holds alone" as operator lapse lifecycle show --holds
     [[ $out == "Nothing is held." ]] || says "only: Nothing is held."
     expect 64 "no such kind of lock" as operator lapse lock person user:dev1 --reason test
-    expect 0 "help by an older name" lapse help audit tail
-    says 'The older "lapse audit tail" still works: it means --follow'
 }
 
 every_example_works() {
@@ -266,7 +262,7 @@ json_is_one_object_a_line
 a_watch_sees_what_happens_and_resumes
 operators_run_the_cluster
 help_of_a_group_lists_its_commands
-joined_commands_keep_their_older_names
+merged_commands_select_by_state_and_flags
 every_example_works
 echo "$passed passed, $failed failed"
 [[ $failed == 0 ]]

@@ -222,8 +222,7 @@ static int cmd_audit_query(struct cli *cli)
     static const char *const of_the_past[] = {"from", "to", "newest-first", "export", "archive", "keys", "stale"};
     struct audit_terms terms;
     const bool follows = cli_given(cli, "follow");
-    const char *counted = cli_given(cli, "limit") ? "limit" : "count";
-    const int64_t limit = cli_given(cli, counted) ? cli_number(cli, counted) : -1;
+    const int64_t limit = cli_given(cli, "limit") ? cli_number(cli, "limit") : -1;
     for (size_t i = 0; follows && i < ARRAY_LEN(of_the_past); i++)
         if (cli_given(cli, of_the_past[i]))
             return cli_usage_error(cli, "--follow prints the cluster's records in order: leave out --%s",
@@ -503,7 +502,6 @@ static const struct cli_flag audit_query_flags[] = {
     {.name = "to", .value = "TIME", .kind = CLI_TIME_PAST, .help = "before this moment"},
     {.name = "newest-first", .kind = CLI_SWITCH, .help = "newest first"},
     {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "stop after so many records; otherwise all"},
-    {.name = "count", .value = "N", .kind = CLI_NUMBER, .help = "the older name of --limit"},
     {.name = "follow", .kind = CLI_SWITCH, .help = "print records as they are written, until interrupted; with --output json signed heads, too"},
     {.name = "from-revision", .value = "REVISION", .kind = CLI_NUMBER, .help = "with --follow: begin with this record; otherwise with the next new one"},
     EXPORT_FLAG, ARCHIVE_FLAG, KEYS_FLAG, END};

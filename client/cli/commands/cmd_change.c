@@ -189,24 +189,21 @@ static int cmd_decide(struct cli *cli)
     return finish(cli, result, &done, &error);
 }
 
-/* The older names each make one of the two calls, whatever the state. */
+/* Cancels a grant that has not begun, or completes an active grant. */
 static int cmd_drop(struct cli *cli)
 {
     const struct lapse_end_args args = {
         .request_id = cli_text(cli, "request-id"), .grant_id = cli->operands[0], .reason = cli_text(cli, "reason")};
     struct lapse_mutation done;
     struct lapse_error error;
-    bool cancels = cli->alias != NULL && strcmp(cli->alias->name, "cancel") == 0;
-    if (cli->alias == NULL) {
-        struct lapse_grant_view view;
-        if (!lapse_is_ok(
-                lapse_get(cli->client, &(struct lapse_get_args){args.grant_id}, cli->timeout_ms, &view, &error)))
-            return cli_fail(&error);
-        const enum lapse_grant_state state = view.grant.state;
-        /* CANCELLED: a repetition with the same --request-id must be the same call. */
-        cancels = state == LAPSE_STATE_PENDING || state == LAPSE_STATE_APPROVED || state == LAPSE_STATE_CANCELLED;
-        lapse_grant_view_free(&view);
-    }
+    struct lapse_grant_view view;
+    if (!lapse_is_ok(lapse_get(cli->client, &(struct lapse_get_args){args.grant_id}, cli->timeout_ms, &view, &error)))
+        return cli_fail(&error);
+    const enum lapse_grant_state state = view.grant.state;
+    /* CANCELLED: a repetition with the same --request-id must be the same call. */
+    const bool cancels =
+        state == LAPSE_STATE_PENDING || state == LAPSE_STATE_APPROVED || state == LAPSE_STATE_CANCELLED;
+    lapse_grant_view_free(&view);
     lapse_result result = cancels ? lapse_cancel(cli->client, &args, cli->timeout_ms, &done, &error)
                                   : lapse_complete(cli->client, &args, cli->timeout_ms, &done, &error);
     return finish(cli, result, &done, &error);

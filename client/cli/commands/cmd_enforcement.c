@@ -77,7 +77,7 @@ static int cmd_barrier(struct cli *cli)
     struct lapse_get_barrier_args args = cli_barrier_named(cli->operands[0]);
     struct lapse_barrier_view view;
     struct lapse_error error;
-    const bool is_person = cli->alias != NULL || strchr(cli->operands[0], ':') != NULL;
+    const bool is_person = strchr(cli->operands[0], ':') != NULL;
     if (is_person && !lapse_is_ok(find_leaver(cli, cli->operands[0], &args, &error)))
         return cli_fail(&error);
     if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))

@@ -203,7 +203,7 @@ role.write = orders_write
         with self.server.session("dev1", "orders") as session:
             grant = self.grant(duration_ms=600_000)
             self.assertEqual(state(), "t|f", "a password is valid for as long as the first grant")
-            self.cluster.lapse("dev1", "complete", first.id)
+            self.cluster.lapse("dev1", "drop", first.id)
             eventually("the second grant carries it on", lambda: state() == "t|t")
             self.assertEqual(session.ask("SELECT 'still here'"), "still here")
             session.ask("BEGIN; ALTER ROLE dev1 PASSWORD 'mine'")  # which is in the way of NOLOGIN

@@ -45,7 +45,7 @@ class Agents(unittest.TestCase):
         self.assertEqual(self.grant(child)["binding"]["spiffe_id"], principal("helper"))
         self.assertTrue(self.is_let_in("helper", "repo/shop", "helper"))
         self.assertFalse(self.is_let_in("helper", "repo/shop", "bot"), "it is the helper's alone")
-        self.cluster.lapse("bot", "complete", parent)
+        self.cluster.lapse("bot", "drop", parent)
         self.assertFalse(self.is_let_in("helper", "repo/shop", "helper"))
 
     def test_it_passes_on_only_what_it_has_to_helpers_only_and_these_to_nobody(self):

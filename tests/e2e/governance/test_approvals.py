@@ -124,7 +124,7 @@ class Approvals(unittest.TestCase):
     def test_a_request_is_withdrawn_by_its_requester_and_denied_by_one_who_approved_it(self):
         withdrawn, denied = self.request(), self.request()
         self.lapse("oncall", "approve", withdrawn)
-        self.lapse("dev1", "cancel", withdrawn, "--reason", "found another way")
+        self.lapse("dev1", "drop", withdrawn, "--reason", "found another way")
         self.lapse("oncall", "approve", denied)
         self.lapse("oncall", "deny", denied, "--comment", "on second thought")
         for grant, state in ((withdrawn, "CANCELLED"), (denied, "DENIED")):
@@ -137,7 +137,7 @@ class Approvals(unittest.TestCase):
         self.assertLessEqual(self.grant(child)["deadline_ms"], self.grant(parent)["deadline_ms"])
         self.assertIn("lets no more be derived", self.request("dev1", "db/test/orders", 2, "--parent", child))
         self.assertIn("doesn't cover", self.request("dev1", "db/prod/orders", 2, "--parent", parent))
-        self.lapse("dev1", "complete", parent)
+        self.lapse("dev1", "drop", parent)
         self.assertEqual(self.grant(child)["state"], "REVOKED")
 
     def test_every_approver_finds_and_can_have_revoked_what_they_approved(self):
@@ -146,7 +146,7 @@ class Approvals(unittest.TestCase):
             self.lapse(user, "approve", grant)
         for user in ("oncall", "lead1", "dba1"):
             self.assertIn(grant, self.lapse("auditor", "list", "--approver", principal(user), "--output", "id"))
-        self.lapse("operator", "revoke-matching", "--approver", principal("lead1"), "--reason", "was never asked")
+        self.lapse("operator", "revoke", "--approver", principal("lead1"), "--reason", "was never asked")
         self.assertEqual(self.grant(grant)["state"], "REVOKED")
 
     def test_the_approvals_survive_the_death_of_all_nodes(self):

@@ -58,7 +58,7 @@ class Extend(unittest.TestCase):
         third = self.extend(second, "--duration", "20m")
         self.assertEqual(self.grant(third)["deadline_ms"] - self.grant(first)["deadline_ms"], 40 * 60_000)
         self.assertIn("at most 1h from the beginning of the first grant", self.extend(third, "--duration", "1s", code=5))
-        self.lapse("complete", third)
+        self.lapse("drop", third)
         self.assertIn("has just ended", self.request("db/orders", "20m", code=1))
         self.assertIn("COMPLETED", self.extend(first, code=5))
 
@@ -67,7 +67,7 @@ class Extend(unittest.TestCase):
         second = self.extend(first, "--duration", "10m")
         eventually("the first has ended", lambda: self.grant(first)["state"] == "EXPIRED")
         self.assertEqual(self.grant(self.extend(second))["state"], "ACTIVE")
-        self.lapse("complete", second)
+        self.lapse("drop", second)
         self.lapse("policy", "remove", "databases", "--last", "--reason", "the test is over", user="operator")
 
     def test_each_grant_tells_of_the_other_and_a_revocation_ends_both(self):

@@ -70,7 +70,7 @@ class Locks(unittest.TestCase):
                             "--justification", "for them", code=None)
         self.assertEqual(for_it.returncode, CONFLICT, for_it.stderr)
         self.assertIn("laptop stolen", for_it.stderr)
-        self.lapse("dev1", "complete", grant.id, "--reason", "stopped")
+        self.lapse("dev1", "drop", grant.id, "--reason", "stopped")
         self.unlock(f"subject:{DEV1}")
         self.lapse("dev1", "list")
 

@@ -117,14 +117,14 @@ class Nobody(unittest.TestCase):
 
     def test_a_revocation_that_matches_nothing_revokes_nothing(self):
         self.cluster.request_active()
-        done = self.lapse("revoke-matching", "--person", "user:dve1", *WHY, code=NOBODY)
+        done = self.lapse("revoke", "--person", "user:dve1", *WHY, code=NOBODY)
         self.assertIn("nothing was revoked", done.stderr)
         self.assertIn("did you mean user:dev1", done.stderr)
         self.assertEqual(done.stdout, "")
         self.assertTrue(self.may())
-        self.lapse("revoke-matching", "--person", "user:dev1", *WHY)
+        self.lapse("revoke", "--person", "user:dev1", *WHY)
         self.assertFalse(self.may())
-        self.lapse("revoke-matching", "--person", "user:dev1", *WHY, code=NOBODY)
+        self.lapse("revoke", "--person", "user:dev1", *WHY, code=NOBODY)
 
     def test_an_empty_list_tells_which_name_in_its_question_nobody_has(self):
         for command in "list", "sessions":
@@ -151,7 +151,7 @@ class Nobody(unittest.TestCase):
                                "databases: approvers: nobody who has a role is called user:lead-*\n")
         self.assertIn("Did you mean databases?", self.lapse("policy", "show", "database", code=NOT_FOUND).stderr)
         self.assertIn("Did you mean databases?", self.lapse("policy", "remove", "database", code=NOT_FOUND).stderr)
-        self.assertIn("Did you mean databases?", self.lapse("revoke-matching", "--policy", "database", *WHY, code=NOBODY).stderr)
+        self.assertIn("Did you mean databases?", self.lapse("revoke", "--policy", "database", *WHY, code=NOBODY).stderr)
         self.lapse("policy", "remove", "databases", "--last")
 
     def test_everybody_can_ask_who_they_are(self):

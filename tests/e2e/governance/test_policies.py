@@ -39,7 +39,7 @@ class Policies(unittest.TestCase):
 
     def tearDown(self):
         """The next test begins with the built-in rule, and without grants."""
-        self.lapse("revoke-matching", "--policy", "databases", "--reason", "the test is over", code=None)
+        self.lapse("revoke", "--policy", "databases", "--reason", "the test is over", code=None)
         for name in self.lapse("policy", "list", "--output", "id").stdout.split():
             eventually("the policy can be removed", lambda name=name: self.removes(name))
         self.assertIn("built-in rule", self.lapse("policy", "list").stdout)

@@ -33,7 +33,7 @@ class Power(unittest.TestCase):
         return self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id).grant
 
     def terms(self):
-        return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "terms", "--output", "json").splitlines())}
+        return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "list", "--terms", "--output", "json").splitlines())}
 
     def test_a_revocation_ends_the_backup_the_audit_stream_and_the_sight_of_a_temporary_operator(self):
         cluster = self.cluster
@@ -116,10 +116,10 @@ class Power(unittest.TestCase):
         self.assertEqual({"user:operator", "user:oncall", "user:auditor"} - set(self.terms()), set())
         started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
         self.assertIn("cluster roles list --terms", started.stderr)
-        self.assertRegex(cluster.said("auditor", "cluster", "roles", "terms"), r"user:oncall .* campaign q1 waits")
+        self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--terms"), r"user:oncall .* campaign q1 waits")
         eventually("the metric warns", lambda: self.node.metric("lapse_role_terms_ending") == 1)
         cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--for", "90d", "--owner", "user:dev1")
-        self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "terms"))
+        self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--terms"))
         eventually("the warning is over", lambda: self.node.metric("lapse_role_terms_ending") == 0)
         self.assertRegex(cluster.lapse("auditor", "report", code=None).stdout, r"power over Lapse: user:oncall \(approver\), owner user:dev1, until \d{4}")
         self.assertRegex(cluster.lapse("auditor", "report", "--format", "html", code=None).stdout, r"user:oncall</td><td[^>]*>approver</td><td[^>]*>user:dev1")

@@ -38,7 +38,7 @@ class Provenance(unittest.TestCase):
         return self.cluster.stub("oncall", "Grants").Check(ask, timeout=30).allowed
 
     def revoke(self, *flags):
-        return json.loads(self.cluster.lapse("operator", "revoke-matching", *flags, "--reason", "key leaked", "--output", "json").stdout)
+        return json.loads(self.cluster.lapse("operator", "revoke", *flags, "--reason", "key leaked", "--output", "json").stdout)
 
     def test_each_way_takes_its_grants_and_leaves_what_another_one_allows(self):
         cluster = self.cluster
@@ -85,10 +85,10 @@ class Provenance(unittest.TestCase):
 
     def test_wrong_uses_have_clear_answers(self):
         for args, code, words in (
-            (("revoke-matching", "--policy-version", "7"), 64, "say which grants"),
-            (("revoke-matching", "--subject", DEV1, "--policy-version", "7"), 1, "without a policy"),
-            (("revoke-matching", "--label", "team"), 1, "key=value"),
-            (("revoke-matching", "--person", "user:*"), 1, "person"),
+            (("revoke", "--policy-version", "7"), 64, "say which grants"),
+            (("revoke", "--subject", DEV1, "--policy-version", "7"), 1, "without a policy"),
+            (("revoke", "--label", "team"), 1, "key=value"),
+            (("revoke", "--person", "user:*"), 1, "person"),
             (("watch", "--label", "team=blue"), 1, "not by approver, ticket, policy, binding, label or task"),
         ):
             done = self.cluster.lapse("operator", *args, code=code)

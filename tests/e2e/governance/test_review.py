@@ -51,7 +51,7 @@ class Review(unittest.TestCase):
 
     def test_grants_renewed_back_to_back_are_found_in_the_audit_log(self):
         for _ in range(3):
-            self.lapse("dev1", "complete", self.active("db/renewed/x", "10m", "--ticket", "T-1"))
+            self.lapse("dev1", "drop", self.active("db/renewed/x", "10m", "--ticket", "T-1"))
         found = eventually("all have come into the audit log", lambda: self.found("RENEWED", what="db/renewed/x"))
         self.assertEqual((found[0]["who"], found[0]["number"]), (principal("dev1"), 3))
         self.assertEqual(self.found("RENEWED", "--in-a-row", "4", what="db/renewed/x"), [])

@@ -53,7 +53,7 @@ class Tokens(unittest.TestCase):
         self.check(token, before=[principal("dev2")], code=2)
         self.check(token, resource="db/prod/users", code=2)
         self.check("lps_" + "A" * 43, code=2)
-        self.lapse("dev1", "complete", grant)
+        self.lapse("dev1", "drop", grant)
         self.check(token, code=2)
         self.cluster.assert_one_history()
 

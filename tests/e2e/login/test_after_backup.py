@@ -41,7 +41,7 @@ class AfterBackup(unittest.TestCase):
         return {each["member"]: each["roles"] for each in map(json.loads, self.said("operator", "cluster", "roles", "list", "--output", "json").splitlines())}
 
     def terms(self):
-        listed = self.said("operator", "cluster", "roles", "terms", "--output", "json")
+        listed = self.said("operator", "cluster", "roles", "list", "--terms", "--output", "json")
         return {each["member"]: (int(each["ends_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
 
     def test_what_was_taken_away_since_the_backup_is_taken_away_again(self):

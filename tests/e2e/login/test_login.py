@@ -201,7 +201,7 @@ rules:
         with self.assertRaises(grpc.RpcError):
             grants.Approve(message("Grants", "Approve")(grant_id=grant, request_id="too late"))
         self.assertIn("PENDING", dev.lapse("get", grant))
-        dev.lapse("cancel", grant)
+        dev.lapse("drop", grant)
         self.assertTrue(any(each.event.grant.id == grant for each in events), "what is open goes on")
 
     def test_a_command_that_takes_long_renews_the_certificate_by_itself(self):

@@ -91,7 +91,7 @@ class Movers(unittest.TestCase):
             eventually(f"{person.name} has renewed", lambda person=person: ("group:dba" in person.lapse("logins", "--output", "json")) == ("dba" in groups))
 
     def held(self):
-        return {hold["name"]: hold["people"] for hold in map(json.loads, self.cluster.said("auditor", "lifecycle", "holds", "--output", "json").splitlines())}
+        return {hold["name"]: hold["people"] for hold in map(json.loads, self.cluster.said("auditor", "lifecycle", "show", "--holds", "--output", "json").splitlines())}
 
     def follow(self, block):
         """That block of the document's commands."""
@@ -120,7 +120,7 @@ class Movers(unittest.TestCase):
         self.assertTrue(all(echoes(person.connection) for person in others))
         eventually("the metric tells", lambda: self.cluster.nodes[0].metric("lapse_holds") == 1)
         eventually("the chat is told", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
-        self.cluster.lapse("oncall", "lifecycle", "holds", code=2)
+        self.cluster.lapse("oncall", "lifecycle", "show", "--holds", code=2)
         self.cluster.lapse("operator", "lifecycle", "confirm", "group:dba", "--people", 2, "--reason", "two", code=5)
 
         stays = others.pop()
@@ -128,7 +128,7 @@ class Movers(unittest.TestCase):
         eventually("two are left", lambda: self.held() == {"group:dba": 2})
         self.cluster.nodes[0].kill()
         self.cluster.nodes[0].start()
-        eventually("the hold is there after a restart", lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "holds", code=None).stdout)
+        eventually("the hold is there after a restart", lambda: "group:dba" in self.cluster.lapse("auditor", "lifecycle", "show", "--holds", code=None).stdout)
         self.assertRegex(self.follow(0), rf"user:dba2 +1 +{others[0].grant} +db/prod/orders .*\nuser:dba3 ")
         self.assertRegex(self.follow(1), r"ENFORCED\n +grants ended +2\n +points +1: 1 enforced")
         self.assertEqual([echoes(person.connection) for person in (*others, stays)], [False, False, True])

@@ -284,7 +284,7 @@ class Url(unittest.TestCase):
             self.addCleanup(raw.begin(raw.message("tools/call", name="stubborn", arguments={"tag": tag})).close)
             self.addCleanup(self.server.release, tag)
             self.server.wait("began", tag=tag)
-            cluster.lapse("dev2", "complete", grant)
+            cluster.lapse("dev2", "drop", grant)
             checks_of(grant)
 
         rule = "{name: %s, requesters: ['user:dev2'], resources: [%s], approval: {automatic: true}, %s}"
@@ -296,7 +296,7 @@ class Url(unittest.TestCase):
             top, unrelated = request("mcp/later/*"), request("mcp/later/echo")
             middle = request("mcp/later/*", "--parent", top, duration="9m")
             call_and_complete(request("mcp/later/stubborn", "--parent", middle, duration="8m"), "family")
-            cluster.lapse("dev2", "complete", middle)
+            cluster.lapse("dev2", "drop", middle)
             cluster.lapse("operator", "revoke", unrelated)
             done = cluster.lapse("operator", "revoke", top, code=7)
             self.assertIn("asked to stop", done.stderr)

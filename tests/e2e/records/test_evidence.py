@@ -133,14 +133,14 @@ class Evidence(unittest.TestCase):
             self.assertNotIn(word, found)
         self.assertEqual(self.lapse("audit", "query", "--grant", other.id, user="dev1"), "")
         self.assertIn(mine.id, self.lapse("audit", "query", "--grant", mine.id, user="dev1"))
-        self.lapse("audit", "tail", "--from-revision", "1", "--count", "1", user="dev1", code=2)
+        self.lapse("audit", "query", "--follow", "--from-revision", "1", "--limit", "1", user="dev1", code=2)
 
     def test_a_child_has_its_receipts_when_its_parent_is_completed(self):
         with Point(self.cluster, "edge-9") as point:
             parent = self.cluster.request_active(resource="db/family/*")
             child = self.cluster.request_active(resource="db/family/x", parent=parent.id, subject=principal("dev2"))
             eventually("the point has the child", lambda: child.id in point.grants)
-            self.lapse("complete", parent.id, user="dev1")
+            self.lapse("drop", parent.id, user="dev1")
             eventually("its evidence is complete", lambda: json.loads(self.lapse("evidence", child.id, "--format", "json", code=None))["complete"])
         self.assertIn("edge-9", [receipt["point"] for receipt in self.document(child)["enforcement"]["receipts"]])
         own = self.document(child, user="dev2")
@@ -150,7 +150,7 @@ class Evidence(unittest.TestCase):
     def test_of_a_revocation_of_many_its_own_grant_knows_who_had_to_confirm(self):
         for terms in (("--subject", principal("dev1")), ("--resource", "many/*")):
             grant = self.cluster.request_active(resource="many/x")
-            self.lapse("revoke-matching", *terms, "--reason", "key leaked", user="operator")
+            self.lapse("revoke", *terms, "--reason", "key leaked", user="operator")
             for user in ("dev1", "auditor"):
                 story = self.document(grant, user=user)
                 self.assertEqual(story["enforcement"]["via"], "a revocation of many")

@@ -264,7 +264,7 @@ class Verify(unittest.TestCase):
         self.assertNotIn("\x1b", out)
 
     def test_a_tail_goes_on_where_it_was_told_to(self):
-        lines = self.lapse("audit", "tail", "--from-revision", "3", "--count", "4", "--output", "json").splitlines()
+        lines = self.lapse("audit", "query", "--follow", "--from-revision", "3", "--limit", "4", "--output", "json").splitlines()
         self.assertEqual([json.loads(line)["record"]["revision"] for line in lines if '"record"' in line], ["3", "4", "5", "6"])
 
     def test_a_query_finds_what_matches(self):

@@ -134,7 +134,7 @@ class Scim(unittest.TestCase):
         self.assertEqual([pid in self.server.backends("orders_read") for pid in (leaver.pid, stays.pid)], [False, True])
         self.assertEqual((receipts["access"], receipts["grants"], [(each["point"], each["level"]) for each in receipts["receipts"]]),
                          ("ended", 1, [("proxy", "ENFORCED")]))
-        self.assertRegex(self.operator("scim", "receipts", "user:dev2"), r"proxy +ENFORCED")
+        self.assertRegex(self.operator("barrier", "user:dev2"), r"proxy +ENFORCED")
         self.assertIn("is disabled", self.cluster.said("dev2", "list", code=2))
         entra.set_active(user, True)
         self.operator("scim", "enable", "corp", "sub-dev2")

@@ -398,22 +398,6 @@ Test(cli, every_command_can_be_found_and_has_examples_that_parse)
     }
 }
 
-Test(cli, older_names_lead_to_the_command_that_took_them_in)
-{
-    struct cli cli;
-    struct lapse_error error;
-    clear_environment();
-    for (const struct cli_alias *alias = cli_aliases; alias->name != NULL; alias++) {
-        char line[128];
-        snprintf(line, sizeof line, "lapse --output json %s --help", alias->name);
-        expect(lapse_is_ok(parse(&cli, line, &error)), "%s: %s", line, error.message);
-        expect_eq(cli.command, alias->command, "%s", line);
-        expect(alias->flag == NULL || cli_given(&cli, alias->flag), "%s", line);
-        for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
-            expect(strcmp((*each)->name, alias->name) != 0, "%s is a command, too", alias->name);
-    }
-}
-
 static void print_overview(FILE *out, const void *all)
 {
     cli_print_overview(out, all != NULL);
@@ -490,8 +474,8 @@ Test(cli, bash_completes_commands_flags_and_values)
                  {"lapse lock ''", "subject resource point\n"},
                  {"lapse sessions e", "end\n"},
                  {"lapse sessions end S --rea", "--reason\n"},
-                 {"lapse revoke-matching --tick", "--ticket\n"},
-                 {"lapse audit tail --fol", "--follow\n"},
+                 {"lapse revoke --tick", "--ticket\n"},
+                 {"lapse audit query --fol", "--follow\n"},
                  {"lapse cluster r", "roles register-certificate remove-node\n"},
                  {"lapse cluster roles s", "set\n"},
                  {"lapse --output json clu", "cluster\n"},

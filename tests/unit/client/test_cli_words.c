@@ -66,9 +66,7 @@ static const char *fault_of(const char *kind, char **words, int n)
         memmove(argv + 2, argv + 1, (size_t)argc++ * sizeof *argv);
         argv[1] = "--help";
     }
-    if (!lapse_is_ok(cli_parse(&cli, argc, argv, &error)))
-        return error.message;
-    return cli.alias != NULL ? "an older name: use the new one" : NULL;
+    return lapse_is_ok(cli_parse(&cli, argc, argv, &error)) ? NULL : error.message;
 }
 
 static const char *fault_of_line(const char *line)
