@@ -97,30 +97,6 @@ static bool is_expression(struct slice text)
     return i < text.len;
 }
 
-/* Adds a note with today's form of the pattern, as far as it is plain text. */
-static void note_expression(struct issuer_file *file, const struct yaml_at *at)
-{
-    struct slice text = at->text;
-    uint8_t *plain = yaml_memory(file->tree, text.len + 1);
-    size_t n = 0, i = 0;
-    struct lapse_error note;
-    for (; i < text.len && (text.data[i] == '\\' || !is_special(text, i)); i++) {
-        i += is_special(text, i);
-        plain[n++] = text.data[i];
-    }
-    struct slice rest = slice_of(text.data + i, text.len - i);
-    bool same = rest.len == 0 || slice_equal(rest, slice_str(".*"));
-    n -= n > 0 && rest.len > 0 && is_one_of("?{", rest.data[0]); /* which may be missing */
-    (void)yaml_fail(
-        file->tree, at, &note,
-        "\"%.*s\" is a regular expression, which goes on working; write a text, or the beginning of one and "
-        "an asterisk: \"%.*s%s\"%s",
-        (int)text.len, (const char *)text.data, (int)n, (const char *)plain, rest.len > 0 ? "*" : "",
-        same ? "" : ", if that doesn't take in too much");
-    lapse_result result = buf_printf(&file->notes, "%s\n", note.message);
-    (void)lapse_is_ok(result);
-}
-
 /* Converts a pattern to the cluster's regular expression. */
 static lapse_result take_pattern(struct issuer_file *file, const struct yaml_at *at, struct slice *pattern,
                                  struct lapse_error *error)
@@ -128,10 +104,12 @@ static lapse_result take_pattern(struct issuer_file *file, const struct yaml_at 
     struct slice text = *pattern;
     uint8_t *made = yaml_memory(file->tree, 2 * text.len + 1);
     size_t n = 0;
-    if (is_expression(text)) {
-        note_expression(file, at);
-        return lapse_ok();
-    }
+    if (is_expression(text))
+        return yaml_fail(
+            file->tree, at, error,
+            "invalid pattern \"%.*s\": regular expressions are not supported; write a literal string, or a "
+            "prefix followed by an asterisk",
+            (int)text.len, (const char *)text.data);
     for (size_t i = 0; i < text.len; i++) {
         bool open = text.data[i] == '*';
         if (open && i + 1 < text.len)
@@ -203,7 +181,6 @@ lapse_result issuer_yaml_read(const char *path, struct issuer_file *file, struct
     struct issuer_form *form = yaml_memory(tree, sizeof *form);
     result = yaml_take(tree, yaml_root(tree), issuer_keys, form, error);
     struct issuer_file taken = {.tree = tree};
-    buf_init(&taken.notes, LIMIT_OBJECT_BYTES);
     if (lapse_is_ok(result))
         result = take_patterns(&taken, form, error);
     if (lapse_is_ok(result)) {
@@ -222,7 +199,6 @@ lapse_result issuer_yaml_read(const char *path, struct issuer_file *file, struct
 void issuer_file_free(struct issuer_file *file)
 {
     yaml_tree_free(file->tree);
-    buf_free(&file->notes);
     *file = (struct issuer_file){0};
 }
 

@@ -1,13 +1,14 @@
 /* Reads issuers from YAML files (docs/login.md), one in each file. Faults are reported with line and column, as for
  * policies (policy_yaml.h).
  *
- * A pattern for claims or groups is a text, or a prefix and an asterisk. The cluster uses regular expressions
- * (TextRule.pattern), as these files did before 0.3.0. An old file still works, with a note:
+ * A pattern for claims or groups is a literal string, or a prefix followed by an asterisk. The cluster stores it as a
+ * regular expression (TextRule.pattern). A file that contains a regular expression is rejected, because reading it
+ * literally would silently change which tokens match.
  *
- *   in the file      to the cluster
+ *   in the file      in the cluster
  *   shop/web-*       shop/web-.*
  *   CORP\dba         CORP\\dba
- *   refs/tags/v.*    as it is; note: write refs/tags/v* */
+ *   refs/tags/v.*    rejected */
 #ifndef LAPSE_CLIENT_POLICY_ISSUER_YAML_H
 #define LAPSE_CLIENT_POLICY_ISSUER_YAML_H
 
@@ -18,7 +19,6 @@
 struct issuer_file {
     struct yaml_tree *tree;
     struct issuer issuer;
-    struct buf notes; /* on old patterns, one a line: "FILE:LINE:COLUMN: ..." */
 };
 
 /* INVALID_ARGUMENT with "FILE:LINE:COLUMN: ..."; NOT_FOUND: no such file. `file` is unchanged on failure. */

@@ -31,14 +31,6 @@ static lapse_result to_message(const struct issuer *issuer, struct lapse_issuer 
     return result;
 }
 
-static lapse_result read_file(const struct cli *cli, struct issuer_file *file, struct lapse_error *error)
-{
-    lapse_result result = issuer_yaml_read(cli->operands[0], file, error);
-    if (lapse_is_ok(result) && file->notes.len > 0)
-        fwrite(file->notes.data, 1, file->notes.len, stderr);
-    return result;
-}
-
 static int cmd_issuer_apply(struct cli *cli)
 {
     struct issuer_file file = {0};
@@ -47,7 +39,7 @@ static int cmd_issuer_apply(struct cli *cli)
     struct lapse_change done = {0};
     struct lapse_error error;
     char name[LIMIT_POLICY + 1];
-    lapse_result result = read_file(cli, &file, &error);
+    lapse_result result = issuer_yaml_read(cli->operands[0], &file, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
     CHECK(slice_to_cstr(file.issuer.name, name, sizeof name));
@@ -155,7 +147,7 @@ static int cmd_issuer_test(struct cli *cli)
     struct lapse_error error;
     struct issuer_identity *identity = mem_calloc(1, sizeof *identity);
     json_error_t fault;
-    lapse_result result = read_file(cli, &file, &error);
+    lapse_result result = issuer_yaml_read(cli->operands[0], &file, &error);
     json_t *token = lapse_is_ok(result) ? json_load_file(cli->operands[1], 0, &fault) : NULL;
     if (lapse_is_ok(result) && !json_is_object(token))
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "%s is not a JSON object of claims", cli->operands[1]);
@@ -180,7 +172,7 @@ EXAMPLES(issuer_apply_examples) = {
     {"the company's single sign-on", "lapse issuer apply corp.yaml", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_issuer_apply = {
     "issuer apply", "FILE", 1, 1, "let people or workloads log in through an OpenID provider",
-    "FILE has the provider's address and says which of its tokens to accept: see docs/login.md. Regular expressions from releases before 0.3.0 still work, and a note says how to write them now. An issuer with the same name is replaced; existing logins stay valid.\n\nEach node of --endpoints with a login port tries the provider first: its metadata, its keys, and whether it knows the cluster as a client. Needs the role operator.",
+    "FILE has the provider's address and says which of its tokens to accept: see docs/login.md. An issuer with the same name is replaced; existing logins stay valid.\n\nEach node of --endpoints with a login port tries the provider first: its metadata, its keys, and whether it knows the cluster as a client. Needs the role operator.",
     issuer_apply_flags, issuer_apply_examples, cmd_issuer_apply, true};
 
 EXAMPLES(issuer_list_examples) = {

@@ -90,7 +90,7 @@ class Apply(unittest.TestCase):
     def test_existing_files_fit_in_and_an_export_gives_them_back(self):
         for name in ("policies/production.yaml", "policies/production-tests.yaml", "issuers/corp.yaml", "issuers/ci.yaml", "issuers/claims.json"):
             shutil.copy(ROOT / "dist" / name, self.dir / "f")
-        self.write(odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba', 'x[0-9]']}\n",
+        self.write(odd="issuer: odd\nurl: http://127.0.0.1:1\nclient_id: x\nperson: {name: sub, groups: g, only_groups: ['a.b+*', 'CORP\\dba']}\n",
                    more="domains: [new.example]\nroles:\n  - {member: Dev7@new.example, roles: [requester]}\n  - {member: 'group:Data Admins', roles: [auditor]}\n")
         self.write(tests="domains: [tested.example]\ntests: []\n")
         self.apply("--yes", "--source", "access@1")

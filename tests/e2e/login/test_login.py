@@ -495,7 +495,7 @@ rules:
     def test_where_a_rule_allows_it_a_token_gets_a_new_key_and_the_login_before_ends(self):
         issuer = self.enterContext(Issuer())
         issuer.name = "pods"
-        rule = {"name": "pods", "when": [{"claim": "sub", "pattern": ".*"}], "identity": "ci/pods", "new_key": True}
+        rule = {"name": "pods", "when": [{"claim": "sub", "pattern": "*"}], "identity": "ci/pods", "new_key": True}
         self.cluster.apply_issuer(issuer, issuer="pods", person=None, workloads=[rule], login="2m")
         token, first, second = issuer.job_token("sub"), Person(self.cluster, "first"), Person(self.cluster, "second")
         first.log_in("--issuer", "pods", "--token-file", "-", input=token)

@@ -1,7 +1,8 @@
-/* Issuers as files: patterns of claims, and those that releases before 0.3.0 had. */
+/* Issuers as files: patterns of claims. */
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/check.h"
 #include "client/policy/issuer_yaml.h"
 #include "tests/unit/unit.h"
 
@@ -20,8 +21,7 @@ static lapse_result read_pattern(const char *pattern, struct issuer_file *file, 
     return result;
 }
 
-/* `anew`: what the note says to write instead; NULL: there is no note. */
-static void takes(const char *pattern, const char *text, bool taken, const char *anew)
+static void takes(const char *pattern, const char *text, bool taken)
 {
     struct issuer_file file = {0};
     struct lapse_error error;
@@ -29,36 +29,32 @@ static void takes(const char *pattern, const char *text, bool taken, const char 
     const struct person_rule *person = &file.issuer.person;
     expect_eq(text_matches(person->when[0].pattern, slice_str(text)), taken, "%s %s", pattern, text);
     expect_eq(text_matches(person->only_groups.items[0], slice_str(text)), taken, "%s %s", pattern, text);
-    if (anew == NULL)
-        expect_eq(file.notes.len, 0, "%s", pattern);
-    else
-        expect(file.notes.len > 0 && memmem(file.notes.data, file.notes.len, anew, strlen(anew)) != NULL, "%s: %.*s",
-               pattern, (int)file.notes.len, (const char *)file.notes.data);
     issuer_file_free(&file);
 }
 
 Test(issuer_yaml, a_pattern_is_a_text_or_a_beginning_and_an_asterisk)
 {
-    takes("shop/*", "shop/web", true, NULL);
-    takes("shop/*", "shop", false, NULL);
-    takes("*", "anything", true, NULL);
-    takes("main", "main2", false, NULL);
-    takes("corp.example", "corp.example", true, NULL);
-    takes("corp.example", "corpxexample", false, NULL);
-    takes("Database Admins", "Database Admins", true, NULL);
-    takes("CORP\\dba", "CORP\\dba", true, NULL);
-    takes("dev+test@corp.example (1)", "dev+test@corp.example (1)", true, NULL);
+    takes("shop/*", "shop/web", true);
+    takes("shop/*", "shop", false);
+    takes("*", "anything", true);
+    takes("main", "main2", false);
+    takes("corp.example", "corp.example", true);
+    takes("corp.example", "corpxexample", false);
+    takes("Database Admins", "Database Admins", true);
+    takes("CORP\\dba", "CORP\\dba", true);
+    takes("dev+test@corp.example (1)", "dev+test@corp.example (1)", true);
 }
 
-Test(issuer_yaml, a_regular_expression_goes_on_with_a_note)
+Test(issuer_yaml, a_regular_expression_is_rejected_with_its_position)
 {
-    takes("shop/.*", "shop/web", true, "\"shop/*\"\n");
-    takes("corp\\.example", "corp.example", true, "\"corp.example\"\n");
-    takes("corp\\.example", "corpxexample", false, "\"corp.example\"\n");
-    takes("v[0-9]+", "v12", true, "\"v*\", if");
-    takes("v[0-9]+", "vx", false, "\"v*\", if");
-    takes("releases?", "release", true, "\"release*\", if");
-    takes(".*", "anything", true, "\"*\"\n");
+    static const char *const patterns[] = {"shop/.*", "corp\\.example", "v[0-9]+", "releases?", ".*", "a{2}"};
+    for (size_t i = 0; i < ARRAY_LEN(patterns); i++) {
+        struct issuer_file file = {0};
+        struct lapse_error error = {.message = ""};
+        expect_eq(read_pattern(patterns[i], &file, &error).code, LAPSE_INVALID_ARGUMENT, "%s", patterns[i]);
+        expect_not_null(strstr(error.message, ":8:"), "%s", error.message);
+        expect_not_null(strstr(error.message, "regular expressions are not supported"), "%s", error.message);
+    }
 }
 
 Test(issuer_yaml, an_asterisk_in_the_middle_is_refused_with_its_place)
