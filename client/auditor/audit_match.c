@@ -61,19 +61,6 @@ bool audit_match(const struct lapse_audit_filter *filter, const json_t *event)
            is_same(filter->actor, audit_text(event, "actor")) && is_resource(filter, event);
 }
 
-bool audit_bulk_revocation_may_end(const json_t *sweep, const json_t *grant)
-{
-    static const char *const terms[] = {"subject", "requester", "ticket", "policy", "parent", "responsible"};
-    const char *pattern = audit_text(sweep, "resource");
-    if (strcmp(audit_text(sweep, "by"), audit_text(grant, "ended_by")) != 0 ||
-        strcmp(audit_text(sweep, "reason"), audit_text(grant, "reason")) != 0)
-        return false;
-    for (size_t i = 0; i < ARRAY_LEN(terms); i++)
-        if (!is_same(audit_text(sweep, terms[i]), audit_text(grant, terms[i])))
-            return false;
-    return *pattern == '\0' || resource_covers(slice_str(pattern), slice_str(audit_text(grant, "resource")));
-}
-
 bool audit_resource_is_wide(const char *resource)
 {
     const char *slash = strchr(resource, '/');

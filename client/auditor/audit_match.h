@@ -12,10 +12,6 @@ bool audit_match(const struct lapse_audit_filter *filter, const json_t *event);
 /* The reason of a grant that ended because its parent did. */
 #define AUDIT_PARENT_ENDED "parent ended"
 
-/* Whether a bulk revocation (lapse.v1.Sweep) may have ended `grant` (lapse.v1.Grant, after its end), whose record names only
- * by whom and why. False is certain, true is not: a sweep's filter has terms that the grant doesn't show. */
-bool audit_bulk_revocation_may_end(const json_t *sweep, const json_t *grant);
-
 /* Whether a resource is everything ("*") or a whole top level ("db/" and an asterisk): access that an auditor should look
  * at. */
 bool audit_resource_is_wide(const char *resource);

@@ -31,8 +31,6 @@ struct evidence *evidence_new(const char *grant_id, bool from_start)
     evidence->sessions = json_object();
     evidence->barriers = json_object();
     evidence->receipts = json_array();
-    evidence->sweeps = json_object();
-    evidence->swept = json_object();
     evidence->named = json_object();
     evidence->parents = json_object();
     evidence->points = json_object();
@@ -48,10 +46,9 @@ void evidence_free(struct evidence *evidence)
     if (evidence == NULL)
         return;
     json_t *const all[] = {evidence->grant,    evidence->timeline, evidence->sessions, evidence->barriers,
-                           evidence->receipts, evidence->sweeps,   evidence->points,   evidence->policies,
-                           evidence->review,   evidence->end,      evidence->locks,    evidence->policy,
-                           evidence->swept,    evidence->parents,  evidence->advisory, evidence->leases,
-                           evidence->named,    evidence->use};
+                           evidence->receipts, evidence->points,   evidence->policies, evidence->review,
+                           evidence->end,      evidence->locks,    evidence->policy,   evidence->parents,
+                           evidence->advisory, evidence->leases,   evidence->named,    evidence->use};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     task_story_free(evidence->task);

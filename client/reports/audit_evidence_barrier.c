@@ -4,17 +4,11 @@
  *   REVOKED: barrier 42, 0 points: nobody had to
  *   SWEEP_BEGAN 42 --> REVOKED: barrier 42 --> SWEEP_ENDED: barrier 42, 2 points --> as above
  *
- * A grant that ended because its parent did has the parent's barrier: no point permits it without the parent.
- *
- * Records of older versions don't name the barrier. Its id is the last revision of its command, at most
- * LIMIT_CASCADE behind the end. So receipts for barriers in this range are kept until ENFORCED, or a node,
- * identifies the barrier: of the grant, or of an ancestor that the same command ended. If several bulk revocations
- * may have ended the grant, all must be confirmed. */
+ * A grant that ended because its parent did has the parent's barrier: no point permits it without the parent. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "base/limits.h"
 #include "client/auditor/audit_match.h"
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
@@ -42,8 +36,6 @@ static bool is_of_family(const struct evidence *evidence, const char *grant_id)
     return false;
 }
 
-/* ---- As the records say */
-
 /* Whether the end of the grant or of an ancestor names this barrier. */
 static bool is_named(const struct evidence *evidence, uint64_t barrier)
 {
@@ -69,47 +61,6 @@ static void note_points(struct evidence *evidence, const json_t *event)
         json_pack("{s:O, s:O, s:b}", "id", id, "points", points, "done", json_integer_value(points) == 0));
 }
 
-/* ---- As older records leave open */
-
-/* Notes the running bulk revocations that may have ended the grant or an ancestor. A child that ended with its parent
- * takes the parent's. */
-static void note_bulk_revocations(struct evidence *evidence, const json_t *event)
-{
-    const json_t *grant = audit_member(event, "grant");
-    const char *id, *grant_id = audit_text(grant, "id");
-    json_t *sweep, *found = json_array();
-    if (strcmp(audit_text(grant, "reason"), AUDIT_PARENT_ENDED) == 0)
-        json_array_extend(found, json_object_get(evidence->swept, audit_text(grant, "parent")));
-    json_object_foreach (evidence->sweeps, id, sweep) {
-        if (audit_bulk_revocation_may_end(sweep, grant))
-            json_array_append(found, json_object_get(sweep, "id"));
-    }
-    if (json_array_size(found) > 0)
-        json_object_set(evidence->swept, grant_id, found);
-    json_decref(found);
-}
-
-static bool may_be_bulk_revocation(const struct evidence *evidence, uint64_t barrier)
-{
-    size_t i;
-    json_t *id;
-    json_array_foreach (json_object_get(evidence->swept, evidence->id), i, id) {
-        if ((uint64_t)audit_value(id) == barrier)
-            return true;
-    }
-    return false;
-}
-
-/* Whether the barrier is of the command that ended the grant: the command's records are the last `grants` ones up to
- * the barrier's id. */
-static bool is_of_our_command(const struct evidence *evidence, uint64_t id, uint64_t grants, const char *grant_id)
-{
-    return evidence->end_revision != 0 && id >= evidence->end_revision && id - evidence->end_revision < grants &&
-           is_of_family(evidence, grant_id);
-}
-
-/* ---- Both */
-
 void evidence_take_family(struct evidence *evidence, const json_t *event)
 {
     const char *grant_id = audit_text(event, "grant.id"), *parent = audit_text(event, "grant.parent");
@@ -122,10 +73,8 @@ void evidence_take_family(struct evidence *evidence, const json_t *event)
     json_t *id = audit_member(event, "barrier_id");
     if (id == NULL && strcmp(audit_text(event, "grant.reason"), AUDIT_PARENT_ENDED) == 0)
         id = json_object_get(evidence->named, audit_text(event, "grant.parent"));
-    if (id == NULL) {
-        note_bulk_revocations(evidence, event);
+    if (id == NULL)
         return;
-    }
     json_object_set(evidence->named, grant_id, id);
     if (strcmp(grant_id, evidence->id) == 0)
         evidence->barrier = (uint64_t)audit_value(id);
@@ -134,42 +83,15 @@ void evidence_take_family(struct evidence *evidence, const json_t *event)
 
 void evidence_take_bulk_revocation(struct evidence *evidence, const json_t *event)
 {
-    char key[KEY_SIZE];
-    key_of((uint64_t)audit_number(event, "sweep.id"), key);
-    if (strcmp(audit_text(event, "type"), "EVENT_SWEEP_BEGAN") == 0)
-        json_object_set(evidence->sweeps, key, audit_member(event, "sweep"));
-    else
-        json_object_del(evidence->sweeps, key);
     note_points(evidence, event);
-}
-
-static bool end_is_named(const struct evidence *evidence)
-{
-    return json_object_get(evidence->named, evidence->id) != NULL;
-}
-
-/* Whether the barrier may belong to the grant's end, as far as known. */
-static bool may_be_ours(const struct evidence *evidence, uint64_t barrier)
-{
-    if (is_named(evidence, barrier))
-        return true;
-    return !end_is_named(evidence) && evidence->end_revision != 0 &&
-           (may_be_bulk_revocation(evidence, barrier) ||
-            (barrier >= evidence->end_revision && barrier - evidence->end_revision <= LIMIT_CASCADE));
 }
 
 bool evidence_take_barrier(struct evidence *evidence, const json_t *barrier)
 {
     uint64_t id = (uint64_t)audit_number(barrier, "id");
     char key[KEY_SIZE];
-    if (!is_named(evidence, id)) {
-        bool direct =
-            !end_is_named(evidence) &&
-            is_of_our_command(evidence, id, (uint64_t)audit_number(barrier, "grants"), audit_text(barrier, "grant_id"));
-        if (!direct && !may_be_bulk_revocation(evidence, id))
-            return false;
-        evidence->barrier = direct ? id : evidence->barrier;
-    }
+    if (!is_named(evidence, id))
+        return false;
     json_object_set_new(evidence->barriers, key_of(id, key), json_deep_copy(barrier));
     return true;
 }
@@ -211,7 +133,7 @@ void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_
     size_t i;
     json_t *receipt;
     json_array_foreach (audit_member(event, "receipts"), i, receipt) {
-        if (!may_be_ours(evidence, (uint64_t)audit_number(receipt, "barrier")))
+        if (!is_named(evidence, (uint64_t)audit_number(receipt, "barrier")))
             continue;
         json_t *kept = json_deep_copy(receipt);
         json_object_set_new(kept, "record", json_integer((json_int_t)record->revision));
@@ -225,11 +147,8 @@ void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_
 void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier)
 {
     char key[KEY_SIZE];
-    bool ours = end_is_named(evidence) ? barrier->id == evidence->barrier
-                                       : is_of_our_command(evidence, barrier->id, barrier->grants, barrier->grant_id);
-    if (!ours)
+    if (evidence->barrier == 0 || barrier->id != evidence->barrier)
         return;
-    evidence->barrier = barrier->id;
     const json_t *known = json_object_get(evidence->barriers, key_of(barrier->id, key));
     bool contradicts = known != NULL && !barrier->untracked && audit_number(known, "points") != barrier->points;
     if (contradicts || json_is_true(audit_member(known, "done")))

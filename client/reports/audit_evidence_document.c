@@ -183,50 +183,17 @@ static void check_statements(struct checks *checks, const struct evidence *evide
 
 /* ---- Enforcement */
 
-static const json_t *barrier_by_id(const struct evidence *evidence, uint64_t id)
-{
-    char key[32];
-    snprintf(key, sizeof key, "%" PRIu64, id);
-    return json_object_get(evidence->barriers, key);
-}
-
-static const json_t *bulk_revocations_of(const struct evidence *evidence)
-{
-    return json_object_get(evidence->swept, evidence->id);
-}
-
-/* The barrier of the grant's end, or of the first bulk revocation that may have ended it; 0: unknown. */
-static uint64_t barrier_id(const struct evidence *evidence)
-{
-    return evidence->barrier != 0 ? evidence->barrier
-                                  : (uint64_t)audit_value(json_array_get(bulk_revocations_of(evidence), 0));
-}
-
+/* Returns the barrier of the grant's end, or NULL if the records do not contain it. */
 static const json_t *barrier_of(const struct evidence *evidence)
 {
-    return barrier_by_id(evidence, barrier_id(evidence));
+    char key[32];
+    snprintf(key, sizeof key, "%" PRIu64, evidence->barrier);
+    return json_object_get(evidence->barriers, key);
 }
 
 static bool is_good(const json_t *barrier)
 {
     return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "failed") == 0;
-}
-
-/* The barrier that decides. If several bulk revocations may have ended the grant: one that is not confirmed, if there
- * is any. NULL: no record of it. */
-static const json_t *barrier_to_judge(const struct evidence *evidence)
-{
-    const json_t *first = barrier_of(evidence);
-    size_t i;
-    json_t *id;
-    if (evidence->barrier != 0)
-        return first;
-    json_array_foreach (bulk_revocations_of(evidence), i, id) {
-        const json_t *barrier = barrier_by_id(evidence, (uint64_t)audit_value(id));
-        if (barrier == NULL || !is_good(barrier))
-            return barrier;
-    }
-    return first;
 }
 
 /* Judges a barrier that only a node has reported: no point had to confirm, or the confirmations are still to come. */
@@ -283,7 +250,7 @@ static void check_barrier(struct checks *checks, const json_t *barrier)
 
 static void check_enforcement(struct checks *checks, const struct evidence *evidence)
 {
-    const json_t *barrier = barrier_to_judge(evidence);
+    const json_t *barrier = barrier_of(evidence);
     if (evidence->end == NULL || strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") != 0)
         check_add(checks, "Enforcement", "NOT_NEEDED",
                   "it was not revoked: enforcement points see such an end themselves");
@@ -375,7 +342,7 @@ static json_t *sessions_json(const struct evidence *evidence)
             json_object_set_new(copy, "after_end_ms", json_integer(late_ms));
         if (*call_verdict(copy) != '\0')
             json_object_set_new(copy, "verdict", json_string(call_verdict(copy)));
-        if (audit_number(copy, "barrier") != 0 && (uint64_t)audit_number(copy, "barrier") == barrier_id(evidence))
+        if (audit_number(copy, "barrier") != 0 && (uint64_t)audit_number(copy, "barrier") == evidence->barrier)
             json_object_set_new(copy, "after_ms", json_integer(max_i64(0, audit_number(copy, "ended_ms") - ended_ms)));
         json_array_append_new(array, copy);
     }
@@ -389,7 +356,7 @@ static json_t *receipts_json(const struct evidence *evidence)
     int64_t from_ms = audit_number(evidence->end, "time_ms");
     size_t i;
     json_array_foreach (evidence->receipts, i, receipt) {
-        if ((uint64_t)audit_number(receipt, "barrier") != barrier_id(evidence))
+        if ((uint64_t)audit_number(receipt, "barrier") != evidence->barrier)
             continue;
         json_t *copy = json_deep_copy(receipt);
         json_object_set_new(copy, "after_ms", json_integer(audit_number(copy, "time_ms") - from_ms));
@@ -403,7 +370,7 @@ static const char *via_of(const struct evidence *evidence)
     if (strcmp(audit_text(evidence->end, "reason"), AUDIT_PARENT_ENDED) == 0)
         return "the end of a grant above it";
     /* A bulk revocation's barrier has the revision of its beginning. */
-    return barrier_id(evidence) < evidence->end_revision ? "a revocation of many" : "its own end";
+    return evidence->barrier < evidence->end_revision ? "a revocation of many" : "its own end";
 }
 
 static json_t *enforcement_json(const struct evidence *evidence)

@@ -26,11 +26,8 @@ struct evidence {
     uint32_t points_in_scope; /* registered when the grant ended, as far as recorded */
     json_t *named;            /* barrier ids from records, by grant: this one and its ancestors */
     json_t *barriers;         /* barriers by id; "unrecorded": reported by a node only */
-    json_t *receipts;         /* that may be ours */
+    json_t *receipts;         /* of the barriers in `named` */
     /* Records that may turn out to be relevant. */
-    json_t *sweeps; /* at work, by id */
-    /* Ids of bulk revocations that may have ended the grant or an ancestor, for ends without a recorded barrier. */
-    json_t *swept;
     json_t *parents;         /* parents of delegated grants, by child */
     json_t *points;          /* registered, by instance */
     json_t *advisory;        /* a point that has guarded the grant, and could be passed by; NULL: none is recorded */

@@ -18,11 +18,11 @@
 struct report *report_new(int64_t from_ms, int64_t to_ms)
 {
     struct report *report = mem_calloc(1, sizeof *report);
-    json_t **const objects[] = {&report->counts,      &report->by_id,     &report->confirmed, &report->reviewed,
-                                &report->leases,      &report->points,    &report->sweeps,    &report->roles,
-                                &report->eligibility, &report->locks,     &report->reviews,   &report->campaigns,
-                                &report->sessions,    &report->ownerless, &report->not_ended, &report->open_receipts,
-                                &report->doors,       &report->tested,    &report->scans};
+    json_t **const objects[] = {&report->counts,    &report->by_id,         &report->confirmed,   &report->reviewed,
+                                &report->leases,    &report->roles,         &report->eligibility, &report->locks,
+                                &report->reviews,   &report->campaigns,     &report->sessions,    &report->ownerless,
+                                &report->not_ended, &report->open_receipts, &report->doors,       &report->tested,
+                                &report->scans};
     for (size_t i = 0; i < ARRAY_LEN(objects); i++)
         *objects[i] = json_object();
     report->odd_sessions = json_array();
@@ -40,7 +40,6 @@ static void history_release(struct grant_history *history)
     free(history->subject);
     free(history->resource);
     free(history->rule);
-    free(history->ended_with);
     free(history->own_actions);
 }
 
@@ -48,12 +47,11 @@ void report_free(struct report *report)
 {
     if (report == NULL)
         return;
-    json_t *const all[] = {report->counts,      report->by_id,     report->confirmed,     report->reviewed,
-                           report->leases,      report->points,    report->sweeps,        report->roles,
-                           report->eligibility, report->locks,     report->reviews,       report->campaigns,
-                           report->sessions,    report->ownerless, report->odd_sessions,  report->offboarded,
-                           report->misused,     report->not_ended, report->open_receipts, report->doors,
-                           report->tested,      report->scans};
+    json_t *const all[] = {report->counts,        report->by_id,      report->confirmed,   report->reviewed,
+                           report->leases,        report->roles,      report->eligibility, report->locks,
+                           report->reviews,       report->campaigns,  report->sessions,    report->ownerless,
+                           report->odd_sessions,  report->offboarded, report->misused,     report->not_ended,
+                           report->open_receipts, report->doors,      report->tested,      report->scans};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     for (size_t i = 0; i < report->n_histories; i++)
@@ -247,30 +245,6 @@ void report_add_grant(void *report, const struct lapse_grant *grant)
     unused_add_grant(report_unused(report), grant);
 }
 
-/* Version 0.1.0 didn't record the barrier of an end. Guess it: a running bulk revocation with the same reason, or the
- * parent's barrier, or the grant's own; none, if no point was registered for the resource. */
-static void guess_barrier(const struct report *report, struct grant_history *history, const struct lapse_grant *grant)
-{
-    const char *key;
-    size_t i;
-    json_t *sweep, *scope, *pattern;
-    history->is_old = true;
-    history->nobody = true;
-    json_object_foreach (report->points, key, scope) {
-        json_array_foreach (scope, i, pattern) {
-            if (resource_overlaps(slice_str(json_string_value(pattern)), slice_str(grant->resource)))
-                history->nobody = false;
-        }
-    }
-    json_object_foreach (report->sweeps, key, sweep) {
-        if (strcmp(audit_text(sweep, "by"), grant->ended_by) == 0 &&
-            strcmp(audit_text(sweep, "reason"), grant->reason) == 0)
-            history->barrier_id = (uint64_t)audit_number(sweep, "id");
-    }
-    if (strcmp(grant->reason, AUDIT_PARENT_ENDED) == 0)
-        history->ended_with = mem_strdup(grant->parent);
-}
-
 static void take_grant(struct report *report, const struct lapse_audit_record *record)
 {
     struct lapse_event event;
@@ -284,11 +258,13 @@ static void take_grant(struct report *report, const struct lapse_audit_record *r
         report_count_in(report->counts, "tokens");
     unused_add_event(report->unused, &event);
     struct grant_history *history = keep_grant(report, &event.grant);
-    if (history != NULL && event.type == LAPSE_EVENT_REVOKED && event.barrier_id == 0) {
-        guess_barrier(report, history, &event.grant);
-    } else if (history != NULL) {
-        history->barrier_id = event.barrier_id;
-        history->nobody = event.has_barrier_points && event.barrier_points == 0;
+    if (history != NULL) {
+        /* Descendants beyond LIMIT_CASCADE are revoked by a later command, and their record has no barrier. The parent's
+         * barrier covers them. */
+        const bool is_deferred = event.type == LAPSE_EVENT_REVOKED && event.barrier_id == 0;
+        const struct grant_history *parent = is_deferred ? report_find(report, event.grant.parent) : NULL;
+        history->barrier_id = parent != NULL ? parent->barrier_id : event.barrier_id;
+        history->nobody = parent != NULL ? parent->nobody : event.has_barrier_points && event.barrier_points == 0;
     }
     codec_release(&schema_event, &event);
 }
@@ -320,8 +296,7 @@ static void confirm(struct report *report, int64_t barrier)
     json_object_set_new(report->confirmed, key, json_true());
 }
 
-/* A barrier with a failed session is not confirmed. For old records, which don't name the barrier, it confirms its
- * grant. */
+/* A barrier with a failed session is not confirmed. */
 static void take_enforced(struct report *report, const json_t *event)
 {
     const json_t *barrier = audit_member(event, "barrier");
@@ -330,10 +305,8 @@ static void take_enforced(struct report *report, const json_t *event)
     size_t i;
     json_t *time;
     snprintf(key, sizeof key, "%" PRId64, audit_number(barrier, "id"));
-    if (audit_number(barrier, "failed") == 0) {
+    if (audit_number(barrier, "failed") == 0)
         confirm(report, audit_number(barrier, "id"));
-        json_object_set_new(report->confirmed, audit_text(barrier, "grant_id"), json_true());
-    }
     if (report_in_period(report, audit_number(event, "time_ms"))) {
         count(report, event, "enforced");
         numbers_add(&report->barriers, audit_number(barrier, "done_ms") - began);
@@ -348,15 +321,9 @@ static void take_enforced(struct report *report, const json_t *event)
 static void take_bulk_revocation(struct report *report, const json_t *event)
 {
     const json_t *points = audit_member(event, "barrier_points");
-    char key[32];
-    snprintf(key, sizeof key, "%" PRId64, audit_number(event, "sweep.id"));
-    if (is(event, "EVENT_SWEEP_BEGAN")) {
-        json_object_set(report->sweeps, key, audit_member(event, "sweep"));
+    if (is(event, "EVENT_SWEEP_BEGAN"))
         count(report, event, "sweeps");
-        return;
-    }
-    json_object_del(report->sweeps, key);
-    if (points != NULL && audit_value(points) == 0)
+    else if (points != NULL && audit_value(points) == 0)
         confirm(report, audit_number(event, "barrier_id"));
 }
 
@@ -417,9 +384,6 @@ static void take_event(struct report *report, const json_t *event)
         take_offboarded(report, event);
     } else if (point != NULL) {
         session_end_note(report->leases, event);
-        if (is(event, "EVENT_POINT_REGISTERED") || is(event, "EVENT_POINT_ENDED"))
-            keep(report->points, audit_text(point, "instance"), audit_member(point, "scope"),
-                 is(event, "EVENT_POINT_ENDED"));
     } else if (audit_member(event, "sweep") != NULL) {
         take_bulk_revocation(report, event);
     } else if (roles != NULL) {

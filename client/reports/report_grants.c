@@ -221,23 +221,14 @@ struct judging {
     json_t *open_sessions; /* grants with open sessions, as keys */
 };
 
-/* Only a revocation needs confirmations: enforcement points see every other end by themselves. For an old record the
- * registered points are in earlier records, and its barrier names the grant, or the ancestor whose end ended it. */
+/* Only a revocation needs confirmations: enforcement points see every other end by themselves. */
 static bool is_enforced(const struct judging *judging, const struct grant_history *grant)
 {
-    const json_t *confirmed = judging->report->confirmed;
-    const bool is_old = grant->is_old;
     char barrier[32];
-    if (grant->state != LAPSE_STATE_REVOKED || grant->activated_ms == 0 ||
-        (grant->nobody && (!is_old || judging->first == 1)))
+    if (grant->state != LAPSE_STATE_REVOKED || grant->activated_ms == 0 || grant->nobody)
         return true;
     snprintf(barrier, sizeof barrier, "%" PRIu64, grant->barrier_id);
-    bool is_confirmed = json_object_get(confirmed, barrier) != NULL;
-    for (uint32_t depth = 0; is_old && !is_confirmed && depth <= LIMIT_GRANT_DEPTH && grant != NULL; depth++) {
-        is_confirmed = json_object_get(confirmed, grant->id) != NULL;
-        grant = grant->ended_with == NULL ? NULL : report_find(judging->report, grant->ended_with);
-    }
-    return is_confirmed;
+    return json_object_get(judging->report->confirmed, barrier) != NULL;
 }
 
 /* Names the missing evidence; NULL: complete. */

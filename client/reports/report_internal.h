@@ -28,9 +28,6 @@ struct grant_history {
     bool nobody;         /* no point has to confirm the end */
     char *own_actions;   /* of a short grant for whoever asked for it: it may be a probe's; NULL: it isn't */
     uint32_t n_sessions; /* that began in the period */
-    /* A record of version 0.1.0, which doesn't name the barrier: `barrier_id` and `nobody` are guessed. */
-    bool is_old;
-    char *ended_with; /* for such a record: the parent whose end ended it; NULL: none */
 };
 
 struct report {
@@ -44,8 +41,6 @@ struct report {
     json_t *confirmed;                                         /* confirmed barriers, as keys */
     json_t *reviewed;                                          /* grants with a closed review, as keys */
     json_t *leases;                                            /* of all points, by id */
-    json_t *points;                                            /* scopes of registered points, by instance */
-    json_t *sweeps;                                            /* at work, by id */
     json_t *roles, *eligibility, *locks, *reviews, *campaigns; /* what stands, by name */
     json_t *sessions;                                          /* open ones by id */
     json_t *ownerless;                           /* events of sessions before their grant is known, by grant */

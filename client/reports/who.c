@@ -56,8 +56,8 @@ static int64_t end_of(const json_t *grant)
     return ended_ms != 0 ? ended_ms : audit_number(grant, "deadline_ms");
 }
 
-/* The id of the barrier of the grant's end, or "". Older records don't have it: then the record's own revision, which
- * is wrong when several grants ended together. */
+/* Writes the id of the barrier of the grant's end, or "". A descendant that a later command revoked has no barrier in
+ * its record. It gets the record's revision, so that it is not shown as needing no confirmation. */
 static void barrier_key(const json_t *event, char key[32])
 {
     int64_t id = audit_number(event, "barrier_id");

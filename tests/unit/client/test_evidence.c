@@ -53,45 +53,6 @@ static void must_be_enforced(struct evidence *evidence, const char *as)
     json_decref(document);
 }
 
-/* Two revocations of many, by the same person for the same reason: which one was it? Both must be confirmed. */
-Test(evidence, of_two_sweeps_at_work_both_must_be_confirmed)
-{
-    struct evidence *evidence = evidence_new("g1", false);
-    tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
-    tell(evidence, 11, sweep_event("EVENT_SWEEP_BEGAN", 11, "db/*", ""));
-    tell(evidence, 12, sweep_event("EVENT_SWEEP_BEGAN", 12, "db/*", "team=a"));
-    tell(evidence, 13, sweep_event("EVENT_SWEEP_BEGAN", 13, "web/*", ""));
-    tell(evidence, 14, grant_event("EVENT_REVOKED", "left"));
-    tell(evidence, 15, enforced_event(11));
-    must_be_enforced(evidence, "MISSING");
-    tell(evidence, 16, enforced_event(12));
-    must_be_enforced(evidence, "PRESENT");
-    evidence_free(evidence);
-}
-
-/* A barrier of the very grant above it, but of another command, says nothing about it. */
-Test(evidence, a_child_is_confirmed_by_the_command_that_ended_it_only)
-{
-    struct evidence *evidence = evidence_new("g1", false);
-    json_t *request = grant_event("EVENT_REQUESTED", ""),
-           *above = json_pack("{s:s, s:{s:s, s:s}}", "type", "EVENT_REQUESTED", "grant", "id", "p2", "parent", "p1");
-    json_object_set_new(json_object_get(request, "grant"), "parent", json_string("p2"));
-    tell(evidence, 9, above);
-    tell(evidence, 10, request);
-    json_t *end = grant_event("EVENT_REVOKED", "parent ended");
-    json_object_set_new(json_object_get(end, "grant"), "parent", json_string("p2"));
-    tell(evidence, 14, end);
-    json_t *enforced = enforced_event(15);
-    json_object_set_new(json_object_get(enforced, "barrier"), "grant_id", json_string("p1"));
-    json_object_set_new(json_object_get(enforced, "barrier"), "grants", json_integer(1));
-    tell(evidence, 16, json_deep_copy(enforced));
-    must_be_enforced(evidence, "MISSING");
-    json_object_set_new(json_object_get(enforced, "barrier"), "grants", json_integer(3));
-    tell(evidence, 17, enforced);
-    must_be_enforced(evidence, "PRESENT");
-    evidence_free(evidence);
-}
-
 /* The record of an end that says who has to confirm it; `points` -1: not yet. */
 static json_t *named_end(const char *reason, int barrier, int points)
 {
@@ -146,8 +107,6 @@ Test(evidence, nobody_had_to_confirm_is_something_else_than_not_known)
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
     tell(evidence, 14, grant_event("EVENT_REVOKED", "left"));
     must_be_enforced(evidence, "MISSING");
-    evidence_barrier(evidence, &(struct lapse_barrier){.id = 14, .grant_id = "g1", .grants = 1, .done = true});
-    must_be_enforced(evidence, "NOT_NEEDED");
     evidence_free(evidence);
     evidence = evidence_new("g1", false);
     tell(evidence, 14, named_end("left", 14, 0));
@@ -155,7 +114,6 @@ Test(evidence, nobody_had_to_confirm_is_something_else_than_not_known)
     evidence_free(evidence);
 }
 
-/* As above, but the record says which one it was. */
 Test(evidence, of_two_sweeps_at_work_the_one_that_is_named_must_be_confirmed)
 {
     struct evidence *evidence = evidence_new("g1", false);
@@ -176,10 +134,10 @@ Test(evidence, of_two_sweeps_at_work_the_one_that_is_named_must_be_confirmed)
 Test(evidence, statements_that_are_not_all_written_down_are_missing)
 {
     static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:s, s:I, s:I}}";
-    const char *const records[] = {"backend=7 session=1 statements=3 sha256=0", "statements=3 sha256=0 incomplete",
+    const char *const records[] = {"backend=7 session=1 statements=3 sha256=0",
                                    "backend=7 session=1 statements=3 sha256=0 incomplete: 1 without values", ""};
-    const char *const standings[] = {"PRESENT", "MISSING", "MISSING", "no such check"};
-    for (int i = 0; i < 4; i++) {
+    const char *const standings[] = {"PRESENT", "MISSING", "no such check"};
+    for (int i = 0; i < 3; i++) {
         struct evidence *evidence = evidence_new("g1", true);
         tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
         tell(evidence, 11,

@@ -353,6 +353,29 @@ Test(evidence, of_a_child_is_complete_however_its_parent_ended)
     json_decref(document);
 }
 
+/* One command revokes at most LIMIT_CASCADE descendants. The records of the others have no barrier. */
+Test(report, counts_the_parents_barrier_for_children_that_are_revoked_later)
+{
+    const uint64_t last = LIMIT_CASCADE + 3;
+    export_fixture_grant(&fixture, 1);
+    for (uint64_t child = 2; child <= last; child++) {
+        struct command request = fixture_request(child);
+        request.terms.parent = fixture_id(1);
+        export_fixture_do(&fixture, request);
+        export_fixture_do(&fixture, fixture_about(COMMAND_APPROVE, child, "user:app1"));
+    }
+    const uint64_t barrier = revoke_at_point(1, 5, 40, 0);
+    export_fixture_do(&fixture, fixture_advance(10));
+    json_t *document = report_of(0, INT64_MAX, 1);
+    expect_eq(audit_number(document, "evidence.ended"), (int64_t)last);
+    expect_eq(audit_number(document, "evidence.complete"), 0);
+    json_decref(document);
+    export_fixture_do(&fixture, fixture_receipt(barrier, 5, RECEIPT_ENFORCED, fixture.now_ms));
+    document = report_of(0, INT64_MAX, 1);
+    expect_eq(audit_number(document, "evidence.complete"), (int64_t)last);
+    json_decref(document);
+}
+
 Test(evidence, misses_a_request_that_is_not_among_the_records)
 {
     export_fixture_grant(&fixture, 1);
