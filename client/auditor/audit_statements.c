@@ -12,9 +12,6 @@
 #include "client/auditor/audit_event.h"
 
 #define SESSION_HEX 16
-/* Proxies up to 0.2.1 write this behind the digest, which may cover lines that were not written. Later ones add a colon
- * and what is missing; their digest covers the written lines. */
-#define INCOMPLETE "incomplete"
 
 struct session {
     char id[SESSION_HEX + 1];
@@ -100,16 +97,15 @@ lapse_result audit_statements_read(struct audit_statements *statements, const ch
 /* ---- The log */
 
 struct claim {
-    char id[SESSION_HEX + 1], sha256[65], more[16];
+    char id[SESSION_HEX + 1], sha256[65];
     uint64_t lines;
 };
 
 static bool read_claim(const char *record, struct claim *claim)
 {
     const char *at = strstr(record, "session=");
-    claim->more[0] = '\0';
-    return at != NULL && sscanf(at, "session=%16[0-9a-f] statements=%" SCNu64 " sha256=%64[0-9a-f]%15s", claim->id,
-                                &claim->lines, claim->sha256, claim->more) >= 3;
+    return at != NULL && sscanf(at, "session=%16[0-9a-f] statements=%" SCNu64 " sha256=%64[0-9a-f]", claim->id,
+                                &claim->lines, claim->sha256) == 3;
 }
 
 static bool is_as_claimed(struct session *session, const struct claim *claim)
@@ -138,8 +134,6 @@ void audit_statements_hold(void *arg, const struct lapse_audit_record *record, c
     } else if (is_as_claimed(session, &claim)) {
         verdict->sessions++;
         verdict->lines += session->lines;
-    } else if (strcmp(claim.more, INCOMPLETE) == 0) {
-        verdict->incomplete++;
     } else if (statements->bad[0] == '\0') {
         memcpy(statements->bad, claim.id, sizeof statements->bad);
         statements->bad_lines = session->lines;

@@ -16,8 +16,7 @@ struct audit_statements;
 struct audit_statements_verdict {
     uint64_t sessions, lines; /* verified lines */
     uint64_t open; /* sessions without an end in the log: still open, or the proxy died; their lines are not covered */
-    uint64_t incomplete; /* sessions whose proxy reported missing lines */
-    uint64_t elsewhere;  /* sessions whose lines are not in these files */
+    uint64_t elsewhere; /* sessions whose lines are not in these files */
 };
 
 struct audit_statements *audit_statements_new(void);

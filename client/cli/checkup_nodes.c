@@ -173,12 +173,8 @@ static void check_certificates(struct checkup *checkup)
     int64_t authority_ms = INT64_MAX;
     for (size_t i = 0; i < checkup->n_nodes; i++) {
         const struct checkup_node *node = &checkup->nodes[i];
-        int64_t end_ms = node->status.certificates_end_ms;
-        for (size_t j = 0; end_ms == 0 && j < node->status.n_nodes; j++) /* an older release */
-            if (node->status.nodes[j].id == node->status.node_id)
-                end_ms = node->status.nodes[j].certificate_ends_ms;
         checkup_about(checkup, "certificate", "node %" PRIu64, node->status.node_id);
-        say_end(checkup, "the first of its certificates", end_ms, renew);
+        say_end(checkup, "the first of its certificates", node->status.certificates_end_ms, renew);
         authority_ms = min_i64(authority_ms, node->status.authority_ends_ms);
     }
     checkup_about(checkup, "certificate", "authorities");

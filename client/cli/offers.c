@@ -142,14 +142,12 @@ int offers_print(struct cli *cli)
         fputc('\n', cli->out);
     }
     output_table_free(listing.table);
-    if (result.code == LAPSE_UNIMPLEMENTED)
-        result = lapse_fail(&error, result.code, "this cluster is too old to list its databases: name the resource");
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
 }
 
 /* ---- Before a request */
 
-/* Returns an exit code. Without an answer `found` is empty: an old node gives none, and the request itself says what is
+/* Returns an exit code. If the node rejects the lookup, `found` is empty, and the request itself reports what is
  * wrong with its caller or its terms. */
 static int find(struct cli *cli, const struct lapse_find_offer_args *asked, struct lapse_offer_found *found)
 {

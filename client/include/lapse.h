@@ -527,7 +527,7 @@ struct lapse_cluster_status {
     const char *const *warnings; /* what an operator has to see to, each a sentence without its full stop */
     size_t n_warnings;
     int64_t last_backup_ms;      /* the newest that the answering node was told is kept; 0: it knows of none */
-    int64_t certificates_end_ms; /* when the first of the answering node's ends; 0: its release doesn't say */
+    int64_t certificates_end_ms; /* when the first of the answering node's ends */
     struct lapse_leader_preference preference;
 };
 void lapse_cluster_status_free(struct lapse_cluster_status *status);

@@ -28,8 +28,7 @@ static lapse_result read_answer(const struct buf *got, long status, const char *
     const char *code = json_string_value(json_object_get(read, "code"));
     const char *message = json_string_value(json_object_get(read, "message"));
     int i = LAPSE_OK + 1;
-    while (code != NULL && i <= LAPSE_UNAUTHENTICATED &&
-           strcasecmp(lapse_code_name((enum lapse_code)i), code) != 0) /* nodes of 0.3.0 say it in capitals */
+    while (code != NULL && i <= LAPSE_UNAUTHENTICATED && strcasecmp(lapse_code_name((enum lapse_code)i), code) != 0)
         i++;
     lapse_result result =
         code == NULL || message == NULL

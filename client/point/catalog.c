@@ -7,7 +7,7 @@
 #include "client/point/point.h"
 
 #define AGAIN_MS 2000
-/* After a refusal that only an operator can mend, as by `lapse cluster upgrade`. */
+/* Retry interval after a refusal that only an operator can fix. */
 #define AGAIN_LATER_MS 60000
 
 _Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_PROVISIONER_DATABASES <= LIMIT_CATALOG_ENTRIES &&

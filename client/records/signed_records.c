@@ -63,7 +63,6 @@ static lapse_result finish(struct reading *reading, const struct lapse_signed_he
     return result;
 }
 
-/* Older nodes sign their newest head instead, which doesn't help here. */
 static void on_head(void *arg, const struct lapse_signed_head *head)
 {
     struct reading *reading = arg;

@@ -78,12 +78,12 @@ static bool unpack(const json_t *object, struct local_record *record)
 {
     char boot[CLOCK_BOOT_ID_SIZE]; /* processes of another one are not ours, whatever their numbers */
     struct lapse_error error;
-    json_t *question = NULL; /* not in those of older agents: then nothing allows it, and it is ended */
-    const char *there, *grant, *description, *cgroup = "", *before = "";
-    int end, pid, left = 0, named = 0, expected = 0;
+    json_t *question;
+    const char *there, *grant, *description, *cgroup, *before;
+    int end, pid, left, named, expected;
     json_int_t start;
     clock_boot_id(boot);
-    if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s?o,s:s,s:s,s:b,s:i,s:I,s?s,s?s,s?b,s?b,s?b}", "boot", &there,
+    if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b,s:b}", "boot", &there,
                     "question", &question, "grant", &grant, "description", &description, "end_processes", &end, "pid",
                     &pid, "start", &start, "cgroup", &cgroup, "cgroup_before", &before, "left", &left, "named", &named,
                     "expected", &expected) != 0)
@@ -94,7 +94,7 @@ static bool unpack(const json_t *object, struct local_record *record)
     record->expected = expected != 0;
     record->client = (struct process){.pid = pid, .start = (uint64_t)start};
     return strcmp(there, boot) == 0 && pid > 1 &&
-           (question == NULL || lapse_is_ok(http_question_take(question, &record->question, &error))) &&
+           lapse_is_ok(http_question_take(question, &record->question, &error)) &&
            slice_to_cstr(slice_str(cgroup), record->cgroup.path, sizeof record->cgroup.path) &&
            slice_to_cstr(slice_str(before), record->cgroup.before, sizeof record->cgroup.before) &&
            slice_to_cstr(slice_str(grant), record->grant, sizeof record->grant) &&

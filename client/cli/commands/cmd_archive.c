@@ -118,9 +118,9 @@ static lapse_result write_records(struct archiving *archiving, int fd, uint64_t 
     if (!lapse_is_ok(result) || !lapse_is_ok(finished))
         return lapse_is_ok(result) ? finished : result;
     if (signed_to < to)
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "the node has sent no signed head of record %" PRIu64 ": it runs an older version; update it",
-                          to);
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "the node has sent no signed head of record %" PRIu64 "; retry with another node in --endpoints", to);
     return result;
 }
 

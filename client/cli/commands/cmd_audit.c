@@ -379,8 +379,6 @@ static void print_statements(FILE *out, const struct audit_statements_verdict *v
     if (v->open > 0)
         fprintf(out, "NOT COVERED: %" PRIu64 " sessions have no end in the log: they are open, or their proxy died\n",
                 v->open);
-    if (v->incomplete > 0)
-        fprintf(out, "%" PRIu64 " sessions have lines that their proxy could not write\n", v->incomplete);
     if (v->elsewhere > 0)
         fprintf(out,
                 "%" PRIu64 " sessions have no line in these files: another database's, an older file's, or removed\n",
@@ -431,9 +429,9 @@ static void print_found(const struct cli *cli, const struct found *found)
         print_statements(cli->out, v);
     else if (found->has_statements)
         (void)json_object_set_new(json, "statements",
-                                  json_pack("{s:I, s:I, s:I, s:I, s:I}", "sessions", (json_int_t)v->sessions, "lines",
-                                            (json_int_t)v->lines, "not_covered", (json_int_t)v->open, "incomplete",
-                                            (json_int_t)v->incomplete, "elsewhere", (json_int_t)v->elsewhere));
+                                  json_pack("{s:I, s:I, s:I, s:I}", "sessions", (json_int_t)v->sessions, "lines",
+                                            (json_int_t)v->lines, "not_covered", (json_int_t)v->open, "elsewhere",
+                                            (json_int_t)v->elsewhere));
     if (json != NULL)
         output_json_line(cli->out, json);
 }
@@ -458,7 +456,7 @@ static int cmd_audit_verify(struct cli *cli)
         return cli_fail_records(&error);
     }
     print_found(cli, &found);
-    bool covered = found.statements.open + found.statements.incomplete + found.statements.elsewhere == 0;
+    bool covered = found.statements.open + found.statements.elsewhere == 0;
     return verdict->signed_to < verdict->last || verdict->records == 0 || !covered ? CLI_CONFLICT : CLI_OK;
 }
 

@@ -14,7 +14,7 @@ static struct fixture_signer node;
 static struct audit_keys *keys;
 static struct audit_proof proof;
 static struct lapse_error error;
-static bool is_old;     /* it signs its newest record only */
+static bool signs_newest_only;
 static uint64_t forged; /* a record in whose place another one is sent */
 static uint64_t signatures, got[8], n_got;
 
@@ -27,7 +27,7 @@ static void setup(void)
     keys = audit_keys_new();
     struct lapse_node_key key = fixture_signer_key(&node);
     audit_keys_add(keys, &key);
-    is_old = false;
+    signs_newest_only = false;
     forged = signatures = n_got = 0;
 }
 
@@ -52,7 +52,7 @@ static void send_record(const struct lapse_audit_callbacks *callbacks, void *arg
 static void send_head(const struct lapse_audit_callbacks *callbacks, void *arg, uint64_t revision)
 {
     signatures++;
-    callbacks->on_head(arg, fixture_sign(&node, &fixture, is_old ? fixture.n : revision));
+    callbacks->on_head(arg, fixture_sign(&node, &fixture, signs_newest_only ? fixture.n : revision));
 }
 
 lapse_result lapse_audit_tail(struct lapse_client *client, const struct lapse_audit_tail_args *args,
@@ -72,10 +72,10 @@ lapse_result lapse_audit_evidence(struct lapse_client *client, const struct laps
 {
     (void)client, (void)args, (void)timeout_ms, (void)why;
     for (size_t i = 0; i < ARRAY_LEN(wanted); i++) {
-        if (!is_old)
+        if (!signs_newest_only)
             send_head(callbacks, arg, wanted[i] - 1);
         send_record(callbacks, arg, wanted[i]);
-        if (!is_old)
+        if (!signs_newest_only)
             send_head(callbacks, arg, wanted[i]);
     }
     send_head(callbacks, arg, fixture.n);
@@ -136,7 +136,7 @@ Test(signed_records, one_that_is_not_what_was_signed_is_found)
 
 Test(signed_records, a_node_that_signs_for_its_newest_record_only_proves_none)
 {
-    is_old = true;
+    signs_newest_only = true;
     expect_eq(read_records(false), LAPSE_UNIMPLEMENTED, "%s", error.message);
     expect_eq(read_records(true), LAPSE_UNIMPLEMENTED, "%s", error.message);
 }
