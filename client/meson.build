@@ -25,7 +25,7 @@ client_dep = declare_dependency(link_with: client_lib, sources: schema_tables[1]
 
 # What is installed. The shared one exports lapse.map's names only; the static one carries the rooms below.
 client_map = meson.current_source_dir() / 'lib/lapse.map'
-liblapse = shared_library('lapse', soversion: '3', version: meson.project_version(),
+liblapse = shared_library('lapse', soversion: '4', version: meson.project_version().split('~')[0],
   link_whole: client_lib,
   link_args: '-Wl,--version-script=' + client_map,
   link_depends: client_map,

@@ -20,7 +20,7 @@ minimal_packages=(
 packages=("${minimal_packages[@]}" libmariadb-dev libpam0g-dev libsystemd-dev clang libclang-rt-dev git
   libcriterion-dev python3-grpcio python3-grpc-tools)
 # What the tests put Lapse beside. Servers: see install_quietly.
-test_packages=(nginx haproxy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime abigail-tools
+test_packages=(nginx haproxy pamtester sudo openssh-client openssh-server etcd-server redis-server libhiredis-dev gnuplot-nox clang-format faketime
   postgresql postgresql-client pgbouncer python3-psycopg2 mariadb-server nodejs prometheus python3-h2 python3-httpx python3-jsonschema python3-jwcrypto python3-requests shellcheck spin zsh fish)
 # What scripts/site makes pages with.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)

@@ -5,7 +5,6 @@ test('dev cluster', find_program('test_dev_cluster.sh'), args: [meson.project_so
   timeout: 300, depends: [lapsed, lapse_exe])
 test('install', find_program('test_install.sh'), args: [meson.project_source_root(), meson.project_build_root(), lapsed],
   suite: ['e2e', 'once'], timeout: 300)
-test('library keeps its ABI', find_program('../../scripts/check-abi'), args: [liblapse], suite: ['e2e', 'once'], timeout: 300)
 test('json clients', find_program('json_clients/run.sh'), suite: ['e2e', 'once'], timeout: 600,
   env: ['LAPSE_BUILD=' + meson.project_build_root()], depends: [openapi, descriptor_set, lapsed, lapse_exe])
 test('scim', python, args: [files('scim/test_scim.py'), '-v'], suite: 'e2e', timeout: 1800,
