@@ -1,0 +1,3 @@
+domains:
+  - corp.example
+  - example.org

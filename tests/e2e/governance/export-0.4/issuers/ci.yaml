@@ -1,0 +1,13 @@
+issuer: ci
+description: "Jobs of the CI system"
+url: https://token.ci.example
+client_id: lapse
+workloads:
+  - name: deployments
+    when:
+      - claim: repository_owner
+        pattern: shop
+      - claim: environment
+        pattern: production
+    identity: "ci/{repository/}"
+login: 1h
