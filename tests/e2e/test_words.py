@@ -71,7 +71,7 @@ class Words(unittest.TestCase):
     def test_where_no_request_helps_the_suggested_command_shows_what_is_in_the_way(self):
         waiting = self.ask("help/waits")
         self.assertIn("waits for", follow(self.cluster, self.lapse("dev1", "check", ME, "help/waits", "read", code=2)))
-        self.assertIn("PENDING", follow(self.cluster, self.lapse("dev1", "use", waiting, code=5)))
+        self.assertIn("PENDING", follow(self.cluster, self.lapse("dev1", "token", waiting, code=5)))
         self.assertRegex(follow(self.cluster, self.lapse("dev1", "approve", waiting, code=2)), "roles +requester")
         self.lapse("oncall", "approve", self.ask("help/bound", "--duration", "10m", "--bind-network", "10.1.0.0/16"))
         self.assertIn("10.1.0.0/16", follow(self.cluster, self.lapse("dev1", "check", ME, "help/bound", "read", code=2)))

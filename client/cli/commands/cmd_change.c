@@ -189,6 +189,17 @@ static int cmd_decide(struct cli *cli)
     return finish(cli, result, &done, &error);
 }
 
+/* Drops a grant that the caller may not read, such as the grant of a locked user. A rejected call changes nothing, so
+ * both calls are tried. */
+static lapse_result drop_unreadable(struct cli *cli, const struct lapse_end_args *args, struct lapse_mutation *done,
+                                    struct lapse_error *error)
+{
+    lapse_result result = lapse_complete(cli->client, args, cli->timeout_ms, done, error);
+    if (lapse_is_ok(result) || cli_exit_code(error->code) == CLI_UNAVAILABLE)
+        return result;
+    return lapse_cancel(cli->client, args, cli->timeout_ms, done, error);
+}
+
 /* Cancels a grant that has not begun, or completes an active grant. */
 static int cmd_drop(struct cli *cli)
 {
@@ -198,7 +209,9 @@ static int cmd_drop(struct cli *cli)
     struct lapse_error error;
     struct lapse_grant_view view;
     if (!lapse_is_ok(lapse_get(cli->client, &(struct lapse_get_args){args.grant_id}, cli->timeout_ms, &view, &error)))
-        return cli_fail(&error);
+        return error.code == LAPSE_PERMISSION_DENIED
+                   ? finish(cli, drop_unreadable(cli, &args, &done, &error), &done, &error)
+                   : cli_fail(&error);
     const enum lapse_grant_state state = view.grant.state;
     /* CANCELLED: a repetition with the same --request-id must be the same call. */
     const bool cancels =

@@ -57,6 +57,7 @@ class Locks(unittest.TestCase):
         grant = self.cluster.request_active()
         watch = self.cluster.watch("dev1")
         next(watch)
+        waiting = self.lapse("dev1", "request", "--resource", "db/waits", "--action", "read", "--duration", "1h", "--justification", "now", "--output", "id").stdout.strip()
         self.lapse("operator", "lock", "subject", DEV1, "--reason", "laptop stolen")
         asked = self.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--justification", "now", code=None)
         self.assertEqual(asked.returncode, DENIED, asked.stderr)
@@ -70,7 +71,8 @@ class Locks(unittest.TestCase):
                             "--justification", "for them", code=None)
         self.assertEqual(for_it.returncode, CONFLICT, for_it.stderr)
         self.assertIn("laptop stolen", for_it.stderr)
-        self.lapse("dev1", "drop", grant.id, "--reason", "stopped")
+        self.assertIn("COMPLETED", self.lapse("dev1", "drop", grant.id, "--reason", "stopped").stdout)
+        self.assertIn("CANCELLED", self.lapse("dev1", "drop", waiting).stdout)
         self.unlock(f"subject:{DEV1}")
         self.lapse("dev1", "list")
 
