@@ -188,7 +188,7 @@ class Issuers(unittest.TestCase):
 
     def test_a_workload_is_known_by_its_token_also_after_new_keys(self):
         node = self.node()
-        rules = {"workloads": [{"name": "ci", "when": [{"claim": "repository", "pattern": "shop/*"}], "identity": "ci/{repository/}"}]}
+        rules = {"workloads": [{"name": "ci", "when": [{"claim": "repository", "pattern": "shop/.*"}], "identity": "ci/{repository/}"}]}
         token = lambda: self.issuer.job_token("repo:shop/web", repository="shop/web")  # noqa: E731
         self.assertEqual(self.check(node.ask("token", self.issuer, rules=rules, token=token()), "none", "OK")["subject"], "spiffe://example.org/ci/shop/web")
         self.issuer.rotate()
@@ -204,7 +204,7 @@ class Issuers(unittest.TestCase):
             json.dump(self.issuer.keys(None, None), file)
             file.flush()
             node = self.node(keys_file=file.name)
-            rules = {"workloads": [{"name": "ci", "when": [{"claim": "sub", "pattern": "*"}], "identity": "ci/x"}]}
+            rules = {"workloads": [{"name": "ci", "when": [{"claim": "sub", "pattern": ".*"}], "identity": "ci/x"}]}
             self.check(node.ask("token", self.issuer, rules=rules, token=self.issuer.job_token("job")), "none", "OK")
         self.assertEqual(self.issuer.requests, [])
 
