@@ -41,8 +41,9 @@ struct lapsed_service {
 /* Runs a node until it is told to stop or fails; returns the exit code. */
 int lapsed_serve(const struct lapsed_service *service);
 
-/* Whether a node can begin with these settings, or go on with them, as far as can be said without its data directory:
- * config_check, and all files that they name are read. The error message is the one that a start would give. */
+/* Whether a node can begin with these settings, or go on with them, as far as can be said without its data:
+ * config_check, all files that they name, and the format version of the data directory. The error message is the one
+ * that a start would give. */
 lapse_result lapsed_check(const struct config *config, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* `lapsed --dev`. `dir` NULL: a fresh directory. `no_policy`: as for `lapsed init`. `flags` are settings that override the generated ones. */

@@ -5,6 +5,7 @@
 #include "node/scim_port/scim_port.h"
 #include "node/webhooks/hook_config.h"
 #include "raft/peers/peers.h"
+#include "raft/log/log.h"
 
 static lapse_result check_certificates(const struct config *config, struct lapse_error *error)
 {
@@ -27,11 +28,24 @@ static lapse_result check_webhooks(const struct config *config, struct lapse_err
     return result;
 }
 
+/* The directory need not exist yet, and a running node may hold its lock. */
+static lapse_result check_data_version(const struct config *config, struct lapse_error *error)
+{
+    struct disk *disk = NULL;
+    if (!lapse_is_ok(disk_posix_open_readonly(config->data_dir, &disk, NULL)))
+        return lapse_ok();
+    lapse_result result = log_check_version(disk, error);
+    disk->ops->destroy(disk);
+    return result;
+}
+
 lapse_result lapsed_check(const struct config *config, struct lapse_error *error)
 {
     lapse_result result = config_check(config, error);
     if (lapse_is_ok(result))
         result = check_certificates(config, error);
+    if (lapse_is_ok(result))
+        result = check_data_version(config, error);
     if (lapse_is_ok(result))
         result = check_webhooks(config, error);
     if (lapse_is_ok(result) && config->scim.host[0] != '\0')

@@ -235,6 +235,8 @@ int lapsed_moved(int n, char **args)
     (void)umask(077);
     result = disk_posix_open(data_dir, &disk, &error);
     if (lapse_is_ok(result))
+        result = log_check_version(disk, &error);
+    if (lapse_is_ok(result))
         result = take_home(disk, data_dir, &error);
     if (disk != NULL)
         disk->ops->destroy(disk);

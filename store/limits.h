@@ -27,7 +27,7 @@
 /* Barriers whose points are followed at once. Of a revocation beyond this, only the commit is known. */
 #define LIMIT_BARRIERS_OPEN 65536u
 /* Receipts, 24 bytes each and their reasons: how many of finished barriers are kept, and how many open barriers may
- * wait for. Below feature level 4 both share this number. */
+ * wait for. */
 #define LIMIT_RECEIPTS 1000000u
 /* Maximum number of open sessions. One principal's enforcement points get at most half. Beyond the limit a new session
  * is rejected, and the access with it. */
@@ -42,8 +42,6 @@
 #define LIMIT_BULK_REVOCATION_JUDGED 1000u
 /* The part of LIMIT_BULK_REVOCATIONS that is reserved for offboarding, so that other revocations cannot block it. */
 #define LIMIT_BULK_REVOCATIONS_KEPT 16u
-/* Names of people, each owned by the first person who logged in with it. */
-#define LIMIT_NAME_OWNERS 65536u
 /* Accounts of people. Each keeps a name and the last groups. */
 #define LIMIT_ACCOUNTS 65536u
 /* Disabled accounts. Those that have never logged in get half of the places at most. */

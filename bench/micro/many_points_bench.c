@@ -295,7 +295,6 @@ static void start_cluster(void)
     const struct slice operator= slice_str("user:ops");
     commit((struct command){.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("bench"), .member = operator});
     run(TURN_MS);
-    commit((struct command){.type = COMMAND_SET_LEVEL, .principal = operator, .count = LEVEL_MANY_POINTS});
     for (size_t i = 0; i < ARRAY_LEN(bindings); i++)
         commit((struct command){.type = COMMAND_SET_ROLES,
                                 .principal = operator,
@@ -319,7 +318,7 @@ static void register_points(void)
                                 .scope = slice_str(scope),
                                 .lease_ms = LEASE_MS,
                                 .ends = POINT_ENDS_ALWAYS,
-                                .count = LEVEL_MANY_POINTS});
+                                .count = level_newest()});
         if (i % 256 == 255 || i + 1 == world.n_points) {
             run(TURN_MS);
             world.n_registered = i + 1;

@@ -88,7 +88,6 @@ static const struct mapping mappings[] = {
     {"EVENT_LOGIN_ENDED", AUTHORIZE_SESSION, OTHER, "login", "name", INFORMATIONAL},
     {"EVENT_ISSUER_PUT", ENTITY, CREATE, "issuer", "name", MEDIUM},
     {"EVENT_ISSUER_REMOVED", ENTITY, DELETE, "issuer", "name", MEDIUM},
-    {"EVENT_NAME_FREED", ENTITY, DELETE, "name_owner", "name", LOW},
     {"EVENT_ACCOUNT_BOUND", ENTITY, CREATE, "account", "name", LOW},
     {"EVENT_ACCOUNT_REMOVED", ENTITY, DELETE, "account", "name", LOW},
     {"EVENT_USE_RECORDED", ENTITY, UPDATE, "use", "grant_id", INFORMATIONAL},

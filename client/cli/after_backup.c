@@ -28,7 +28,6 @@ static const struct removal {
      "eligibility ended:", lapse_remove_eligibility},
     {"EVENT_ACCOUNT_REMOVED", "", "account.name", "account removed:", lapse_remove_account},
     {"EVENT_ISSUER_REMOVED", "EVENT_ISSUER_PUT", "issuer.name", "issuer removed:", lapse_remove_issuer},
-    {"EVENT_NAME_FREED", "", "name_owner.name", "name freed:", lapse_free_name},
 };
 
 enum known {

@@ -135,7 +135,7 @@ int offers_print(struct cli *cli)
         (void)output_table_print(
             listing.table, cli->out,
             "There is no database that you may ask for. `lapse whoami` shows your roles and groups. "
-            "An operator sees the proxies by `lapse points`; they are listed here from feature level 4 on.");
+            "An operator sees the proxies by `lapse points`.");
     if (lapse_is_ok(result) && listing.command[0] != '\0') {
         fputs("\nTo open one: ", cli->out);
         output_text(cli->out, listing.command);

@@ -209,8 +209,6 @@ static void lines_of_steps(FILE *out, const struct lapse_grant *grant)
 static void lines_of_basis(FILE *out, const struct lapse_basis *basis)
 {
     char text[256];
-    if (*basis->role == '\0')
-        return;
     snprintf(text, sizeof text, "role %s%s%s", basis->role, *basis->role_group == '\0' ? "" : ", by ",
              basis->role_group);
     output_line(out, "basis", text);

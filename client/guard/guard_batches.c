@@ -91,7 +91,7 @@ static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
 int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_batches *batches = &guard->batches;
-    if (!guard->stream.takes_use || guard->stream.has_batch || batches->is_over)
+    if (guard->stream.has_batch || batches->is_over)
         return INT64_MAX;
     return batches->bytes.len > 0 ? batches->again_us : make_batch(guard, now_us);
 }
@@ -118,7 +118,7 @@ bool guard_batches_result(struct lapse_guard *guard, const struct guard_use_resu
         batches->lost_ms = guard_session_time(guard).ms;
     if (code == LAPSE_OK || is_hopeless) {
         guard_batches_drop(guard);
-    } else { /* no leader, too much use, or a cluster that is below the feature level */
+    } else { /* no leader, or too much use */
         int64_t longest_us = batches->is_closing ? AGAIN_US_MIN : AGAIN_US_MAX;
         batches->pause_us = min_i64(max_i64(2 * batches->pause_us, AGAIN_US_MIN), longest_us);
         batches->again_us = guard_now_us(guard) + batches->pause_us;
@@ -139,7 +139,7 @@ static void run_last(struct client_task *task)
     batches->is_collected = false;
     batches->round_us = batches->again_us = 0;
     /* Between two streams it is worth waiting for the next one only if there is use to report. */
-    if (guard->stream.admitted ? !guard->stream.takes_use : !has_uses || guard->state.fenced || guard->failed)
+    if (!guard->stream.admitted && (!has_uses || guard->state.fenced || guard->failed))
         finish(guard);
     guard_wake(guard);
 }

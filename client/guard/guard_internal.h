@@ -104,8 +104,7 @@ struct guard_stream {
     bool settled;     /* something came after `registered`: had a resync followed, it would have been that */
     bool half_closed; /* after a goodbye */
     bool full;        /* nothing but what must be said, until it is writable */
-    bool takes_refusals, takes_use;
-    bool has_batch;                           /* of use: sent here, and not answered */
+    bool has_batch;   /* of use: sent here, and not answered */
     int64_t opened_us, heard_us, promised_us; /* promised: the newest ping that brought a promise, or its admission */
     int64_t promise_by_us; /* after a move to a nearer node: its first promise is due; 0: it has come, or no move */
     int64_t pinged_us, ping_due_us;

@@ -19,8 +19,7 @@
 /* ---- Messages */
 
 enum kind {
-    MESSAGE_REGISTRATION = 1,
-    MESSAGE_PING,
+    MESSAGE_PING = 2,
     MESSAGE_ACK,
     MESSAGE_FAILURE,
     MESSAGE_BEGAN,
@@ -28,7 +27,8 @@ enum kind {
     MESSAGE_USE,
     MESSAGE_DEREGISTER,
     MESSAGE_REFUSAL,
-    MESSAGE_USE_BATCH
+    MESSAGE_USE_BATCH,
+    MESSAGE_REGISTRATION
 };
 
 void guard_registration(const struct lapse_guard *guard, struct buf *out)
@@ -307,7 +307,7 @@ static uint64_t moment_ms(const struct lapse_guard *guard, int64_t at_us, int64_
 static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 {
     struct guard_refusal refusal;
-    if (!guard->stream.takes_refusals || now_us < guard->refusals_due_us)
+    if (now_us < guard->refusals_due_us)
         return;
     guard->refusals_due_us = now_us + REFUSALS_PAUSE_US;
     for (uint32_t set = 0; set < LIMIT_GUARD_REFUSAL_SETS && may_send(guard); set++)

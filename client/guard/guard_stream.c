@@ -13,8 +13,12 @@
 
 #include "base/check.h"
 #include "client/guard/guard_internal.h"
+#include "proto/preview.h"
 
 #define SUBSCRIBE_PATH "/lapse.v1.Enforcement/Subscribe"
+/* A guard always sends its registration first. Only nodes of 0.1 to 0.4, which expect it under another field number,
+ * respond to it with this error. */
+#define PREVIEW_NODE_ERROR "the first message must be the point's registration"
 #define FAILED_PAUSE_MS 5000
 #define MOVE_TRIPS 6         /* to the far node: a move is given half of the lease that is left, and must fit in */
 #define FULL_REFUSALS 8      /* in a row, within some seconds: the node is not just busy for a moment */
@@ -44,8 +48,6 @@ static void take_registered(struct lapse_guard *guard, uint64_t epoch, const str
     if (stream->admitted || !guard_history_accept(guard, epoch, registered))
         return;
     stream->admitted = true;
-    stream->takes_refusals = registered->takes_refusals;
-    stream->takes_use = registered->takes_use;
     if (registered->lease_ms != 0)
         guard->lease_ms = registered->lease_ms;
     stream->promised_us = guard_now_us(guard);
@@ -450,6 +452,8 @@ static void log_why(struct lapse_guard *guard, enum lapse_code code, const char 
     struct lapse_error why;
     if (guard->state.fenced)
         return; /* said already */
+    if (code == LAPSE_INVALID_ARGUMENT && strcmp(message, PREVIEW_NODE_ERROR) == 0)
+        message = "the node runs " PREVIEW_RELEASE ": " PREVIEW_MIGRATION;
     if (stream->fault.code != LAPSE_OK)
         (void)lapse_fail(&why, stream->fault.code, "%s", stream->fault.message);
     else

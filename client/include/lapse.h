@@ -943,8 +943,7 @@ void lapse_preview_free(struct lapse_preview *preview);
 typedef void (*lapse_preview_cb)(void *arg, const struct lapse_preview *result, const struct lapse_error *error);
 
 /* What would come of a request for each item; it changes nothing. INVALID_ARGUMENT. With a presenter: PERMISSION_DENIED
- * unless the caller guards all items, or when their login or token has ended; FAILED_PRECONDITION below feature level
- * 4. */
+ * unless the caller guards all items, or when their login or token has ended. */
 lapse_result lapse_preview(struct lapse_client *client, const struct lapse_preview_args *args, uint32_t timeout_ms,
                            struct lapse_preview *result, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result lapse_preview_async(struct lapse_client *client, const struct lapse_preview_args *args,
@@ -976,8 +975,7 @@ struct lapse_offer_list {
 void lapse_offer_list_free(struct lapse_offer_list *list);
 typedef void (*lapse_list_offers_cb)(void *arg, const struct lapse_offer_list *result, const struct lapse_error *error);
 
-/* What enforcement points serve (lapse_set_catalog), as far as the caller has access to it or may ask for it. Nothing
- * below feature level 4; UNIMPLEMENTED from a node that is older. */
+/* What enforcement points serve (lapse_set_catalog), as far as the caller has access to it or may ask for it. */
 lapse_result lapse_list_offers(struct lapse_client *client, const struct lapse_list_offers_args *args,
                                uint32_t timeout_ms, struct lapse_offer_list *result,
                                struct lapse_error *error) LAPSE_MUST_USE;
@@ -1007,7 +1005,7 @@ void lapse_offer_found_free(struct lapse_offer_found *found);
 typedef void (*lapse_find_offer_cb)(void *arg, const struct lapse_offer_found *result, const struct lapse_error *error);
 
 /* Whether anything serves what a request would ask for; lapse_request doesn't look. It tells the caller nothing about
- * what they may not ask for. INVALID_ARGUMENT; UNIMPLEMENTED from a node that doesn't know feature level 4. */
+ * what they may not ask for. INVALID_ARGUMENT. */
 lapse_result lapse_find_offer(struct lapse_client *client, const struct lapse_find_offer_args *args,
                               uint32_t timeout_ms, struct lapse_offer_found *result,
                               struct lapse_error *error) LAPSE_MUST_USE;
@@ -1035,8 +1033,8 @@ struct lapse_set_catalog_args {
 };
 
 /* Replaces a point's catalog. It is kept while the point restarts, for as long as the id is the caller's.
- * PERMISSION_DENIED: the caller hasn't registered the point, or may not guard a resource. FAILED_PRECONDITION below
- * feature level 4. RESOURCE_EXHAUSTED: too many catalogs. */
+ * PERMISSION_DENIED: the caller hasn't registered the point, or may not guard a resource.
+ * RESOURCE_EXHAUSTED: too many catalogs. */
 lapse_result lapse_set_catalog(struct lapse_client *client, const struct lapse_set_catalog_args *args,
                                uint32_t timeout_ms, struct lapse_roles_change *result,
                                struct lapse_error *error) LAPSE_MUST_USE;

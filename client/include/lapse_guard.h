@@ -91,7 +91,7 @@ struct lapse_guard_options {
      * as never used. */
     bool misses_use;
     /* Its sessions are calls to a server: each is recorded with its own time, also when its grant has ended before the
-     * cluster hears of it, and ends with a verdict. ASKS needs this. Takes feature level 4. */
+     * cluster hears of it, and ends with a verdict. ASKS needs this. */
     bool calls;
     /* With `calls`: why those whom it guards can get past it, for the evidence; one line of at most 128 bytes. Implies
      * `misses_use`. NULL: it knows of no way. */

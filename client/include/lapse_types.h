@@ -63,7 +63,7 @@ struct lapse_binding {
 
 /* What let a request through. The grant ends when that is lost and nothing else allows it. */
 struct lapse_basis {
-    const char *role;                  /* "requester"; "": the grant is older than feature level 4 */
+    const char *role;                  /* "requester" */
     const char *role_group;            /* by which the requester had the role; "": by their name */
     const char *group, *subject_group; /* by which the rule took in the requester, and another subject; likewise */
     const char *eligibility;           /* the name of the one that the rule asked for */
@@ -535,12 +535,7 @@ struct lapse_login {
 };
 
 /* How an account came to its person. */
-enum lapse_account_origin {
-    LAPSE_ACCOUNT_CAME_FIRST = 1,
-    LAPSE_ACCOUNT_ADDED = 2,
-    LAPSE_ACCOUNT_BY_CERTIFICATE = 3,
-    LAPSE_ACCOUNT_TAKEN_OVER = 4
-};
+enum lapse_account_origin { LAPSE_ACCOUNT_CAME_FIRST = 1, LAPSE_ACCOUNT_ADDED = 2, LAPSE_ACCOUNT_BY_CERTIFICATE = 3 };
 
 /* Somebody's account at an issuer, and which person it is here. */
 struct lapse_account {
@@ -557,7 +552,6 @@ struct lapse_account {
     int64_t confirmed_ms;   /* 0: it has never logged in */
     struct lapse_bytes key; /* not empty: whoever logs in with this key before `until_ms` */
     int64_t until_ms;
-    const char *had_names;          /* TAKEN_OVER: others with which it had logged in */
     const char *const *left_groups; /* left by a SCIM sender's word, since the last login */
     size_t n_left_groups;
 };
@@ -609,13 +603,6 @@ struct lapse_leaver {
     uint64_t barrier;   /* of that revocation */
     uint64_t revision;
     const char *reason; /* ENABLED */
-};
-
-/* Whom a person's name belongs to. */
-struct lapse_name_owner {
-    const char *name, *issuer, *issuer_subject;
-    int64_t since_ms;
-    uint64_t revision;
 };
 
 /* Something that an account has at a database without Lapse. Texts are one line without invisible characters. */
@@ -831,27 +818,26 @@ enum lapse_event_type {
     LAPSE_EVENT_LOGIN_ENDED = 46, /* its time is over; one that is ended before is LOCKED */
     LAPSE_EVENT_ISSUER_PUT = 47,
     LAPSE_EVENT_ISSUER_REMOVED = 48,
-    LAPSE_EVENT_NAME_FREED = 49,
-    LAPSE_EVENT_ACCOUNT_BOUND = 50,    /* which person an account at an issuer is */
-    LAPSE_EVENT_ACCOUNT_REMOVED = 51,  /* nobody; or it was expected, and didn't come */
-    LAPSE_EVENT_DOOR_TESTED = 52,      /* what a probe has found out since its last report */
-    LAPSE_EVENT_STANDING_SCANNED = 53, /* what has changed in the standing access at a database */
-    LAPSE_EVENT_LIFECYCLE_SET = 54,
-    LAPSE_EVENT_HOLD_OPENED = 55, /* a change would hit too many people, and waits for an operator */
-    LAPSE_EVENT_HOLD_ENDED = 56,
-    LAPSE_EVENT_USE_RECORDED = 57, /* a grant was used; it may follow the grant's end */
-    LAPSE_EVENT_SCIM_SENDER_CHANGED = 58,
-    LAPSE_EVENT_SCIM_CHANGED = 59,
-    LAPSE_EVENT_GROUP_LEFT = 60,
-    LAPSE_EVENT_DISABLED = 61,
-    LAPSE_EVENT_NOT_DISABLED = 62,
-    LAPSE_EVENT_ENABLED = 63,
-    LAPSE_EVENT_RETIRED = 64,
-    LAPSE_EVENT_TASK_BEGAN = 65,
-    LAPSE_EVENT_TASK_REFUSED = 66, /* the last one of the task's refusals */
-    LAPSE_EVENT_TASK_ENDED = 67,
-    LAPSE_EVENT_CHANGES_APPLIED = 68, /* behind the events of its items */
-    LAPSE_EVENT_LEADER_PREFERRED = 69
+    LAPSE_EVENT_ACCOUNT_BOUND = 49,    /* which person an account at an issuer is */
+    LAPSE_EVENT_ACCOUNT_REMOVED = 50,  /* nobody; or it was expected, and didn't come */
+    LAPSE_EVENT_DOOR_TESTED = 51,      /* what a probe has found out since its last report */
+    LAPSE_EVENT_STANDING_SCANNED = 52, /* what has changed in the standing access at a database */
+    LAPSE_EVENT_LIFECYCLE_SET = 53,
+    LAPSE_EVENT_HOLD_OPENED = 54, /* a change would hit too many people, and waits for an operator */
+    LAPSE_EVENT_HOLD_ENDED = 55,
+    LAPSE_EVENT_USE_RECORDED = 56, /* a grant was used; it may follow the grant's end */
+    LAPSE_EVENT_SCIM_SENDER_CHANGED = 57,
+    LAPSE_EVENT_SCIM_CHANGED = 58,
+    LAPSE_EVENT_GROUP_LEFT = 59,
+    LAPSE_EVENT_DISABLED = 60,
+    LAPSE_EVENT_NOT_DISABLED = 61,
+    LAPSE_EVENT_ENABLED = 62,
+    LAPSE_EVENT_RETIRED = 63,
+    LAPSE_EVENT_TASK_BEGAN = 64,
+    LAPSE_EVENT_TASK_REFUSED = 65, /* the last one of the task's refusals */
+    LAPSE_EVENT_TASK_ENDED = 66,
+    LAPSE_EVENT_CHANGES_APPLIED = 67, /* behind the events of its items */
+    LAPSE_EVENT_LEADER_PREFERRED = 68
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -881,13 +867,12 @@ struct lapse_event {
     struct lapse_cluster_time cluster_time;
     struct lapse_issuer issuer;
     struct lapse_login login;
-    struct lapse_name_owner name_owner;
     /* The barrier that enforcement points confirm what this event ended by, 0: none; and for how many of them it waits,
      * where that is known. */
     uint64_t barrier_id;
     bool has_barrier_points;
     uint32_t barrier_points;
-    uint32_t level; /* INITIALIZED, LEVEL_RAISED: the feature level; 0: the first */
+    uint32_t level; /* INITIALIZED, LEVEL_RAISED: the feature level */
     struct lapse_account account;
     struct lapse_door_report door;
     struct lapse_standing_scan standing;

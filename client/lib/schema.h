@@ -40,10 +40,8 @@ struct guard_registered {
     uint32_t lease_ms;
     uint64_t node_id;
     const char *domains;
-    bool takes_refusals;
     struct lapse_bytes epoch_start; /* a lapse.v1.EpochStart as it came; empty: none */
     struct lapse_bytes recovery_key;
-    bool takes_use;
 };
 
 struct guard_pong {

@@ -17,9 +17,12 @@
 #include "client/point/own_directory.h"
 #include "client/text/audit_line.h"
 #include "client/text/value.h"
+#include "proto/preview.h"
 
 #define PATH_SIZE 640
 #define TEXT_SIZE 4096
+/* The member "version" of the history file. Releases 0.1 to 0.4 wrote none. */
+#define HISTORY_VERSION 1
 
 /* One of the files, and the newest text for it. */
 struct kept {
@@ -168,8 +171,14 @@ static lapse_result read_known(struct history_file *file, const char *text, stru
     json_t *json = json_loads(text, 0, NULL);
     bool is_read = read_number(json, "epoch", &known.epoch) && read_number(json, "revision", &known.revision) &&
                    read_bytes(json, "hash", known.hash) && read_bytes(json, "recoveryKey", known.recovery_key);
+    const json_int_t version = json_integer_value(json_object_get(json, "version"));
     json_decref(json);
-    if (!is_read || known.epoch == 0)
+    if (is_read && version == 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s was written by " PREVIEW_RELEASE
+                          ": migrate the cluster (see CHANGELOG.md), then start once with --accept-new-history",
+                          file->known_text.path);
+    if (!is_read || version != HISTORY_VERSION || known.epoch == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s: not what was written there; --accept-new-history puts it aside", file->known_text.path);
     file->known = known;
@@ -186,7 +195,8 @@ void history_file_keep_known(struct history_file *file, const struct lapse_guard
     slice_to_hex(slice_of(known->hash, sizeof known->hash), hash);
     slice_to_hex(slice_of(known->recovery_key, sizeof known->recovery_key), key);
     keep(file, &file->known_text,
-         json_pack("{s:s, s:s, s:s, s:s}", "epoch", epoch, "revision", revision, "hash", hash, "recoveryKey", key));
+         json_pack("{s:i, s:s, s:s, s:s, s:s}", "version", HISTORY_VERSION, "epoch", epoch, "revision", revision,
+                   "hash", hash, "recoveryKey", key));
 }
 
 /* ---- Its life */

@@ -1,4 +1,3 @@
-#include "proto/command/levels.h"
 #include "client/policy/policy_diff.h"
 
 #include <stdlib.h>
@@ -166,7 +165,7 @@ enum policy_fate policy_fate_of(const struct policy *after, const struct lapse_g
 {
     struct grant grant;
     grant_take(from, &grant);
-    if (policy_still_allows(after, &grant, level_newest()))
+    if (policy_still_allows(after, &grant))
         return POLICY_STAYS;
     return after->end_disallowed ? POLICY_ENDS : POLICY_OUTLIVES;
 }

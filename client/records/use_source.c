@@ -30,7 +30,7 @@ lapse_result use_source_points(struct lapse_client *client, uint32_t timeout_ms,
     if (lapse_is_ok(result))
         result = record_source_first(client, timeout_ms, &oldest, error);
     if (lapse_is_ok(result))
-        use_gaps_listed(gaps, status.level, oldest.first > 1 ? oldest.first_ms : 0, status.time_ms);
+        use_gaps_listed(gaps, oldest.first > 1 ? oldest.first_ms : 0, status.time_ms);
     lapse_cluster_status_free(&status);
     return result;
 }

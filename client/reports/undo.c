@@ -247,21 +247,6 @@ static void restore_issuer(FILE *out, const json_t *before, const json_t *now)
         fprintf(out, "lapse issuer apply %s.yaml", audit_text(before, "name"));
 }
 
-static void describe_owner(FILE *out, const json_t *object)
-{
-    fprintf(out, "freed, of account %s of %s", audit_text(object, "issuer_subject"), audit_text(object, "issuer"));
-}
-
-/* Logs out the person who has taken the name since. */
-static void restore_owner(FILE *out, const json_t *before, const json_t *now)
-{
-    (void)before;
-    fputs("lapse logout ", out);
-    put_word(out, audit_text(now, "name"));
-    fputs(" --yes; lapse issuer free ", out);
-    put_word(out, audit_text(now, "name"));
-}
-
 static void describe_account(FILE *out, const json_t *object)
 {
     fputs(audit_text(object, "person"), out);
@@ -314,7 +299,6 @@ static const struct kind kinds[] = {
      {"url", "client_id", "person", "workloads", "login_ms", "certificate_ms", "device"},
      describe_issuer,
      restore_issuer},
-    {"name ", "name_owner", "name", "", {"since_ms"}, describe_owner, restore_owner},
     {"account ", "account", "name", "EVENT_ACCOUNT_REMOVED", {"person"}, describe_account, restore_account},
     {"own domains", "domains", NULL, "", {NULL}, describe_domains, restore_domains}};
 

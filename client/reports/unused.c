@@ -7,7 +7,6 @@
 #include "base/minmax.h"
 #include "client/auditor/audit_event.h"
 #include "client/lib/schema.h"
-#include "proto/command/levels.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/power.h"
 
@@ -163,7 +162,7 @@ void unused_add_event(struct unused *unused, const struct lapse_event *event)
         unused_add_grant(unused, &event->grant);
     else if (*event->eligibility.name != '\0' && !unused->is_listed)
         put_eligibility(unused, &event->eligibility);
-    else if (event->level >= LEVEL_USE && event->time_ms < unused->basis_since_ms)
+    else if (event->type == LAPSE_EVENT_INITIALIZED)
         unused->basis_since_ms = event->time_ms;
 }
 

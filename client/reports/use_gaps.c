@@ -8,7 +8,6 @@
 #include "base/minmax.h"
 #include "client/auditor/audit_event.h"
 #include "client/limits.h"
-#include "proto/command/levels.h"
 #include "proto/grant/grant.h"
 #include "proto/policy/power.h"
 
@@ -28,7 +27,6 @@ struct use_gaps {
     size_t n, capacity;
     json_t *by_instance; /* index in `places` */
     bool has_all, is_listed;
-    uint32_t level;
     int64_t since_ms, until_ms;
     const char *before; /* what is wrong with the time before `since_ms`; static */
     /* The places that matter for the resource that was asked about last: of those that are registered and report, only the
@@ -112,17 +110,12 @@ void use_gaps_add_event(struct use_gaps *gaps, const struct lapse_event *event)
         begin_at(gaps, event->time_ms, "the cluster was restored since it began");
     } else if (event->type == LAPSE_EVENT_INITIALIZED && !gaps->is_listed) {
         gaps->has_all = true;
-        gaps->level = event->level;
-    } else if (event->type == LAPSE_EVENT_LEVEL_RAISED) { /* the event doesn't say from which level */
-        begin_at(gaps, event->time_ms, "it began before the cluster's last upgrade");
-        gaps->level = event->level > gaps->level ? event->level : gaps->level;
     }
 }
 
-void use_gaps_listed(struct use_gaps *gaps, uint32_t level, int64_t since_ms, int64_t now_ms)
+void use_gaps_listed(struct use_gaps *gaps, int64_t since_ms, int64_t now_ms)
 {
     gaps->has_all = gaps->is_listed = true;
-    gaps->level = level;
     gaps->until_ms = now_ms;
     begin_at(gaps, since_ms, "it began before the oldest record");
 }
@@ -171,9 +164,8 @@ int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span,
     char clock[AUDIT_CLOCK_SIZE];
     const char *lack = power_role_of(slice_str(span->resource)) != 0 ? "a role at Lapse itself passes no door"
                        : !gaps->has_all                              ? "the enforcement points are not all known here"
-                       : gaps->level < LEVEL_USE             ? "the cluster doesn't record use below feature level 4"
-                       : span->activated_ms < gaps->since_ms ? gaps->before
-                                                             : NULL;
+                       : span->activated_ms < gaps->since_ms         ? gaps->before
+                                                                     : NULL;
     if (lack != NULL) {
         snprintf(why, USE_WHY_SIZE, "%s", lack);
         return 0;

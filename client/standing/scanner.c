@@ -31,7 +31,6 @@ struct scanner {
     struct copy *next; /* settings that the thread hasn't taken yet */
     bool stops;
     bool has_counts, is_complete;
-    bool is_too_early; /* the cluster keeps no lists yet: nothing is wrong, and nothing can be complete */
     uint32_t counts[FINDING_KINDS][2]; /* of the last scan that could look; [1]: expected */
 };
 
@@ -60,8 +59,6 @@ static bool scan_once(struct scanner *scanner, const struct standing_target *tar
         memcpy(scanner->counts, counts, sizeof counts);
     scanner->has_counts = scanner->has_counts || scan.has_looked;
     scanner->is_complete = *problem == '\0';
-    /* Below the feature level, and at a node of an older release. */
-    scanner->is_too_early = result.code == LAPSE_FAILED_PRECONDITION || result.code == LAPSE_UNIMPLEMENTED;
     pthread_mutex_unlock(&scanner->lock);
     if (*problem != '\0' && strcmp(problem, *logged) != 0)
         log_warn("the list of standing access is incomplete", LOG_STR("database", (const char *)target->database),
@@ -183,8 +180,7 @@ void scanners_write_metrics(struct scanner *const *scanners, uint32_t n, struct 
         if (scanners[i] == NULL)
             continue;
         pthread_mutex_lock(&scanners[i]->lock);
-        if (!scanners[i]->is_too_early)
-            exposition_sample(page, "lapse_agent_standing_complete", scanners[i]->label, scanners[i]->is_complete);
+        exposition_sample(page, "lapse_agent_standing_complete", scanners[i]->label, scanners[i]->is_complete);
         pthread_mutex_unlock(&scanners[i]->lock);
     }
     exposition_metric(page, "lapse_agent_standing_findings", "gauge",

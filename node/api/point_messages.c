@@ -12,6 +12,7 @@
 #include "node/core/core_refusals.h"
 #include "proto/api/codec.h"
 #include "store/operations/command_validate.h"
+#include "proto/preview.h"
 
 /* "\1" and a word, so that no request_id of the principal is the same; and 16 bytes in hexadecimal. */
 #define KEY_TEXT_SIZE 80
@@ -112,6 +113,9 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
 {
     lapse_v1_SubscribeRequest message;
     lapse_result result = proto_decode(lapse_v1_SubscribeRequest_fields, bytes, &message, error);
+    if (lapse_is_ok(result) && message.which_kind == lapse_v1_SubscribeRequest_preview_registration_tag)
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                            "this enforcement point runs " PREVIEW_RELEASE ": upgrade it (see CHANGELOG.md)");
     if (lapse_is_ok(result) && message.which_kind != lapse_v1_SubscribeRequest_registration_tag)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the first message must be the point's registration");
     if (lapse_is_ok(result))

@@ -114,9 +114,7 @@ static void send_registered(struct point_stream *stream)
                                           .time_ms = position.time_ms,
                                           .lease_ms = stream->lease_ms,
                                           .node_id = subscription->edge->config->node_id,
-                                          .domains = own_domains_list(&subscription->edge->own),
-                                          .takes_refusals = true,
-                                          .takes_use = true};
+                                          .domains = own_domains_list(&subscription->edge->own)};
     struct buf bytes;
     buf_init(&bytes, LIMIT_MESSAGE_OUT);
     struct wire_reader reader = wire_reader(buf_slice(&stream->history));

@@ -7,11 +7,7 @@
  *   - the beginning of the grant that extends it;
  *   - if it began a task: the task's records, which have its id, and all of the above for the task's other grants.
  *
- * All of it lies in the segments from the grant's request on, and not long after the longest that a grant can last.
- *
- * In older records an end doesn't name its barrier. The barrier's id is then the last revision of what it covers: the
- * REVOKED of the grant, and those of the grants below it. These follow one another, and each one's parent is among the
- * earlier ones. */
+ * All of it lies in the segments from the grant's request on, and not long after the longest that a grant can last. */
 #include <inttypes.h>
 #include <sqlite3.h>
 #include <stdio.h>
@@ -146,55 +142,6 @@ static lapse_result find_end(struct finding *finding, const uint8_t grant[16], s
     return search_all(finding, finding->first, &search);
 }
 
-struct ended_grants {
-    uint8_t ids[LIMIT_CASCADE + 1][16];
-    uint32_t n;
-    uint64_t last; /* revision of the last one's end */
-};
-
-static bool is_in(const struct ended_grants *ended, const uint8_t id[16])
-{
-    for (uint32_t i = 0; i < ended->n; i++)
-        if (memcmp(ended->ids[i], id, 16) == 0)
-            return true;
-    return false;
-}
-
-/* Whether the record ends a grant below one of `ended`, which then grows by it. */
-static lapse_result join(struct finding *finding, struct sqlite3_stmt *row, void *arg, bool *enough)
-{
-    struct ended_grants *ended = arg;
-    struct audit_end end;
-    struct grant_id parent;
-    struct slice id = sqlite_column_slice(row, 1);
-    (void)finding;
-    audit_end_read(sqlite_column_slice(row, 0), &end);
-    *enough = end.ended_revision == 0 || id.len != 16 || ended->n > LIMIT_CASCADE ||
-              !lapse_is_ok(grant_id_parse(end.parent, &parent)) || !is_in(ended, (const uint8_t *)&parent);
-    if (*enough)
-        return lapse_ok();
-    memcpy(ended->ids[ended->n++], id.data, 16);
-    ended->last++;
-    return lapse_ok();
-}
-
-/* The barrier that an end opened which doesn't name it: the last revision of its command. */
-static lapse_result guess_barrier(struct finding *finding, const uint8_t grant[16], uint64_t revision,
-                                  uint64_t *barrier)
-{
-    struct ended_grants *ended = mem_calloc(1, sizeof *ended);
-    const struct search search = {.sql = "SELECT event, grant_id FROM records WHERE revision > ?1 ORDER BY revision",
-                                  .number = revision,
-                                  .each = join,
-                                  .arg = ended};
-    memcpy(ended->ids[ended->n++], grant, 16);
-    ended->last = revision;
-    lapse_result result = search_all(finding, revision + 1, &search);
-    *barrier = ended->last;
-    free(ended);
-    return result;
-}
-
 /* --- bulk revocations --------------------------------------------------------------------------------------------- */
 
 struct bulk {
@@ -258,24 +205,21 @@ static lapse_result note_bulk_revocations(struct finding *finding, const struct 
 }
 
 /* What the end stands in the audit for; `*goes_on`: the grant above it, `parent`, has to be asked. */
-static lapse_result note_ending(struct finding *finding, const uint8_t grant[16], const struct ending *ending,
-                                uint8_t parent[16], bool *goes_on)
+static lapse_result note_ending(struct finding *finding, const struct ending *ending, uint8_t parent[16], bool *goes_on)
 {
     struct grant_id id;
-    uint64_t barrier = ending->end.barrier;
+    const uint64_t barrier = ending->end.barrier;
     lapse_result result = lapse_ok();
     *goes_on = slice_equal(ending->end.reason, slice_str("parent ended")) &&
                lapse_is_ok(grant_id_parse(ending->end.parent, &id));
     if (*goes_on)
         memcpy(parent, &id, 16);
-    if (ending->end.has_barrier && barrier == finding->barrier)
+    if (barrier != 0 && barrier == finding->barrier)
         return result;
     finding->barrier = barrier;
     if (ending->end.ended_by.len > 0)
         result = note_bulk_revocations(finding, ending);
-    if (lapse_is_ok(result) && !ending->end.has_barrier)
-        result = guess_barrier(finding, grant, ending->revision, &barrier);
-    return lapse_is_ok(result) ? note_links(finding, barrier, barrier) : result;
+    return lapse_is_ok(result) && barrier != 0 ? note_links(finding, barrier, barrier) : result;
 }
 
 /* What made this grant end; `own`: the end itself is noted already. */
@@ -288,7 +232,7 @@ static lapse_result note_end(struct finding *finding, const uint8_t grant[16], b
     if (lapse_is_ok(result) && ending.revision != 0 && !own)
         result = note(finding, ending.revision);
     if (lapse_is_ok(result) && ending.revision != 0)
-        result = note_ending(finding, grant, &ending, parent, goes_on);
+        result = note_ending(finding, &ending, parent, goes_on);
     blob_unref(ending.event);
     return result;
 }

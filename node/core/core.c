@@ -17,7 +17,6 @@
 #include "node/core/core_uses.h"
 #include "node/shared/metrics.h"
 #include "proto/api/encode.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 
 #define STEP_DOWN_POLL_MS 10
@@ -396,7 +395,6 @@ static void flush(struct core *core)
     struct replica_status status;
     replica_get_status(core->replica, &status);
     core_time_note(core, status.time_ms);
-    atomic_store_explicit(&core->level, store_level(replica_store(core->replica)), memory_order_relaxed);
     core->handler.on_events(core->handler_arg);
 }
 
@@ -431,6 +429,8 @@ static lapse_result open_log(struct core *core, struct log_state *state, struct 
     const struct log_options options = {.segment_bytes = core->config.segment_bytes,
                                         .reserve_bytes = core->config.disk_reserve_bytes};
     lapse_result result = disk_posix_open(core->config.data_dir, &core->disk, error);
+    if (lapse_is_ok(result))
+        result = log_check_version(core->disk, error);
     if (lapse_is_ok(result))
         result = core_directory_open(core, error);
     if (lapse_is_ok(result))
@@ -627,11 +627,6 @@ struct ring *core_ring(struct core *core)
 int64_t core_peer_gone_ms(const struct core *core)
 {
     return atomic_load_explicit(&core->peer_gone_ms, memory_order_relaxed);
-}
-
-uint32_t core_level(const struct core *core)
-{
-    return atomic_load_explicit(&core->level, memory_order_relaxed);
 }
 
 struct mailbox *core_mailbox(struct core *core)

@@ -118,8 +118,7 @@ struct core_preview {
 
 /* What the login port knows beside the command. */
 struct core_word {
-    uint32_t given;       /* as in struct issuer_identity */
-    struct slice written; /* hashes, one behind the other, by which releases before 0.3 know a workload's token */
+    uint32_t given; /* as in struct issuer_identity */
 };
 
 struct core_call {

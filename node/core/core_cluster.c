@@ -9,7 +9,6 @@
 #include "node/core/core_internal.h"
 #include "node/core/core_lease.h"
 #include "node/shared/metrics.h"
-#include "proto/command/levels.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "proto/model.h"
@@ -158,11 +157,8 @@ void core_cluster_status(struct core_call *call)
     store_counts(core_call_store(call), &counts);
     if (counts.objects[OBJECT_POLICY] == 0 && (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0)
         (void)snprintf(message->warnings[message->warnings_count++], sizeof message->warnings[0],
-                       "no policy is in force, so any one approver can give anything for 30 days. To narrow that: %s"
-                       "lapse policy example --starter >starter.yaml && lapse policy apply starter.yaml",
-                       store_level(core_call_store(call)) < LEVEL_STARTER
-                           ? "finish the upgrade (lapse cluster upgrade), then "
-                           : "");
+                       "no policy is in force, so any one approver can give anything for 30 days. To narrow that: "
+                       "lapse policy example --starter >starter.yaml && lapse policy apply starter.yaml");
     core_call_finish(call, proto_encode(lapse_v1_StatusResponse_fields, message, &call->response));
     free(message);
 }

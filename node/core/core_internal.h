@@ -122,7 +122,6 @@ struct core {
 
     _Atomic(int64_t) time_offset_ms; /* from the boot clock to core_time_ms; CLOCK_NONE: not known yet */
     _Atomic(int64_t) peer_gone_ms;
-    _Atomic(uint32_t) level;
 };
 
 /* housekeeping.c: gauges, readiness, watchdog, newcomers: everything that is looked at every now and then. */

@@ -7,7 +7,6 @@
 #include "base/sha256.h"
 #include "node/core/core_internal.h"
 #include "proto/api/codec.h"
-#include "proto/command/levels.h"
 #include "proto/lapse/v1/login.pb.h"
 #include "proto/policy/issuer.h"
 #include "proto/policy/login.h"
@@ -38,31 +37,26 @@ void core_login_find(struct core_call *call)
 
 /* --- a name that has roles already -------------------------------------------------------------------------------- */
 
-/* Whoever may name a repository or a service account chooses a part of the workload's name: roles by that part aren't for them.
- * Below LEVEL_PEOPLE, where names of people belong to who comes first, the same is asked of those. */
+/* Whoever may name a repository or a service account chooses a part of the workload's name: roles by that part aren't for them. */
 static uint32_t roles_in_question(const struct core_call *call, struct slice subject)
 {
-    const struct store *store = core_call_store(call);
-    bool has_account = store_level(store) >= LEVEL_PEOPLE && principal_is_person(subject);
-    return has_account || store_object(store, OBJECT_NAME_OWNER, subject) != NULL
-               ? 0
-               : store_roles_by_choice(store, subject, call->word.given) & ~(uint32_t)ROLE_REQUESTER;
+    if (principal_is_person(subject))
+        return 0;
+    return store_roles_by_choice(core_call_store(call), subject, call->word.given) & ~(uint32_t)ROLE_REQUESTER;
 }
 
 static void refuse_name(struct core_call *call, const struct login *login, uint32_t roles)
 {
-    static const char *const advice[] = {
-        "nobody has logged in with it yet: an operator takes them away until you have (`lapse cluster roles set`)",
-        "the token chose a part of it: an operator gives this workload a rule with its whole name (`lapse issuer "
-        "apply`)"};
     char names[64] = "";
     for (uint32_t role = 1; role <= ROLE_ALL; role <<= 1)
         if ((roles & role) != 0)
             (void)snprintf(names + strlen(names), sizeof names - strlen(names), "%s%s", names[0] == '\0' ? "" : ", ",
                            role_name(role));
     CHECK(slice_to_cstr(login->subject, call->principal, sizeof call->principal)); /* `lapse why` finds it by this */
-    (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED, "%.100s has roles here (%s), and %s", call->principal,
-                     names, advice[login->token.len > 0]);
+    (void)lapse_fail(&call->error, LAPSE_PERMISSION_DENIED,
+                     "%.100s has roles here (%s), and the token chose a part of it: an operator gives this workload a "
+                     "rule with its whole name (`lapse issuer apply`)",
+                     call->principal, names);
     log_warn("login refused: the name has roles, and an operator has to say whose it is",
              LOG_SLICE("principal", login->subject), LOG_STR("roles", names), LOG_SLICE("issuer", login->issuer),
              LOG_SLICE("account", login->issuer_subject));
@@ -71,29 +65,6 @@ static void refuse_name(struct core_call *call, const struct login *login, uint3
 
 /* --- a workload's token ------------------------------------------------------------------------------------------- */
 
-/* The store has known tokens by what is signed only since LEVEL_PEOPLE. Those that were shown before it, or at a node of the
- * release before, it knows by all that was written, and so in the other spelling. */
-static bool is_spent(const struct core_call *call, const struct login *login)
-{
-    struct slice written = call->word.written;
-    struct login other;
-    for (size_t at = 0; at < written.len; at += SHA256_BYTES)
-        if (store_login_by_token(core_call_store(call), login->subject, slice_of(written.data + at, SHA256_BYTES),
-                                 login->key, &other))
-            return true;
-    return false;
-}
-
-/* Whether a login that is in the store came with the token that is shown now. */
-static bool is_by_same_token(const struct core_call *call, const struct login *living, const struct login *login)
-{
-    struct slice written = call->word.written;
-    bool same = slice_equal(living->token, login->token);
-    for (size_t at = 0; at < written.len; at += SHA256_BYTES)
-        same = same || slice_equal(living->token, slice_of(written.data + at, SHA256_BYTES));
-    return same;
-}
-
 /* The login that this token and key have already; NULL: none. So a container that starts again goes on with it. */
 static const struct object *find_living(const struct core_call *call, const struct login *login)
 {
@@ -101,7 +72,7 @@ static const struct object *find_living(const struct core_call *call, const stru
     char name[LOGIN_NAME_SIZE];
     struct login living;
     bool lives = login->token.len > 0 && store_login(store, login->subject, login->key, &living) &&
-                 is_by_same_token(call, &living, login);
+                 slice_equal(living.token, login->token);
     return lives ? store_object(store, OBJECT_LOGIN, login_name(login->subject, login->key, name)) : NULL;
 }
 
@@ -113,8 +84,6 @@ static void begin(struct core_call *call, const struct login *login)
         refuse_name(call, login, roles);
     } else if (living != NULL) {
         answer_with(call, living);
-    } else if (is_spent(call, login)) {
-        core_call_refuse(call, LAPSE_PERMISSION_DENIED, TOKEN_IS_SPENT);
     } else {
         core_call_write_as(call, (struct slice){0});
     }

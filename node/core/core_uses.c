@@ -8,7 +8,6 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "node/core/core_internal.h"
-#include "proto/command/levels.h"
 #include "proto/grant/use_ledger.h"
 #include "proto/model.h"
 
@@ -48,7 +47,7 @@ static bool is_at_a_door(const struct core_call *call)
 bool core_uses_count(struct core_call *call, const struct grant *grant)
 {
     struct core *core = call->core;
-    if (store_level(core_call_store(call)) < LEVEL_USE || !is_at_a_door(call))
+    if (!is_at_a_door(call))
         return true;
     if (core->closing || uses_of(core)->stop_by_ms != 0)
         return false;

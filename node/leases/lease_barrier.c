@@ -12,7 +12,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 
 /* Receipts in one command; the rest of it is small. */
 #define RECEIPTS_BYTES_MAX (LIMIT_COMMAND_BYTES - 2048u)
@@ -292,11 +291,6 @@ void lease_settle_failure(struct lease_leader *leader, struct lease_point *point
     }
 }
 
-static bool has_batches(const struct lease_leader *leader)
-{
-    return store_level(leader->store) >= LEVEL_MANY_POINTS;
-}
-
 static bool are_alike(const struct lease_receipt *a, const struct lease_receipt *b)
 {
     return a->level == RECEIPT_ENFORCED && b->level == RECEIPT_ENFORCED && a->barrier == b->barrier &&
@@ -334,7 +328,7 @@ static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t e
          i < end && n < LIMIT_RECEIPTS_PER_COMMAND && bytes.len + RECEIPT_BYTES_MAX <= RECEIPTS_BYTES_MAX; n++) {
         const struct lease_receipt *from = &leader->receipts[i++];
         struct receipt receipt = {from->barrier, from->instance, from->level, from->time_ms, slice_str(from->reason)};
-        size_t n_others = 0, room = has_batches(leader) ? RECEIPTS_BYTES_MAX - RECEIPT_BYTES_MAX - bytes.len : 0;
+        size_t n_others = 0, room = RECEIPTS_BYTES_MAX - RECEIPT_BYTES_MAX - bytes.len;
         while (i < end && n_others < room / sizeof others[0] && are_alike(from, &leader->receipts[i]))
             others[n_others++] = leader->receipts[i++].instance;
         if (n_others > 0)
@@ -354,7 +348,7 @@ static int64_t proposal_due_us(const struct lease_leader *leader)
     uint32_t n = leader->n_receipts - leader->n_proposed;
     if (n == 0 || leader->n_proposed - leader->first_receipt > RECEIPTS_UNDER_WAY / 2)
         return INT64_MAX;
-    bool is_full = n >= (has_batches(leader) ? INSTANCES_MAX : LIMIT_RECEIPTS_PER_COMMAND);
+    bool is_full = n >= INSTANCES_MAX;
     int64_t at_us = leader->receipts[leader->n_proposed].ready_us;
     at_us += leader->barrier_complete || is_full ? 0 : RECEIPTS_WAIT_US;
     return at_us > leader->not_before_us ? at_us : leader->not_before_us;
@@ -368,7 +362,7 @@ void lease_receipts_propose(struct lease_leader *leader, int64_t now_us)
         return;
     uint32_t end = leader->first_receipt + RECEIPTS_UNDER_WAY;
     end = end < leader->n_receipts ? end : leader->n_receipts;
-    if (leader->n_barriers > 1 && has_batches(leader))
+    if (leader->n_barriers > 1)
         sort_enforced(leader->receipts + leader->n_proposed, end - leader->n_proposed);
     while (leader->n_proposed < end)
         leader->n_proposed = propose_some(leader, leader->n_proposed, end);

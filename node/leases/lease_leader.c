@@ -9,7 +9,6 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 
 /* After it all promises have run out that rest on evidence from before. */
 #define LONGEST_US drift_most_us(lease_total_us(true) + LEASE_POINT_US_MAX)
@@ -369,7 +368,7 @@ static void look_at_distance(struct lease_leader *leader, int64_t evidence_us, i
 {
     bool is_new = evidence_us != leader->evidence_us;
     leader->evidence_us = evidence_us;
-    if (!is_new || leader->has_far_nodes || store_level(leader->store) < LEVEL_REGIONS)
+    if (!is_new || leader->has_far_nodes)
         return;
     if (now_us - evidence_us < LEASE_FAR_AGE_US)
         leader->far_since_us = NEVER;
@@ -415,7 +414,7 @@ static void answer(struct lease_leader *leader, struct lease_slot *slot, int64_t
                                           .session = slot->session,
                                           .life = slot->life,
                                           .lease = lease}};
-    if (!lease && store_level(leader->store) >= LEVEL_REGIONS)
+    if (!lease)
         head.answer.lack = lack;
     struct buf out;
     buf_init(&out, LEASE_FRAME_MAX);

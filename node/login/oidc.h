@@ -64,7 +64,7 @@ struct oidc_ask {
     struct issuer_identity identity;
     struct slice groups;    /* all of them, a space between each, when `identity` has no room for some; else empty */
     int64_t token_until_ms; /* when the identity token ends */
-    struct token_marks token_marks; /* TOKEN: the hashes by which it is recognised again */
+    uint8_t token_fingerprint[SHA256_BYTES]; /* TOKEN: the hash by which it is recognised again */
     struct slice
         new_refresh_token; /* empty: none. After REFRESH the old one may be invalid, even if the result is SILENT */
     struct slice authorization_endpoint;

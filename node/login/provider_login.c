@@ -214,7 +214,7 @@ static lapse_result verify(struct turn *turn, struct slice token, json_t **claim
                                                     : NONCE_IF_PRESENT;
     lapse_result result = provider_verify(turn, token, nonce, claims);
     if (lapse_is_ok(result) && ask->op == OIDC_TOKEN)
-        ask->token_marks = token_marks_of(token);
+        token_fingerprint(token, ask->token_fingerprint);
     return result;
 }
 

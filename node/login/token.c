@@ -362,39 +362,8 @@ lapse_result token_verify(struct slice token, const struct token_keys *keys, con
 
 /* ---- Which token it is */
 
-/* Of an ECDSA signature (r, s) the other one, (r, n - s), which is as good: by its length alone. False: it is not one. */
-static bool mirror(uint8_t *signature, size_t len)
+void token_fingerprint(struct slice token, uint8_t hash[SHA256_BYTES])
 {
-    int curve = len == 64 ? NID_X9_62_prime256v1 : len == 96 ? NID_secp384r1 : NID_undef;
-    if (curve == NID_undef)
-        return false;
-    EC_GROUP *group = EC_GROUP_new_by_curve_name(curve);
-    BIGNUM *s = BN_bin2bn(signature + len / 2, (int)len / 2, NULL);
-    CHECK(group != NULL && s != NULL && BN_sub(s, EC_GROUP_get0_order(group), s) == 1);
-    bool made = !BN_is_negative(s) && BN_bn2binpad(s, signature + len / 2, (int)len / 2) > 0;
-    BN_free(s);
-    EC_GROUP_free(group);
-    return made;
-}
-
-struct token_marks token_marks_of(struct slice token)
-{
-    struct token_marks marks;
-    struct slice signature = signature_of(token), all[2] = {slice_of(token.data, token.len - signature.len)};
-    struct slice signed_part = slice_of(token.data, token.len - signature.len - 1);
-    uint8_t *bytes = NULL;
-    char *other = NULL;
-    size_t len = 0;
-    sha256_of(&signed_part, 1, marks.signed_part);
-    sha256_of(&token, 1, marks.whole[0]);
-    memcpy(marks.whole[1], marks.whole[0], sizeof marks.whole[1]);
-    CHECK(cjose_base64url_decode((const char *)signature.data, signature.len, &bytes, &len, NULL));
-    if (mirror(bytes, len)) {
-        CHECK(cjose_base64url_encode(bytes, len, &other, &all[1].len, NULL));
-        all[1].data = (const uint8_t *)other;
-        sha256_of(all, ARRAY_LEN(all), marks.whole[1]);
-    }
-    free(other);
-    free(bytes);
-    return marks;
+    const struct slice signed_part = slice_of(token.data, token.len - signature_of(token).len - 1);
+    sha256_of(&signed_part, 1, hash);
 }

@@ -42,15 +42,8 @@ lapse_result token_verify(struct slice token, const struct token_keys *keys, con
 /* How long after its expiry a token is still accepted. */
 #define TOKEN_LEEWAY_MS 60000
 
-/* The hashes by which a verified token is recognised again. */
-struct token_marks {
-    /* SHA-256 of the signed part, which the bearer can't change. The signature can change: anybody can turn a valid
-     * ECDSA signature into a second one. */
-    uint8_t signed_part[SHA256_BYTES];
-    /* SHA-256 of all of it, as releases before 0.3 kept it: as it was presented, and with the other signature, if there
-     * is one (otherwise the same again). */
-    uint8_t whole[2][SHA256_BYTES];
-};
-struct token_marks token_marks_of(struct slice token);
+/* Computes the hash by which a verified token is recognised again: SHA-256 of the signed part. The signature is left
+ * out because a bearer can turn a valid ECDSA signature into a second valid one. */
+void token_fingerprint(struct slice token, uint8_t hash[SHA256_BYTES]);
 
 #endif

@@ -1,7 +1,6 @@
 #include "node/limits.h"
 #include "node/login_port/login_port_internal.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -152,15 +151,9 @@ static enum MHD_Result tell(struct MHD_Connection *connection, unsigned status, 
 
 static enum MHD_Result refuse(struct MHD_Connection *connection, unsigned status, enum lapse_code code, const char *why)
 {
-    static const char begin[] = "{\"code\":\"";
-    const char *client = http1_header(connection, MHD_HTTP_HEADER_USER_AGENT);
     struct buf body;
     buf_init(&body, LIMIT_HTTP_BODY);
     CHECK(lapse_is_ok(json_call_status(code, why, &body)));
-    /* `lapse` 0.3.0 only knows codes in capitals, and waits for a device by them. */
-    if (client != NULL && strcmp(client, "lapse/0.3.0") == 0)
-        for (char *at = (char *)body.data + sizeof begin - 1; *at != '"'; at++)
-            *at = (char)toupper(*at);
     enum MHD_Result done = tell(connection, status, &body);
     buf_free(&body);
     return done;

@@ -17,7 +17,6 @@
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
 #include "proto/command/command.h"
-#include "proto/command/levels.h"
 #include "proto/policy/login.h"
 
 #define TIMEOUT_MS 10000
@@ -113,19 +112,14 @@ static lapse_result on_committed(struct login_visit *visit)
 /* --- the word of the issuer, for the log -------------------------------------------------------------------------- */
 
 /* The record of whose its token is stays for as long as any node takes it: their clocks differ a little, too. The login
- * ends with the token, or before. Releases before 0.3, which may be beside, have one time for both. */
+ * ends with the token, or before. */
 static void set_workload(const struct login_visit *visit, struct login *login)
 {
     const struct oidc_ask *ask = &visit->ask;
     int64_t login_ms = -login->until_ms, token_ms = ask->token_until_ms - ask->now_ms;
     int64_t taken_ms = token_ms + 2 * TOKEN_LEEWAY_MS;
-    if (core_level(visit->port->core) < LEVEL_PEOPLE) {
-        login->token = slice_of(ask->token_marks.whole[0], SHA256_BYTES);
-        login->until_ms = -(taken_ms > login_ms ? taken_ms : login_ms);
-        return;
-    }
     token_ms = token_ms > TOKEN_LEEWAY_MS ? token_ms : TOKEN_LEEWAY_MS;
-    login->token = slice_of(ask->token_marks.signed_part, SHA256_BYTES);
+    login->token = slice_of(ask->token_fingerprint, SHA256_BYTES);
     login->token_until_ms = -taken_ms;
     login->until_ms = ask->identity.outlives_token || login_ms < token_ms ? -login_ms : -token_ms;
     login->new_key = ask->identity.new_key;
@@ -162,9 +156,6 @@ static lapse_result commit(struct login_visit *visit, struct command *command, l
     struct core_call *call = core_call_new(CORE_LOG_IN, "", TIMEOUT_MS);
     call->method = visit->method->path;
     call->word.given = visit->ask.identity.given;
-    if (visit->ask.op == OIDC_TOKEN)
-        call->word.written =
-            core_call_keep(call, (const char *)visit->ask.token_marks.whole, sizeof visit->ask.token_marks.whole);
     call->groups = core_call_keep(call, (const char *)visit->ask.groups.data, visit->ask.groups.len);
     random_bytes(command->key.bytes, sizeof command->key.bytes);
     CHECK(lapse_is_ok(command_encode(command, &call->command)));

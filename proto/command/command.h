@@ -84,7 +84,7 @@ enum role {
     ROLE_OPERATOR = 1 << 2,
     ROLE_AUDITOR = 1 << 3,
     ROLE_ENFORCER = 1 << 4,
-    ROLE_PROBER = 1 << 5 /* from LEVEL_PROBES on */
+    ROLE_PROBER = 1 << 5
 };
 #define ROLE_ALL 63u
 

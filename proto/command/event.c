@@ -89,7 +89,6 @@ void event_write_later_object(struct wire_writer *out, uint32_t number, const st
 {
     static const uint32_t fields[OBJECT_KINDS] = {[OBJECT_ISSUER] = FIELD_EVENT_ISSUER,
                                                   [OBJECT_LOGIN] = FIELD_EVENT_LOGIN,
-                                                  [OBJECT_NAME_OWNER] = FIELD_EVENT_NAME_OWNER,
                                                   [OBJECT_ACCOUNT] = FIELD_EVENT_ACCOUNT,
                                                   [OBJECT_SCIM_SENDER] = FIELD_EVENT_SCIM_SENDER,
                                                   [OBJECT_SCIM_RESOURCE] = FIELD_EVENT_SCIM_RESOURCE,

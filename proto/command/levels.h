@@ -11,48 +11,9 @@
 #include "base/bytes.h"
 #include "base/result.h"
 
-/* The level of clusters that were never raised, and of members that don't report one. */
+/* The level of release 0.5.0. Releases 0.1 to 0.4 had their own levels 1 to 4. The versions of the disk formats and
+ * protocols are checked before any level is read, so the two numberings never meet. */
 #define LEVEL_FIRST 1u
-/* Logins, issuers and groups (0040). */
-#define LEVEL_LOGINS 2u
-/* Accounts of people (0052). */
-#define LEVEL_PEOPLE 3u
-/* People whom a SCIM sender disables (0060). */
-#define LEVEL_LEAVERS 4u
-/* Nodes tell each other that their disk is full (raft/replica/replica_space.c). */
-#define LEVEL_DISKS 4u
-/* Nodes take turns with their snapshots (0080). */
-#define LEVEL_SNAPSHOT_TURNS 4u
-/* A responsible person for grants of workloads, and claims that stay with grants (0068). */
-#define LEVEL_RESPONSIBLE 4u
-/* Nodes that are far from each other (0010, P4). */
-#define LEVEL_REGIONS 4u
-/* Who tests from outside whether access ends (the role prober, and what it reports). */
-#define LEVEL_PROBES 4u
-/* Doors ask for agents, and count uses that last (0066). */
-#define LEVEL_DOORS_ASK 4u
-/* Grants end with their basis; lifecycle settings and holds (0059). */
-#define LEVEL_MOVERS 4u
-/* Enforcement points report standing access at databases (0063). */
-#define LEVEL_STANDING_ACCESS 4u
-/* Enforcement points say what they serve (0073). */
-#define LEVEL_CATALOGS 4u
-/* The record of use (0062). */
-#define LEVEL_USE 4u
-/* Roles by grants, and terms of standing ones (0061). */
-#define LEVEL_POWER 4u
-/* Calls to servers, and their verdicts (0065). */
-#define LEVEL_CALLS 4u
-/* Tasks and their budgets (0067). */
-#define LEVEL_TASKS 4u
-/* Fallback rules and rules without wildcards, as in the starter policy (0071). */
-#define LEVEL_STARTER 4u
-/* Several changes in one command (0072). */
-#define LEVEL_CHANGE_SETS 4u
-/* More enforcement points, and their receipts in batches (0077). */
-#define LEVEL_MANY_POINTS 4u
-/* Operators say where the leader should be (0079). */
-#define LEVEL_PREFERENCE 4u
 
 /* The message of a node that is too old for the cluster, with the cluster's level and the node's newest. */
 #define LEVEL_TOO_OLD "the cluster is at feature level %u and this program knows %u: upgrade this node first"

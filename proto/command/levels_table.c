@@ -9,60 +9,54 @@
 
 /* The highest type of command, and the highest field of each message that a command can hold. */
 #define LEVELS(ROW)                                                                                                    \
-    /*  what                 in the schemas               1   2   3   4 */                                             \
-    ROW(LEVEL_TYPE, COMMAND_LAST, 36, 43, 45, 62)                                                                      \
-    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 26, 27, 27, 33)                                                           \
-    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 30, 32, 32, 45)                                                   \
-    ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2, 2, 2, 2)                                                                   \
-    ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2, 2, 2, 2)                                                                     \
-    ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 12, 12, 12, 14)                                                             \
-    ROW(LEVEL_RECEIPTS, DISK_RECEIPTS_HIGHEST, 1, 1, 1, 1)                                                             \
-    ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 5, 5, 5, 6)                                                               \
-    ROW(LEVEL_POLICY, FIELD_POLICY_HIGHEST, 11, 11, 11, 11)                                                            \
-    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 26, 28, 28, 37)                                                  \
-    ROW(LEVEL_APPROVAL_STEP, FIELD_APPROVAL_STEP_HIGHEST, 2, 2, 2, 2)                                                  \
-    ROW(LEVEL_TEXT_RULE, FIELD_TEXT_RULE_HIGHEST, 3, 3, 3, 3)                                                          \
-    ROW(LEVEL_POLICY_LIMITS, FIELD_POLICY_LIMITS_HIGHEST, 6, 6, 6, 6)                                                  \
-    ROW(LEVEL_TASK_BUDGET, FIELD_TASK_BUDGET_HIGHEST, 0, 0, 0, 5)                                                      \
-    ROW(LEVEL_LOCK, FIELD_LOCK_HIGHEST, 10, 11, 11, 11)                                                                \
-    ROW(LEVEL_ELIGIBILITY, FIELD_ELIGIBILITY_HIGHEST, 14, 14, 14, 14)                                                  \
-    ROW(LEVEL_CAMPAIGN, FIELD_CAMPAIGN_HIGHEST, 10, 10, 10, 10)                                                        \
-    ROW(LEVEL_ISSUER, FIELD_ISSUER_HIGHEST, 0, 16, 16, 16)                                                             \
-    ROW(LEVEL_PERSON_RULE, FIELD_PERSON_RULE_HIGHEST, 0, 4, 5, 5)                                                      \
-    ROW(LEVEL_CLAIM_TEST, FIELD_CLAIM_TEST_HIGHEST, 0, 2, 2, 2)                                                        \
-    ROW(LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_HIGHEST, 0, 3, 5, 7)                                                  \
-    ROW(LEVEL_LOGIN, FIELD_LOGIN_HIGHEST, 0, 13, 16, 18)                                                               \
-    ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 0, 0, 15, 16)                                                            \
-    ROW(LEVEL_SCIM_SENDER, FIELD_SCIM_SENDER_HIGHEST, 0, 0, 0, 9)                                                      \
-    ROW(LEVEL_SCIM_RESOURCE, FIELD_SCIM_RESOURCE_HIGHEST, 0, 0, 0, 11)                                                 \
-    ROW(LEVEL_USE_BATCH, FIELD_USE_BATCH_HIGHEST, 0, 0, 0, 5)                                                          \
-    ROW(LEVEL_GRANT_USE, FIELD_GRANT_USE_HIGHEST, 0, 0, 0, 7)                                                          \
-    ROW(LEVEL_STANDING_SCAN, FIELD_STANDING_SCAN_HIGHEST, 0, 0, 0, 14)                                                 \
-    ROW(LEVEL_STANDING_FINDING, FIELD_STANDING_FINDING_HIGHEST, 0, 0, 0, 7)                                            \
-    ROW(LEVEL_CHANGE_SET, FIELD_CHANGE_SET_HIGHEST, 0, 0, 0, 4)                                                        \
-    ROW(LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_HIGHEST, 0, 0, 0, 10)                                                     \
-    ROW(LEVEL_MEMBER_ROLES, FIELD_MEMBER_ROLES_HIGHEST, 0, 0, 0, 4)                                                    \
-    ROW(LEVEL_DOOR_REPORT, FIELD_DOOR_REPORT_HIGHEST, 0, 0, 0, 12)                                                     \
-    ROW(LEVEL_LEADER_PREFERENCE, FIELD_LEADER_PREFERENCE_HIGHEST, 0, 0, 0, 2)                                          \
-    ROW(LEVEL_PREFERRED_NODE, FIELD_PREFERRED_NODE_HIGHEST, 0, 0, 0, 1)                                                \
-    ROW(LEVEL_CATALOG, FIELD_CATALOG_HIGHEST, 0, 0, 0, 3)                                                              \
-    ROW(LEVEL_CATALOG_ENTRY, FIELD_CATALOG_ENTRY_HIGHEST, 0, 0, 0, 2)                                                  \
-    ROW(LEVEL_LIFECYCLE, FIELD_LIFECYCLE_SETTINGS_HIGHEST, 0, 0, 0, 5)
+    /*  what                 in the schemas               1 */                                                         \
+    ROW(LEVEL_TYPE, COMMAND_LAST, 62)                                                                                  \
+    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 33)                                                                       \
+    ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 45)                                                               \
+    ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2)                                                                            \
+    ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2)                                                                              \
+    ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 14)                                                                         \
+    ROW(LEVEL_RECEIPTS, DISK_RECEIPTS_HIGHEST, 1)                                                                      \
+    ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 6)                                                                        \
+    ROW(LEVEL_POLICY, FIELD_POLICY_HIGHEST, 11)                                                                        \
+    ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 37)                                                              \
+    ROW(LEVEL_APPROVAL_STEP, FIELD_APPROVAL_STEP_HIGHEST, 2)                                                           \
+    ROW(LEVEL_TEXT_RULE, FIELD_TEXT_RULE_HIGHEST, 3)                                                                   \
+    ROW(LEVEL_POLICY_LIMITS, FIELD_POLICY_LIMITS_HIGHEST, 6)                                                           \
+    ROW(LEVEL_TASK_BUDGET, FIELD_TASK_BUDGET_HIGHEST, 5)                                                               \
+    ROW(LEVEL_LOCK, FIELD_LOCK_HIGHEST, 11)                                                                            \
+    ROW(LEVEL_ELIGIBILITY, FIELD_ELIGIBILITY_HIGHEST, 14)                                                              \
+    ROW(LEVEL_CAMPAIGN, FIELD_CAMPAIGN_HIGHEST, 10)                                                                    \
+    ROW(LEVEL_ISSUER, FIELD_ISSUER_HIGHEST, 16)                                                                        \
+    ROW(LEVEL_PERSON_RULE, FIELD_PERSON_RULE_HIGHEST, 5)                                                               \
+    ROW(LEVEL_CLAIM_TEST, FIELD_CLAIM_TEST_HIGHEST, 2)                                                                 \
+    ROW(LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_HIGHEST, 7)                                                           \
+    ROW(LEVEL_LOGIN, FIELD_LOGIN_HIGHEST, 18)                                                                          \
+    ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 15)                                                                      \
+    ROW(LEVEL_SCIM_SENDER, FIELD_SCIM_SENDER_HIGHEST, 9)                                                               \
+    ROW(LEVEL_SCIM_RESOURCE, FIELD_SCIM_RESOURCE_HIGHEST, 11)                                                          \
+    ROW(LEVEL_USE_BATCH, FIELD_USE_BATCH_HIGHEST, 5)                                                                   \
+    ROW(LEVEL_GRANT_USE, FIELD_GRANT_USE_HIGHEST, 7)                                                                   \
+    ROW(LEVEL_STANDING_SCAN, FIELD_STANDING_SCAN_HIGHEST, 14)                                                          \
+    ROW(LEVEL_STANDING_FINDING, FIELD_STANDING_FINDING_HIGHEST, 7)                                                     \
+    ROW(LEVEL_CHANGE_SET, FIELD_CHANGE_SET_HIGHEST, 4)                                                                 \
+    ROW(LEVEL_CHANGE_ITEM, FIELD_CHANGE_ITEM_HIGHEST, 10)                                                              \
+    ROW(LEVEL_MEMBER_ROLES, FIELD_MEMBER_ROLES_HIGHEST, 4)                                                             \
+    ROW(LEVEL_DOOR_REPORT, FIELD_DOOR_REPORT_HIGHEST, 12)                                                              \
+    ROW(LEVEL_LEADER_PREFERENCE, FIELD_LEADER_PREFERENCE_HIGHEST, 2)                                                   \
+    ROW(LEVEL_PREFERRED_NODE, FIELD_PREFERRED_NODE_HIGHEST, 1)                                                         \
+    ROW(LEVEL_CATALOG, FIELD_CATALOG_HIGHEST, 3)                                                                       \
+    ROW(LEVEL_CATALOG_ENTRY, FIELD_CATALOG_ENTRY_HIGHEST, 2)                                                           \
+    ROW(LEVEL_LIFECYCLE, FIELD_LIFECYCLE_SETTINGS_HIGHEST, 5)
 
-#define IN_1(what, schemas, in_1, in_2, in_3, in_4) [what] = (in_1),
-#define IN_2(what, schemas, in_1, in_2, in_3, in_4) [what] = (in_2),
-#define IN_3(what, schemas, in_1, in_2, in_3, in_4) [what] = (in_3),
-#define IN_4(what, schemas, in_1, in_2, in_3, in_4) [what] = (in_4),
-const struct level levels[] = {[1] = {{LEVELS(IN_1)}},
-                               [LEVEL_LOGINS] = {{LEVELS(IN_2)}},
-                               [LEVEL_PEOPLE] = {{LEVELS(IN_3)}},
-                               [LEVEL_DISKS] = {{LEVELS(IN_4)}}};
+#define IN_1(what, schemas, in_1) [what] = (in_1),
+const struct level levels[] = {[LEVEL_FIRST] = {{LEVELS(IN_1)}}};
 
 uint32_t level_newest(void)
 {
     return ARRAY_LEN(levels) - 1;
 }
 
-#define IS_IN_LAST(what, schemas, in_1, in_2, in_3, in_last)                                                           \
+#define IS_IN_LAST(what, schemas, in_last)                                                                             \
     _Static_assert((int)(schemas) == (in_last), #what ": the schemas have more than the last level");
 LEVELS(IS_IN_LAST)

@@ -20,32 +20,31 @@ enum object_kind {
     OBJECT_CLUSTER = 7,
     OBJECT_ISSUER = 8,
     OBJECT_LOGIN = 9,
-    OBJECT_NAME_OWNER = 10,
-    OBJECT_ACCOUNT = 11,
-    OBJECT_POINT_OWNER = 12,
-    OBJECT_DOOR = 13,
-    OBJECT_STANDING_SCAN = 14,    /* lapse.v1.StandingScan, without changes */
-    OBJECT_STANDING_FINDING = 15, /* lapse.v1.StandingFinding */
-    OBJECT_HOLD = 16,
-    OBJECT_HELD = 17,  /* lapse.v1.HeldPerson */
-    OBJECT_MOVER = 18, /* store/governance/movers.c */
-    OBJECT_ROLE_TERM = 19,
-    OBJECT_SCIM_SENDER = 20,
-    OBJECT_SCIM_RESOURCE = 21,
-    OBJECT_SCIM_MEMBER = 22, /* only a name, as the next: proto/policy/scim.h */
-    OBJECT_SCIM_KEY = 23,
-    OBJECT_LEAVER = 24,
-    OBJECT_TASK = 25,
-    OBJECT_TASK_MEMBER = 26,  /* only a name, "TASK PRINCIPAL": the agent or a helper */
-    OBJECT_TASK_CARRIED = 27, /* the same as "PRINCIPAL TASK"; and " REQUESTER TASK" */
-    OBJECT_CATALOG = 28,      /* lapse.v1.Catalog, by its point's id */
+    OBJECT_ACCOUNT = 10,
+    OBJECT_POINT_OWNER = 11,
+    OBJECT_DOOR = 12,
+    OBJECT_STANDING_SCAN = 13,    /* lapse.v1.StandingScan, without changes */
+    OBJECT_STANDING_FINDING = 14, /* lapse.v1.StandingFinding */
+    OBJECT_HOLD = 15,
+    OBJECT_HELD = 16,  /* lapse.v1.HeldPerson */
+    OBJECT_MOVER = 17, /* store/governance/movers.c */
+    OBJECT_ROLE_TERM = 18,
+    OBJECT_SCIM_SENDER = 19,
+    OBJECT_SCIM_RESOURCE = 20,
+    OBJECT_SCIM_MEMBER = 21, /* only a name, as the next: proto/policy/scim.h */
+    OBJECT_SCIM_KEY = 22,
+    OBJECT_LEAVER = 23,
+    OBJECT_TASK = 24,
+    OBJECT_TASK_MEMBER = 25,  /* only a name, "TASK PRINCIPAL": the agent or a helper */
+    OBJECT_TASK_CARRIED = 26, /* the same as "PRINCIPAL TASK"; and " REQUESTER TASK" */
+    OBJECT_CATALOG = 27,      /* lapse.v1.Catalog, by its point's id */
     OBJECT_KINDS
 };
 
 struct object {
     enum object_kind kind;
     struct slice name;
-    /* The bytes by kind. A point: its principal. Policy, Lock, Eligibility, Campaign, Review, Issuer, Login, NameOwner,
+    /* The bytes by kind. A point: its principal. Policy, Lock, Eligibility, Campaign, Review, Issuer, Login,
      * Account, DoorReport: the lapse.v1 message. A hook: its revision, 8 bytes, big-endian. OBJECT_CLUSTER: see below. */
     struct slice value;
     int64_t due_ms; /* when its module must act on it; 0: never */
@@ -59,7 +58,6 @@ struct object {
 #define CLUSTER_FAR_NODES "far-nodes"       /* empty; its presence is the value: store_has_far_nodes */
 #define CLUSTER_LIFECYCLE "lifecycle"       /* lapse.v1.LifecycleSettings */
 #define CLUSTER_PREFERENCE "preference"     /* lapse.v1.LeaderPreference (proto/command/preference.h) */
-#define CLUSTER_ROLES_SINCE "roles-since"   /* the last revision below LEVEL_POWER, in the form of a hook's */
 
 /* Reads a webhook's revision. */
 #define OBJECT_HOOK_BYTES 8

@@ -6,7 +6,7 @@
 #include "proto/policy/login.h"
 
 /* Numbers of lapse.v1.AccountOrigin. */
-enum account_origin { ACCOUNT_CAME_FIRST = 1, ACCOUNT_ADDED = 2, ACCOUNT_BY_CERTIFICATE = 3, ACCOUNT_TAKEN_OVER = 4 };
+enum account_origin { ACCOUNT_CAME_FIRST = 1, ACCOUNT_ADDED = 2, ACCOUNT_BY_CERTIFICATE = 3 };
 
 /* As lapse.v1.Account, where the members are explained; slices are borrowed. */
 struct account {
@@ -21,7 +21,6 @@ struct account {
     int64_t confirmed_ms; /* 0: it has never logged in, so nobody knows its groups */
     struct slice key;     /* with `until_ms`: an account that is expected */
     int64_t until_ms;
-    struct slice had_names;
     struct slice left_groups[LIMIT_LOGIN_GROUPS]; /* with `groups` no more than LIMIT_LOGIN_GROUPS */
     uint32_t n_left_groups;
 };

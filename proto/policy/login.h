@@ -47,13 +47,6 @@ static inline int64_t login_kept_until(const struct login *login)
     return max_i64(login->token_until_ms, login->until_ms);
 }
 
-/* As lapse.v1.NameOwner. */
-struct name_owner {
-    struct slice name, issuer, issuer_subject;
-    int64_t since_ms;
-    uint64_t revision;
-};
-
 /* What is known of somebody's groups. Whether they are in a group has three answers: yes, no, and perhaps. */
 struct groups {
     const struct slice *names;

@@ -144,14 +144,6 @@ static lapse_result account_names(struct names *names, struct slice value, bool 
     return lapse_is_ok(names->result) && changed != NULL ? account_encode(&account, changed) : names->result;
 }
 
-static lapse_result name_owner_names(struct names *names, struct slice value)
-{
-    struct name_owner owner = {0};
-    CHECK(name_owner_read(value, &owner));
-    tell(names, &owner.name, "name");
-    return names->result;
-}
-
 lapse_result object_each_name(enum object_kind kind, struct slice value, bool stored, name_visit visit, void *arg,
                               struct buf *changed, struct lapse_error *error)
 {
@@ -171,8 +163,6 @@ lapse_result object_each_name(enum object_kind kind, struct slice value, bool st
         return review_names(&names, value);
     case OBJECT_LOGIN:
         return login_names(&names, value);
-    case OBJECT_NAME_OWNER:
-        return name_owner_names(&names, value);
     case OBJECT_POINT_OWNER:
         tell(&names, &value, "principal");
         return names.result;

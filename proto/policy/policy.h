@@ -122,11 +122,10 @@ struct policy_request {
     struct groups responsible_groups;     /* of terms->responsible */
     bool
         waits; /* the subject's groups are not known yet, so they deny nothing; the question is asked again once they are */
-    bool long_ago;    /* the groups of that time are forgotten, so they neither deny anything nor are missed */
-    bool granted;     /* it is a grant already: uncertain groups count for it, and no login is asked for */
-    bool previews;    /* what a rule wants of duration, uses, binding and texts counts as given */
-    bool any_login;   /* and so does what it wants of the login */
-    bool plain_roles; /* below LEVEL_POWER: the resources of roles (power.h) are like any others */
+    bool long_ago;  /* the groups of that time are forgotten, so they neither deny anything nor are missed */
+    bool granted;   /* it is a grant already: uncertain groups count for it, and no login is asked for */
+    bool previews;  /* what a rule wants of duration, uses, binding and texts counts as given */
+    bool any_login; /* and so does what it wants of the login */
 };
 
 /* A SPIFFE ID that only the grant's subject has; empty when the request doesn't contain one. */
@@ -201,8 +200,8 @@ bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct
 bool policy_purposes_differ(const struct policy *const *policies, uint32_t n, struct slice a, struct slice b);
 
 /* Whether this policy would still allow an existing grant: who, what, its total duration, and the required texts and
- * bindings, but not limits and eligibility. For end_disallowed and `lapse policy diff`. `level`: the feature level;
- * from LEVEL_LOGINS on groups exist, and nobody knows any more who was in which. */
-bool policy_still_allows(const struct policy *policy, const struct grant *grant, uint32_t level);
+ * bindings, but not limits and eligibility. For end_disallowed and `lapse policy diff`. The groups that the users had at the time of the
+ * request are no longer known, and are ignored. */
+bool policy_still_allows(const struct policy *policy, const struct grant *grant);
 
 #endif

@@ -22,7 +22,6 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/text.h"
-#include "proto/command/levels.h"
 #include "proto/policy/power.h"
 
 #define NAME_FORMAT "policy %.*s, rule %.*s"
@@ -52,7 +51,7 @@ static struct question question_of(const struct policy *const *policies, uint32_
         .requester = {request->requester, request->groups},
         .subject = {request->terms->subject, request->subject_groups},
         .for_itself = slice_equal(request->terms->subject, request->requester),
-        .for_role = !request->plain_roles && power_role_of(request->terms->resource) != 0,
+        .for_role = power_role_of(request->terms->resource) != 0,
     };
     if (request->long_ago)
         question.requester.groups.unknown = question.subject.groups.unknown = true;
@@ -186,7 +185,7 @@ static int64_t asked_ms(const struct policy_request *request)
 static lapse_result require_duration(const struct requirement *at, const struct policy_request *request)
 {
     int64_t max_ms = at->rule->max_duration_ms;
-    if (!request->plain_roles && power_role_of(request->terms->resource) != 0)
+    if (power_role_of(request->terms->resource) != 0)
         max_ms = max_ms == 0 ? LIMIT_ROLE_GRANT_MS_DEFAULT : min_i64(max_ms, LIMIT_ROLE_GRANT_MS_MAX);
     if (max_ms == 0 || asked_ms(request) <= max_ms)
         return lapse_ok();
@@ -673,15 +672,14 @@ bool policy_keeps(const struct policy *const *policies, uint32_t n, const struct
     return allowed;
 }
 
-bool policy_still_allows(const struct policy *policy, const struct grant *grant, uint32_t level)
+bool policy_still_allows(const struct policy *policy, const struct grant *grant)
 {
     /* The total duration is counted as when it was requested. */
     const struct policy_request request = {.requester = grant->requester,
                                            .terms = grant,
                                            .now_ms = grant->requested_ms,
                                            .passes_on = !grant_id_is_zero(grant->parent),
-                                           .long_ago = level >= LEVEL_LOGINS,
-                                           .plain_roles = level < LEVEL_POWER};
+                                           .long_ago = true};
     struct question question = question_of(&policy, 1, &request);
     struct search search = {0};
     (void)search_policy(&search, policy, &question, NULL);

@@ -79,6 +79,10 @@ uint64_t log_free_bytes(const struct log *log);
 /* Checks the free space now: other writers also fill and empty the disk while the log is idle. Any thread. */
 void log_look_at_space(struct log *log);
 
+/* Returns FAILED_PRECONDITION if the directory was written by a release from 0.1 to 0.4. Reads only the identity, and
+ * leaves all other faults to log_open. Call it before any other file of the directory is read or written. */
+lapse_result log_check_version(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;
+
 /* Offline check for operators (`lapsed verify`): like log_open but visits everything and reports the first fault. */
 lapse_result log_verify(struct disk *disk, struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "proto/preview.h"
 
 #define DIGITS 20
 
@@ -85,6 +86,22 @@ bool snapshot_meta_decode(struct slice body, struct snapshot_meta *meta)
     struct blob *configuration = read.configuration.len == 0 ? NULL : blob_new(read.configuration);
     *meta = (struct snapshot_meta){read.index, read.term, read.configuration_index, configuration};
     return true;
+}
+
+/* The number of the first field of Identity and of SnapshotMeta. */
+#define VERSION_FIELD 1
+
+lapse_result log_reject_preview(struct slice body, const char *what, struct lapse_error *error)
+{
+    struct wire_reader reader = wire_reader(body);
+    struct wire_field field;
+    if (!wire_next(&reader, &field) || field.number != VERSION_FIELD || field.type != WIRE_VARINT ||
+        field.value != LOG_FORMAT_VERSION_PREVIEW)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "cannot use %.80s: it was written by " PREVIEW_RELEASE
+                      ". It was not modified. To migrate, " PREVIEW_MIGRATION,
+                      what);
 }
 
 lapse_result log_fault(struct lapse_error *error, const char *name, uint64_t offset, const char *what)

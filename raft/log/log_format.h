@@ -8,7 +8,8 @@
 #include "raft/log/log_frame.h"
 #include "raft/log_codecs.h"
 
-#define LOG_FORMAT_VERSION 1u
+#define LOG_FORMAT_VERSION 2u
+#define LOG_FORMAT_VERSION_PREVIEW 1u /* releases 0.1 to 0.4 */
 
 /* A file's name with its NUL: two numbers of 20 digits and a suffix. */
 #define LOG_NAME_SIZE 64
@@ -48,6 +49,10 @@ bool identity_decode(struct slice body, struct log_identity *identity);
 void snapshot_meta_encode(struct buf *out, const struct snapshot_meta *meta);
 /* `meta->configuration` is a new blob that the caller owns; NULL when empty. */
 bool snapshot_meta_decode(struct slice body, struct snapshot_meta *meta);
+
+/* Returns FAILED_PRECONDITION if `body`, a verified Identity or SnapshotMeta, was written by a preview release. `what`
+ * names the directory or file in the message. */
+lapse_result log_reject_preview(struct slice body, const char *what, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Returns DATA_LOSS, with a message that names the file, the offset and what is wrong. */
 lapse_result log_fault(struct lapse_error *error, const char *name, uint64_t offset, const char *what);

@@ -97,6 +97,19 @@ lapse_result file_load(struct disk *disk, const char *name, uint8_t **bytes, siz
     return lapse_ok();
 }
 
+lapse_result log_check_version(struct disk *disk, struct lapse_error *error)
+{
+    uint8_t *bytes = NULL;
+    size_t len = 0;
+    struct frame frame;
+    lapse_result result = lapse_ok();
+    if (lapse_is_ok(file_load(disk, NAME_IDENTITY, &bytes, &len, NULL)) &&
+        frame_parse(slice_of(bytes, len), FRAME_IDENTITY, &frame))
+        result = log_reject_preview(frame.body, "the data directory", error);
+    free(bytes);
+    return result;
+}
+
 static lapse_result read_identity(struct recovery *recovery, struct lapse_error *error)
 {
     uint8_t *bytes = NULL;
@@ -110,8 +123,10 @@ static lapse_result read_identity(struct recovery *recovery, struct lapse_error 
     lapse_result result = file_load(recovery->disk, NAME_IDENTITY, &bytes, &len, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!frame_parse(slice_of(bytes, len), FRAME_IDENTITY, &frame) || frame.size != len ||
-        !identity_decode(frame.body, &recovery->state.identity))
+    const bool is_intact = frame_parse(slice_of(bytes, len), FRAME_IDENTITY, &frame) && frame.size == len;
+    if (is_intact)
+        result = log_reject_preview(frame.body, "the data directory", error);
+    if (lapse_is_ok(result) && !(is_intact && identity_decode(frame.body, &recovery->state.identity)))
         result = log_corrupt(error, NAME_IDENTITY, 0, "it does not verify or is of a newer version");
     free(bytes);
     return result;

@@ -76,9 +76,7 @@ lapse_result small_file_read(struct disk *disk, const char *name, struct buf *by
     disk->ops->close(disk, file);
     if (!lapse_is_ok(result))
         return result;
-    if (bytes->len < sizeof SEAL - 1 || memcmp(bytes->data, SEAL, sizeof SEAL - 1) != 0)
-        *state = SMALL_FILE_UNSEALED;
-    else if (!unseal(bytes, born, state))
+    if (!unseal(bytes, born, state))
         return lapse_fail(error, LAPSE_DATA_LOSS, "%s: it is damaged", name);
     return lapse_ok();
 }

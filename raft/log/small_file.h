@@ -13,9 +13,8 @@
 #define SMALL_FILE_SEAL_SIZE 39u
 
 enum small_file_state {
-    SMALL_FILE_OWN,     /* intact, and the original file */
-    SMALL_FILE_COPIED,  /* intact, but a copy */
-    SMALL_FILE_UNSEALED /* not sealed, as the last release wrote it: the caller must check its bytes with care */
+    SMALL_FILE_OWN,    /* intact, and the original file */
+    SMALL_FILE_COPIED, /* intact, but a copy */
 };
 
 /* Reads the file into `bytes`, replacing its contents; its bound must leave room for the seal. NOT_FOUND: there is no

@@ -5,9 +5,7 @@
  *   2 fedcba9876543210 7 4711 0123456789abcdef
  *
  * The last line, of which there are as many as members, has a member's id, its directory's, its position (term and
- * index), and the process that said so.
- *
- * Version 1, not sealed, has no positions. */
+ * index), and the process that said so. */
 #include "raft/peers/directory_ids.h"
 
 #include <inttypes.h>
@@ -34,28 +32,26 @@ void directory_ids_print(const struct directory_ids *ids, struct buf *text)
     CHECK(lapse_is_ok(result)); /* the bound is the sum of all */
 }
 
-/* One member's line; the length of what was read, 0: it isn't one. */
-static int parse_member(const char *line, int version, struct directory_id *member)
+/* Parses one member's line. Returns its length, or 0 if it is malformed. */
+static int parse_member(const char *line, struct directory_id *member)
 {
-    int used = 0, end = 0;
-    if (sscanf(line, "%" SCNu64 " %16" SCNx64 "%n", &member->node, &member->id, &used) != 2)
+    int used = 0;
+    if (sscanf(line, "%" SCNu64 " %16" SCNx64 " %" SCNu64 " %" SCNu64 " %16" SCNx64 "%n", &member->node, &member->id,
+               &member->position.term, &member->position.index, &member->instance, &used) != 5)
         return 0;
-    if (version == 2 && sscanf(line + used, " %" SCNu64 " %" SCNu64 " %16" SCNx64 "%n", &member->position.term,
-                               &member->position.index, &member->instance, &end) != 3)
-        return 0;
-    return line[used + end] == '\n' ? used + end + 1 : 0;
+    return line[used] == '\n' ? used + 1 : 0;
 }
 
-static bool parse(struct slice file, bool sealed, struct directory_ids *ids)
+static bool parse(struct slice file, struct directory_ids *ids)
 {
     char text[FILE_BYTES_MAX + 1];
-    int version = 0, used = 0;
+    int used = 0;
     if (!slice_to_cstr(file, text, sizeof text) ||
-        sscanf(text, "lapse-homes %d\nown %16" SCNx64 "%n", &version, &ids->own, &used) != 2 ||
-        version != (sealed ? 2 : 1) || ids->own == 0 || text[used] != '\n')
+        sscanf(text, "lapse-homes 2\nown %16" SCNx64 "%n", &ids->own, &used) != 1 || ids->own == 0 ||
+        text[used] != '\n')
         return false;
     for (const char *at = text + used + 1; *at != '\0'; at += used) {
-        used = ids->n < LIMIT_PEERS ? parse_member(at, version, &ids->known[ids->n++]) : 0;
+        used = ids->n < LIMIT_PEERS ? parse_member(at, &ids->known[ids->n++]) : 0;
         if (used == 0)
             return false;
     }
@@ -69,7 +65,7 @@ static lapse_result load(struct directory_ids *ids, const char *name, struct lap
     struct buf file;
     buf_init(&file, FILE_BYTES_MAX);
     lapse_result result = small_file_read(ids->disk, name, &file, &state, error);
-    if (lapse_is_ok(result) && !parse(buf_slice(&file), state != SMALL_FILE_UNSEALED, &read))
+    if (lapse_is_ok(result) && !parse(buf_slice(&file), &read))
         result = lapse_fail(error, LAPSE_DATA_LOSS, "%s: it is damaged", name);
     buf_free(&file);
     if (!lapse_is_ok(result))
@@ -130,12 +126,11 @@ static void follow(struct directory_id *known, const struct directory_claim *cla
     known->said_ms = now_ms;
 }
 
-/* A process that went on from an older snapshot of its memory is the same one, and says less than before. Nodes of the last
- * release don't say how far they have come. */
+/* A process that went on from an older snapshot of its memory is the same one, and says less than before. */
 static bool was_put_back(const struct directory_id *known, const struct directory_claim *claim, int64_t now_ms)
 {
     if (claim->instance != known->instance)
-        return claim->found.term != 0 && log_position_is_behind(claim->found, known->position);
+        return log_position_is_behind(claim->found, known->position);
     return log_position_is_behind(claim->position, known->position) && now_ms - known->said_ms > REORDERED_MS_MAX;
 }
 
@@ -192,7 +187,7 @@ void directory_ids_raise(struct directory_ids *ids, uint64_t node, struct log_po
 void directory_ids_take_positions(struct directory_ids *ids, struct slice text)
 {
     struct directory_ids other = {0};
-    if (!parse(text, true, &other))
+    if (!parse(text, &other))
         return;
     for (uint32_t i = 0; i < other.n; i++) {
         struct directory_id *known = find(ids, other.known[i].node);

@@ -29,8 +29,7 @@
 /* Far beyond any date, and small enough that sums and products by 1000 can't overflow. */
 #define MESSAGE_TIME_MAX (1ull << 52)
 #define MESSAGE_CONFIGURATION_MAX 4096u
-/* What a node is short of: memory (values up to REPLICA_MEMORY_SHORT of raft/replica/replica.h), or, from LEVEL_DISKS
- * on, disk space. */
+/* What a node is short of: memory (values up to REPLICA_MEMORY_SHORT of raft/replica/replica.h), or disk space. */
 #define MESSAGE_SHORTAGE_MEMORY 2u
 #define MESSAGE_SHORTAGE_DISK 3u
 #define MESSAGE_SHORTAGE_MAX MESSAGE_SHORTAGE_DISK

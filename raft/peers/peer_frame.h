@@ -16,7 +16,8 @@
 #include "raft/log/log.h"
 #include "raft/peers/directory_ids.h"
 
-#define PEER_PROTOCOL_VERSION 1
+#define PEER_PROTOCOL_VERSION 2
+#define PEER_PROTOCOL_VERSION_PREVIEW 1 /* releases 0.1 to 0.4 */
 #define PEER_FRAME_HEADER 4
 #define PEER_RELEASE_SIZE 33
 #define PEER_REFUSAL_MAX LAPSE_ERROR_MESSAGE_SIZE
@@ -38,9 +39,9 @@ struct peer_hello {
     uint64_t directory_id;        /* of the data directory; 0: not sent */
     struct log_position position; /* of the log in it */
     struct log_position found;    /* the same when the process began */
-    uint64_t level;       /* feature level (proto/command/levels.h); 0: not sent, the node knows only the first */
-    struct slice release; /* for people */
-    struct slice members; /* what raft/consensus/members.h decodes; empty: not sent */
+    uint64_t level;               /* the highest feature level that the node supports (proto/command/levels.h) */
+    struct slice release;         /* for people */
+    struct slice members;         /* what raft/consensus/members.h decodes; empty: not sent */
     uint64_t members_index;
 };
 

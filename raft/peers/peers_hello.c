@@ -6,6 +6,7 @@
 #include "proto/command/levels.h"
 #include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
+#include "proto/preview.h"
 
 static void link_up(struct link *link)
 {
@@ -84,6 +85,10 @@ static lapse_result check_hello(const struct link *link, const struct peer_hello
 {
     const struct peers *peers = link->peers;
     unsigned long long node = hello->node, wanted = link->id;
+    if (hello->version == PEER_PROTOCOL_VERSION_PREVIEW)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "node %llu runs " PREVIEW_RELEASE ". A rolling upgrade is not possible: " PREVIEW_MIGRATION,
+                          wanted);
     if (hello->version != PEER_PROTOCOL_VERSION)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "version %llu of the peer protocol meets our %d: upgrade one node at a time, and all of them",
@@ -149,14 +154,14 @@ static void note_program(const struct link *link, const struct peer_hello *hello
     struct peer *peer = peers_find(link->peers, link->id);
     if (peer == NULL || hello->node != link->id)
         return;
-    peer->level = hello->level == 0 ? LEVEL_FIRST : (uint32_t)hello->level;
+    peer->level = (uint32_t)hello->level;
     CHECK(slice_to_cstr(hello->release, peer->release, sizeof peer->release));
 }
 
 static lapse_result check_level(const struct link *link, const struct peer_hello *hello, struct lapse_error *error)
 {
     const struct peers *peers = link->peers;
-    uint32_t level = hello->level == 0 ? LEVEL_FIRST : (uint32_t)hello->level;
+    uint32_t level = (uint32_t)hello->level;
     if (peers->closing || peers->handler.is_too_old == NULL || !peers->handler.is_too_old(peers->arg, level))
         return lapse_ok();
     if (!link->outgoing)

@@ -13,7 +13,6 @@
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 
 #define RETRY_US (10ll * 1000 * 1000)
 
@@ -59,8 +58,7 @@ void replica_snapshot_turn_received(struct replica *replica, uint64_t from, cons
 static bool takes_turns(const struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
-    return members->n > 1 && members_find(members, replica->options.node_id) != NULL &&
-           store_level(replica->store) >= LEVEL_SNAPSHOT_TURNS;
+    return members->n > 1 && members_find(members, replica->options.node_id) != NULL;
 }
 
 static void tell_turn(struct replica *replica, enum message_turn turn)

@@ -12,16 +12,12 @@
  * has to last.
  *
  * Leadership does not bounce between two nearly full nodes: a node is not handed leadership for ten minutes after its
- * disk was full.
- *
- * Below LEVEL_DISKS nodes can't read these reports: each node then considers only its own disk, and a leader does not
- * hand over. */
+ * disk was full. */
 #include "raft/replica/replica_internal.h"
 
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 
 #define WORD_US (1000ll * 1000)
 /* A node that is started anew is back before that. */
@@ -30,15 +26,10 @@
 /* An attempt to hand over that comes to nothing costs callers an election timeout. */
 #define RETRY_US (10ll * 1000 * 1000)
 
-static bool nodes_talk(const struct replica *replica)
-{
-    return store_level(replica->store) >= LEVEL_DISKS;
-}
-
 void replica_set_low_on_space(struct replica *replica, bool low)
 {
     replica->low_on_space = low;
-    if (!low || !replica->started || replica->stopped || !nodes_talk(replica))
+    if (!low || !replica->started || replica->stopped)
         return;
     const struct members *members = consensus_members(replica->core);
     replica->io.clock(replica->arg, &replica->now);
@@ -79,8 +70,6 @@ static bool is_refused(const struct replica *replica)
 {
     const struct members *members = consensus_members(replica->core);
     uint32_t n = 0, n_room = 0, n_full = 0;
-    if (!nodes_talk(replica))
-        return replica->low_on_space;
     for (uint32_t i = 0; i < members->n; i++) {
         if (members->list[i].role != REPLICA_VOTER)
             continue;
@@ -113,8 +102,7 @@ bool replica_short_of_space(const struct replica *replica, char *who, size_t siz
 lapse_result replica_space_admits(const struct replica *replica, struct lapse_error *error)
 {
     char who[REPLICA_SPACE_SIZE];
-    bool leader_decides = nodes_talk(replica) && replica->state != REPLICA_LEADER;
-    if (leader_decides || !is_refused(replica))
+    if (replica->state != REPLICA_LEADER || !is_refused(replica))
         return lapse_ok();
     (void)replica_short_of_space(replica, who, sizeof who);
     return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
@@ -151,8 +139,7 @@ void replica_space_look(struct replica *replica)
     int64_t now_us = replica->now.boot_us;
     /* All who are full have said so by then. */
     bool may_know = replica->state == REPLICA_LEADER && now_us - replica->leading_since_us >= WORD_US;
-    if (!replica->low_on_space || !may_know || now_us < replica->space_retry_us || !nodes_talk(replica) ||
-        is_refused(replica))
+    if (!replica->low_on_space || !may_know || now_us < replica->space_retry_us || is_refused(replica))
         return;
     uint64_t to = successor(replica);
     replica->space_retry_us = now_us + RETRY_US;

@@ -44,7 +44,7 @@ static int64_t min_known(int64_t a, int64_t b)
     return a == CLOCK_NONE ? b : b == CLOCK_NONE || a < b ? a : b;
 }
 
-/* It lies above what it could not pass: it was set, after a doubt that a leader of 0.2 doesn't tell of. */
+/* Returns true if a new lower bound exceeds the known upper bound, which means that cluster time was set forward. */
 static bool has_jumped(const struct cluster_clock *clock, int64_t lower)
 {
     int64_t upper = min_known(clock->current.upper, clock->previous.upper);

@@ -11,7 +11,6 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/command/command_internal.h"
-#include "proto/command/levels.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
@@ -80,10 +79,10 @@ static void retire_point(struct store *store, uint32_t item)
 static void make_room_for_gone(struct store *store, string_id principal)
 {
     const struct points *points = &store->points;
-    uint32_t first, most = store->level < LEVEL_MANY_POINTS ? LIMIT_POINTS_GONE_LEVEL_3 : LIMIT_POINTS_GONE;
+    uint32_t first;
     if (points_of_principal(points, POINTS_GONE_BY_PRINCIPAL, principal, &first) >= LIMIT_POINTS_GONE_PER_PRINCIPAL)
         retire_point(store, points_listed(points, POINTS_GONE_BY_PRINCIPAL, first));
-    else if (points->n_gone >= most)
+    else if (points->n_gone >= LIMIT_POINTS_GONE)
         retire_point(store, points_listed(points, POINTS_GONE_BY_AGE, 0));
 }
 
@@ -155,8 +154,7 @@ static lapse_result check_points(struct apply *apply)
     const struct points *points = &store->points;
     string_id principal = strings_find(&store->strings, apply->command->principal);
     uint32_t first, registered = points->n - points->n_gone;
-    uint32_t most = store->level < LEVEL_MANY_POINTS ? LIMIT_POINTS_LEVEL_3 : LIMIT_POINTS;
-    if (registered >= most - 1) /* the last one is for points_register_unknown() */
+    if (registered >= LIMIT_POINTS - 1) /* the last one is for points_register_unknown() */
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u points are registered, which is the limit",
                           registered);
     uint32_t own = points_of_principal(points, POINTS_BY_PRINCIPAL, principal, &first);
@@ -426,7 +424,7 @@ static lapse_result check_session_room(struct apply *apply, uint32_t point)
     if (points_at(&store->points, point)->sessions >= LIMIT_SESSIONS_PER_POINT)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u sessions are open at this point, which is the limit", LIMIT_SESSIONS_PER_POINT);
-    return store->level >= LEVEL_PEOPLE ? check_session_share(apply, point) : lapse_ok();
+    return check_session_share(apply, point);
 }
 
 /* A point that was cut off reports an end later. The time it gives can't be in the future, nor before the session's

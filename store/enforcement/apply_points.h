@@ -22,7 +22,7 @@ void points_fence(struct apply *apply, struct slice id);
 /* Whether an instance of that id is registered. */
 bool points_has_registered(const struct store *store, struct slice id);
 
-/* point_owners.c: whose an id is, also while nothing of it is registered. From LEVEL_PEOPLE on. */
+/* point_owners.c: whose an id is, also while nothing of it is registered. */
 bool point_owner_allows(const struct store *store, struct slice id, struct slice principal);
 void point_owner_keep(struct apply *apply, struct slice id, struct slice principal);
 /* Whether the member of a role binding has points, and each of them has a catalog: also those that are away. */

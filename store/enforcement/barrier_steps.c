@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/limits.h"
@@ -164,15 +163,11 @@ static void fill_track(struct store *store, uint32_t track, uint64_t barrier, ui
 static bool make_room(struct store *store, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
-    const bool has_many = store->level >= LEVEL_MANY_POINTS;
-    if (barriers->places_open + n >
-        (has_many && barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
+    if (barriers->places_open + n > (barriers->open.n < LIMIT_BARRIERS_OPEN_FEW ? LIMIT_RECEIPTS_OPEN : LIMIT_RECEIPTS))
         return false;
-    while (!has_many && barriers->places + n > LIMIT_RECEIPTS && barriers->kept.n > 0)
-        drop_oldest(store, &barriers->kept);
     /* Many large barriers may be done at once. They leave by and by: their callers have yet to read them. */
     for (const uint32_t before = barriers->places;
-         has_many && barriers->places - barriers->places_open > LIMIT_RECEIPTS && before - barriers->places < 2 * n;)
+         barriers->places - barriers->places_open > LIMIT_RECEIPTS && before - barriers->places < 2 * n;)
         drop_oldest(store, &barriers->kept);
     return true;
 }
@@ -268,7 +263,7 @@ static void step(struct apply *apply, uint32_t item)
     struct track_item *place = track == 0 ? NULL : slabs_edit(&barriers->tracks, track);
     const bool has_points = place != NULL && place->untold != NULL, done = has_points && place->counts[0] == 0;
     uint32_t n = has_points ? track_untold(place) : 0;
-    if (!done && (n < LIMIT_RECEIPTS_PER_COMMAND || store->level < LEVEL_MANY_POINTS))
+    if (!done && n < LIMIT_RECEIPTS_PER_COMMAND)
         n = 0;
     if (done)
         settle(apply, item, store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);

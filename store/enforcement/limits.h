@@ -2,16 +2,10 @@
 #ifndef LAPSE_STORE_ENFORCEMENT_LIMITS_H
 #define LAPSE_STORE_ENFORCEMENT_LIMITS_H
 
-/* The value of LIMIT_POINTS below feature level 4. */
-#define LIMIT_POINTS_LEVEL_3 16384u
-/* The value of LIMIT_POINTS_GONE below feature level 4. */
-#define LIMIT_POINTS_GONE_LEVEL_3 16384u
 /* One principal's share of LIMIT_POINTS_GONE. The newest entries are kept. */
 #define LIMIT_POINTS_GONE_PER_PRINCIPAL 256u
 /* Instances of one id that have not ended yet. A point that restarts faster than its leases run out must wait. */
 #define LIMIT_POINT_INSTANCES 4u
-/* The value of LIMIT_POINT_OWNERS below feature level 4. */
-#define LIMIT_POINT_OWNERS_LEVEL_3 65536u
 /* One principal's share of LIMIT_POINT_OWNERS. */
 #define LIMIT_POINT_OWNERS_PER_PRINCIPAL 1024u
 /* How long an enforcement point's id stays reserved while no instance is registered. */

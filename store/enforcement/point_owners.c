@@ -3,7 +3,6 @@
  *
  *   REGISTER --> owned --no instance for LIMIT_POINT_OWNED_MS, or the owner isn't an enforcement point any more--> free */
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
 #include "store/enforcement/limits.h"
@@ -90,15 +89,12 @@ static bool make_room(struct store *store, struct slice principal)
     uint32_t end = order_place(idle, is_before, &(struct object){.value = principal, .due_ms = INT64_MAX});
     if (end - first >= LIMIT_POINT_OWNERS_PER_PRINCIPAL)
         set_free(store, owner_of(order_at(idle, first)));
-    return store->objects.kinds[OBJECT_POINT_OWNER].n <
-           (store->level < LEVEL_MANY_POINTS ? LIMIT_POINT_OWNERS_LEVEL_3 : LIMIT_POINT_OWNERS);
+    return store->objects.kinds[OBJECT_POINT_OWNER].n < LIMIT_POINT_OWNERS;
 }
 
 void point_owner_keep(struct apply *apply, struct slice id, struct slice principal)
 {
     struct store *store = apply->store;
-    if (store->level < LEVEL_PEOPLE)
-        return;
     const struct object *owner = object_find(&store->objects, OBJECT_POINT_OWNER, id);
     if (owner != NULL && !slice_equal(owner->value, principal))
         catalogs_forget(store, id);

@@ -14,7 +14,6 @@
 
 #include "base/check.h"
 #include "base/text.h"
-#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "proto/policy/policy.h"
@@ -97,7 +96,7 @@ bool accounts_next_name(const struct store *store, struct slice person, const st
 /* Whether the issuer's document told people apart by `sub` when this account was last confirmed. */
 static bool is_known_by_sub(const struct account *account)
 {
-    return account->sub.len == 0 && (account->confirmed_ms != 0 || account->origin == ACCOUNT_TAKEN_OVER);
+    return account->sub.len == 0 && account->confirmed_ms != 0;
 }
 
 /* The issuer's document may name another claim by now: then the token's `sub` leads from the old id to the new one. An
@@ -526,81 +525,6 @@ uint32_t accounts_remove_all(struct apply *apply, struct slice person, bool may)
             forget(apply, object);
     }
     return n;
-}
-
-/* --- accounts from before ----------------------------------------------------------------------------------------- */
-
-/* An account's name at LEVEL_LOGINS, where it could have several. */
-struct had_name {
-    struct name_owner owner;
-    int64_t used_ms; /* when it was seen with it last, as far as is known */
-};
-
-static int compare_had(const void *left, const void *right)
-{
-    const struct had_name *a = left, *b = right;
-    int order = slice_compare(a->owner.issuer, b->owner.issuer);
-    if (order == 0)
-        order = slice_compare(a->owner.issuer_subject, b->owner.issuer_subject);
-    if (order == 0)
-        order = a->used_ms < b->used_ms ? 1 : a->used_ms > b->used_ms ? -1 : 0;
-    return order != 0 ? order : slice_compare(a->owner.name, b->owner.name);
-}
-
-/* The first of an account's `n` names is the person's: somebody who was renamed keeps the present name. */
-static void take_over(struct store *store, const struct had_name *had, uint32_t n)
-{
-    char name[ACCOUNT_NAME_SIZE], others[LIMIT_REASON];
-    struct login last;
-    size_t len = 0;
-    const struct name_owner *owner = &had[0].owner;
-    struct account account = {.name = account_name(owner->issuer, owner->issuer_subject, name),
-                              .issuer = owner->issuer,
-                              .id = owner->issuer_subject,
-                              .person = owner->name,
-                              .origin = ACCOUNT_TAKEN_OVER,
-                              .bound_by = owner->name,
-                              .since_ms = owner->since_ms,
-                              .revision = owner->revision};
-    for (uint32_t i = 1; i < n && len + 1 + had[i].owner.name.len <= sizeof others; i++) {
-        if (len > 0)
-            others[len++] = ' ';
-        memcpy(others + len, had[i].owner.name.data, had[i].owner.name.len);
-        len += had[i].owner.name.len;
-    }
-    account.had_names = slice_of(others, len);
-    if (logins_last_by(store, owner, &last)) {
-        account.called = last.subject;
-        memcpy(account.groups, last.groups, sizeof account.groups);
-        account.n_groups = last.n_groups;
-        account.confirmed_ms = last.confirmed_ms;
-    }
-    const struct object object = encode(store, &account);
-    governance_touch(store, &object);
-}
-
-void accounts_take_over(struct store *store)
-{
-    const struct object_list *owners = &store->objects.kinds[OBJECT_NAME_OWNER];
-    uint32_t n = owners->n, next;
-    struct had_name *had = mem_calloc(n + 1, sizeof *had);
-    for (uint32_t i = 0; i < n; i++) {
-        struct had_name *one = &had[i];
-        struct login last;
-        CHECK(name_owner_read(object_at(&store->objects, OBJECT_NAME_OWNER, i)->value, &one->owner));
-        one->used_ms = logins_last_by(store, &one->owner, &last) ? last.confirmed_ms : one->owner.since_ms;
-    }
-    qsort(had, n, sizeof *had, compare_had);
-    for (uint32_t i = 0; i < n; i = next) {
-        for (next = i + 1; next < n && slice_equal(had[next].owner.issuer, had[i].owner.issuer) &&
-                           slice_equal(had[next].owner.issuer_subject, had[i].owner.issuer_subject);)
-            next++;
-        take_over(store, had + i, next - i);
-    }
-    free(had);
-    while (owners->n > 0)
-        object_remove(&store->objects, &store->sum, OBJECT_NAME_OWNER,
-                      object_at(&store->objects, OBJECT_NAME_OWNER, owners->n - 1)->name);
 }
 
 /* --- the module --------------------------------------------------------------------------------------------------- */

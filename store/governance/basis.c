@@ -11,7 +11,6 @@
 
 #include <stdio.h>
 
-#include "proto/command/levels.h"
 #include "proto/grant/hash.h"
 #include "proto/model.h"
 #include "store/governance/accounts_index.h"
@@ -129,8 +128,6 @@ lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, con
     const struct command *command = apply->command;
     struct grant_basis *basis = &terms->basis;
     struct login login;
-    if (store->level < LEVEL_MOVERS)
-        return lapse_ok();
     basis->role = slice_of("requester", sizeof "requester" - 1);
     struct groups groups = request != NULL ? request->groups : (struct groups){0};
     if (command->login.len > 0 && !may_request(store, command->principal) &&
@@ -218,8 +215,8 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
                    struct basis_loss *loss, struct basis_cost *cost)
 {
     const struct grant_basis *basis = &grant->basis;
-    const struct policy *replaced = store->level < LEVEL_MOVERS ? NULL : policies_replaced(store, grant);
-    bool exempt = basis->role.len == 0 || basis->outlives;
+    const struct policy *replaced = policies_replaced(store, grant);
+    bool exempt = basis->outlives;
     bool by_name = basis->group.len + basis->subject_group.len + basis->eligibility.len == 0;
     if (replaced == NULL && (exempt || (by_name && may_request(store, grant->requester))))
         return false;
@@ -250,8 +247,8 @@ bool basis_is_lost(const struct store *store, const struct grant *grant, int64_t
         return true;
 
     /* Groups count here only if the grant still stands on its own: a policy that mistypes one takes it away. */
-    if (replaced == NULL || (exempt || !intact ? policy_still_allows(replaced, grant, store->level)
-                                               : policy_keeps(&replaced, 1, &request, NULL, false)))
+    if (replaced == NULL ||
+        (exempt || !intact ? policy_still_allows(replaced, grant) : policy_keeps(&replaced, 1, &request, NULL, false)))
         return false;
     loss->part = BASIS_POLICY;
     loss->person = grant->subject;

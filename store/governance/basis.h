@@ -6,7 +6,7 @@
 #include "proto/policy/policy.h"
 #include "store/governance/governance.h"
 
-/* Fills `terms->basis` for the command's request, from LEVEL_MOVERS on. `rule` and `request` are NULL under the built-in
+/* Fills `terms->basis` for the command's request. `rule` and `request` are NULL under the built-in
  * rule. PERMISSION_DENIED when it needs a group that the caller's login has, but that they have left since. */
 lapse_result basis_fill(struct apply *apply, const struct policy_rule *rule, const struct policy_request *request,
                         struct grant *terms) LAPSE_MUST_USE;

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/governance/eligibility_index.h"
 #include "store/governance/governance.h"
@@ -221,9 +220,6 @@ lapse_result change_sets_apply(struct apply *apply, dispatch_fn dispatch)
     struct change_item item;
     CHECK(change_set_read(apply->command->value, &set));
     lapse_result result = apply_permit(apply);
-    if (lapse_is_ok(result) && apply->store->level < LEVEL_CHANGE_SETS) /* nodes refuse it before */
-        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "change sets take feature level %u",
-                            LEVEL_CHANGE_SETS);
     if (lapse_is_ok(result))
         result = check_items(apply, set.items);
     if (lapse_is_ok(result))

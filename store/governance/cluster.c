@@ -41,10 +41,8 @@ static const struct {
     const char *name;
     const char *(*check)(const struct store *store, struct slice value);
 } names[] = {
-    {CLUSTER_EPOCH, epoch_check},           {CLUSTER_RECOVERY_KEY, key_check},
-    {CLUSTER_TIME, cluster_time_check},     {CLUSTER_FAR_NODES, far_nodes_check},
-    {CLUSTER_LIFECYCLE, lifecycle_check},   {CLUSTER_ROLES_SINCE, role_grants_check_since},
-    {CLUSTER_PREFERENCE, preference_check},
+    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},    {CLUSTER_TIME, cluster_time_check},
+    {CLUSTER_FAR_NODES, far_nodes_check}, {CLUSTER_LIFECYCLE, lifecycle_check}, {CLUSTER_PREFERENCE, preference_check},
 };
 
 static const char *check(const struct store *store, const struct object *object)

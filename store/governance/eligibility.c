@@ -15,7 +15,6 @@
 #include "store/governance/eligibility_index.h"
 #include "store/governance/limits.h"
 #include "store/governance/power.h"
-#include "proto/command/levels.h"
 #include "store/governance/transition.h"
 #include "store/limits.h"
 
@@ -269,9 +268,9 @@ static bool is_by(const struct store *store, const struct eligibility *eligibili
 }
 
 /* As in a policy's rule, a pattern never stands for a role. */
-static bool names_resource(const struct store *store, const struct eligibility *eligibility, struct slice resource)
+static bool names_resource(const struct eligibility *eligibility, struct slice resource)
 {
-    bool named = store->level < LEVEL_POWER || power_role_of(resource) == 0;
+    bool named = power_role_of(resource) == 0;
     for (uint32_t i = 0; i < eligibility->n_resources && !named; i++)
         named = slice_equal(eligibility->resources[i], resource);
     return named;
@@ -286,8 +285,8 @@ static void consider(void *arg, const struct object *object, const struct eligib
     if (wanted->best != NULL && slice_compare(wanted->best->name, object->name) <= 0)
         return;
     if (eligibility_covers(eligibility, terms->resource, terms->actions, terms->n_actions) &&
-        names_resource(wanted->store, eligibility, terms->resource) &&
-        !is_by(wanted->store, eligibility, wanted->requester) && !is_over(wanted->store, eligibility, wanted->now_ms))
+        names_resource(eligibility, terms->resource) && !is_by(wanted->store, eligibility, wanted->requester) &&
+        !is_over(wanted->store, eligibility, wanted->now_ms))
         wanted->best = object;
 }
 

@@ -11,7 +11,6 @@
 #include "proto/grant/identifiers.h"
 #include "store/enforcement/apply_points.h"
 #include "store/governance/governance.h"
-#include "store/governance/power.h"
 
 /* How many ids a refusal names. */
 #define NAMED_MAX 5u
@@ -19,10 +18,9 @@
 void level_set(struct store *store, uint32_t level)
 {
     const uint32_t was = store->level;
-    if (was > LEVEL_FIRST)
+    if (was != 0)
         digest_sub(&store->sum, digest_of(DIGEST_LEVEL, &was, sizeof was));
-    if (level > LEVEL_FIRST)
-        digest_add(&store->sum, digest_of(DIGEST_LEVEL, &level, sizeof level));
+    digest_add(&store->sum, digest_of(DIGEST_LEVEL, &level, sizeof level));
     store->level = level;
 }
 
@@ -117,18 +115,8 @@ lapse_result level_apply(struct apply *apply)
         result = check_points(apply);
     if (!apply_acts(apply, result))
         return result;
-    const bool learns_of_people = apply->store->level < LEVEL_PEOPLE && command->count >= LEVEL_PEOPLE;
-    if (learns_of_people)
-        accounts_take_over(apply->store);
-    const bool learns_of_power = apply->store->level < LEVEL_POWER && command->count >= LEVEL_POWER;
-    if (learns_of_power)
-        role_grants_begin(apply->store);
     level_set(apply->store, command->count);
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
-    if (learns_of_people)
-        logins_end_former_names(apply);
-    if (learns_of_power)
-        role_terms_begin(apply, (struct slice){0});
     leave_behind(apply);
     return lapse_ok();
 }

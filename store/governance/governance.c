@@ -16,7 +16,6 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_CLUSTER] = &cluster_module,
     [OBJECT_ISSUER] = &issuer_module,
     [OBJECT_LOGIN] = &login_module,
-    [OBJECT_NAME_OWNER] = &name_owner_module,
     [OBJECT_POINT_OWNER] = &point_owner_module,
     [OBJECT_ACCOUNT] = &account_module,
     [OBJECT_SCIM_SENDER] = &scim_sender_module,

@@ -72,8 +72,8 @@ struct object_module {
     void (*due)(struct apply *apply, const struct object *object);
 };
 extern const struct object_module policy_module, lock_module, eligibility_module, campaign_module, review_module,
-    hook_module, cluster_module, issuer_module, login_module, name_owner_module, account_module, point_owner_module,
-    door_module, hold_module, held_module, mover_module;
+    hook_module, cluster_module, issuer_module, login_module, account_module, point_owner_module, door_module,
+    hold_module, held_module, mover_module;
 
 /* policies.c */
 lapse_result policies_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
@@ -127,8 +127,6 @@ lapse_result locks_permit_grant(struct apply *apply, uint32_t slot) LAPSE_MUST_U
 void locks_strip(struct apply *apply, struct slice principal);
 /* Fails with that code, and says what is locked and why. */
 lapse_result locks_refuse(const struct object *lock, enum lapse_code code, struct lapse_error *error);
-/* Whether the cluster has an operator who can get in, beside `member`. From LEVEL_POWER on: role_terms.c. */
-bool locks_leave_operator(const struct store *store, struct slice member, int64_t now_ms);
 
 /* logins.c */
 struct login logins_read(const struct object *object);
@@ -136,9 +134,6 @@ lapse_result logins_validate(const struct command *command, struct lapse_error *
 lapse_result logins_apply(struct apply *apply) LAPSE_MUST_USE;
 /* UNAUTHENTICATED when the login that the call was made by has ended. */
 lapse_result logins_permit(struct apply *apply) LAPSE_MUST_USE;
-/* Whether this is a group's name. Below LEVEL_LOGINS it is a name like any other, as in releases without logins, which
- * must decide alike. */
-bool logins_group(const struct store *store, struct slice name);
 /* Whether somebody is still logged in by this issuer. */
 bool logins_by(const struct store *store, struct slice issuer);
 bool login_is_by(const struct login *login, const struct account *account);
@@ -150,11 +145,6 @@ void logins_end_all(struct apply *apply, struct slice subject);
 void logins_end_account(struct apply *apply, const struct account *account);
 /* Takes a group from the live logins by this account. Returns whether one had it. */
 bool logins_leave_group(struct apply *apply, const struct account *account, struct slice group);
-/* When the cluster reaches LEVEL_PEOPLE: of an account that had several names, only the logins with one of them go
- * on. */
-void logins_end_former_names(struct apply *apply);
-/* The subject's login by this account that was confirmed last, live or ended. */
-bool logins_last_by(const struct store *store, const struct name_owner *owner, struct login *last);
 
 /* groups.c. `room` holds the names of the groups that are returned. */
 /* The caller, with the groups of the login with this key, which `room` then has. With a certificate that isn't a
@@ -171,7 +161,7 @@ bool groups_are_known(const struct store *store, struct slice name);
 /* This person's groups are about to be known: then the store goes on with the requests that wait for them. */
 void groups_arrive(struct apply *apply, struct slice name);
 
-/* accounts.c: from LEVEL_PEOPLE on, and for people only */
+/* accounts.c: for people only */
 lapse_result accounts_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result accounts_apply(struct apply *apply) LAPSE_MUST_USE;
 /* Finds the person who logs in; `login` has the name that the issuer claims, which a new account gets if it is
@@ -194,8 +184,6 @@ lapse_result accounts_permit_apart(struct apply *apply, struct slice person) LAP
 bool accounts_same(const struct store *store, struct slice a, struct slice b);
 /* Whether people have accounts at this issuer. */
 bool accounts_by(const struct store *store, struct slice issuer);
-/* When the cluster reaches LEVEL_PEOPLE: owners of names become accounts. */
-void accounts_take_over(struct store *store);
 void accounts_free(struct store *store);
 size_t accounts_bytes(const struct store *store);
 
@@ -300,7 +288,7 @@ lapse_result holds_apply(struct apply *apply) LAPSE_MUST_USE;
 /* movers.c */
 /* The groups, roles or eligibility of `member`, a principal, prefix or group, have just changed, or are about to in this
  * command. Gains count, too: they may resolve a hold. It tells no event and ends nothing: ADVANCE does, and is due at
- * once. It leaves store->scratch alone. Does nothing below LEVEL_MOVERS. */
+ * once. It leaves store->scratch alone. */
 void movers_lost(struct apply *apply, struct slice member);
 /* The grant has just ended before its time: a hold may list somebody for it. Leaves store->scratch alone. */
 void movers_ended(struct apply *apply, uint32_t slot);

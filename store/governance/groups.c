@@ -10,7 +10,6 @@
  * Earlier groups, of any of a person's accounts, may still deny something: people could otherwise choose their groups
  * by the account they log in with. */
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "proto/policy/issuer.h"
 #include "proto/policy/policy.h"
@@ -24,7 +23,7 @@
 static bool last_groups(const struct store *store, struct slice name, struct login *room, struct groups *groups)
 {
     struct account account;
-    if (store->level < LEVEL_PEOPLE || !store_account_of(store, name, &account))
+    if (!store_account_of(store, name, &account))
         return false;
     memcpy(room->groups, account.groups, account.n_groups * sizeof room->groups[0]);
     *groups = (struct groups){.names = room->groups, .n = account.n_groups};
@@ -58,7 +57,7 @@ static void add_past(const struct store *store, struct slice name, bool with_lef
     struct account account;
     uint32_t sure = groups->n;
     groups->names = room->groups;
-    while (store->level >= LEVEL_PEOPLE && (object = accounts_index_next(store, name, object)) != NULL) {
+    while ((object = accounts_index_next(store, name, object)) != NULL) {
         CHECK(lapse_is_ok(account_decode(object->value, true, &account, NULL)));
         for (uint32_t i = 0; with_left && i < account.n_left_groups; i++)
             account.groups[account.n_groups++] = account.left_groups[i];
@@ -102,7 +101,7 @@ bool groups_are_known(const struct store *store, struct slice name)
 {
     struct account account;
     struct login login;
-    return store->level < LEVEL_PEOPLE || !principal_is_person(name) || store_account_of(store, name, &account) ||
+    return !principal_is_person(name) || store_account_of(store, name, &account) ||
            store_login(store, name, (struct slice){0}, &login) || roles_certificate_ends_ms(&store->roles, name) > 0 ||
            !slice_equal(accounts_person(store, name), name) || !people_log_in(store);
 }

@@ -45,13 +45,8 @@ uint64_t issuers_version(const struct object *object)
 static lapse_result check_accounts(struct apply *apply, const struct object *was, const struct issuer *issuer)
 {
     struct issuer *before;
-    if (!accounts_by(apply->store, issuer->name))
+    if (was == NULL || !accounts_by(apply->store, issuer->name))
         return lapse_ok();
-    if (was == NULL) /* it was removed when the cluster didn't know accounts yet */
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "people still have accounts at the issuer %.*s that was removed: choose another name, then "
-                          "`lapse account move`, or remove them (lapse account remove)",
-                          SHOWN(issuer->name));
     lapse_result result = issuer_decode(was->value, &before, apply_error(apply));
     CHECK(lapse_is_ok(result));
     if (!slice_equal(before->url, issuer->url) || !issuer_names_people(issuer))

@@ -16,6 +16,7 @@
  *   # SENDER REVISION   somebody was disabled within the last hour
  *   > SENDER REVISION   a hold has ended, and its leavers are being dealt with; the value is who confirmed it, or empty */
 #include "store/governance/leavers.h"
+#include "store/governance/power.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -372,8 +373,8 @@ static void end_grants(struct apply *apply, struct leaver *leaver)
 
 static bool is_last_operator(const struct apply *apply, struct slice person)
 {
-    return !locks_leave_operator(apply->store, person, apply->now_ms) &&
-           locks_leave_operator(apply->store, (struct slice){0}, apply->now_ms);
+    return !role_terms_leave_way_in(apply->store, person, apply->now_ms) &&
+           role_terms_leave_way_in(apply->store, (struct slice){0}, apply->now_ms);
 }
 
 static void disable(struct apply *apply, struct leaver *leaver)

@@ -26,8 +26,6 @@
 #define LIMIT_LOCK_MS_MAX (366LL * 24 * 3600 * 1000)
 /* Maximum number of active logins. */
 #define LIMIT_LOGINS_LIVING 32768u
-/* The value of LIMIT_LOGINS below feature level 3. */
-#define LIMIT_LOGINS_ONCE 16384u
 /* Maximum number of active logins of one person. */
 #define LIMIT_LOGINS_PER_PERSON 32u
 /* Maximum number of active logins of one workload. Each of its jobs may have a login. */

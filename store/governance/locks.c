@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/patterns.h"
@@ -171,19 +170,6 @@ lapse_result locks_permit_grant(struct apply *apply, uint32_t slot)
     const struct record *record = store_record(apply->store, slot);
     return locks_permit(apply, store_string(apply->store, record->subject),
                         store_string(apply->store, record->resource));
-}
-
-bool locks_leave_operator(const struct store *store, struct slice member, int64_t now_ms)
-{
-    struct role_binding binding;
-    if (store->level >= LEVEL_POWER)
-        return role_terms_leave_way_in(store, member, now_ms);
-    for (uint32_t i = 0; store_role_at(store, i, &binding); i++)
-        if ((binding.roles & ROLE_OPERATOR) != 0 && !slice_equal(binding.member, member) &&
-            !logins_group(store, binding.member) /* which may be empty */ &&
-            locks_of_principal(store, binding.member, now_ms) == NULL)
-            return true;
-    return false;
 }
 
 /* --- form --------------------------------------------------------------------------------------------------------- */

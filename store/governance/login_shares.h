@@ -15,7 +15,7 @@ void login_shares_add(struct store *store, const struct object *object);
 void login_shares_remove(struct store *store, const struct object *object);
 /* A lock on a login's key is put or removed: a login that was ended counts only among those that are remembered. */
 void login_shares_lock(struct store *store, const struct lock *lock, bool locked);
-/* From LEVEL_PEOPLE on: whether there is a place for one more login. RESOURCE_EXHAUSTED says whose share is used up. */
+/* Checks whether there is a place for one more login. RESOURCE_EXHAUSTED says whose share is used up. */
 lapse_result login_shares_check(const struct store *store, const struct login *login,
                                 struct lapse_error *error) LAPSE_MUST_USE;
 void login_shares_free(struct store *store);

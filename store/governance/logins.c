@@ -8,7 +8,6 @@
  * login also stays after its end: a token belongs to one key for as long as it is valid. The logins of one subject lie
  * together, since their names begin with it. */
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
@@ -88,10 +87,9 @@ bool store_login(const struct store *store, struct slice subject, struct slice k
     return lives(store, login);
 }
 
-/* Below LEVEL_PEOPLE a certificate has the groups of its owner's newest login. */
 bool store_login_of_caller(const struct store *store, struct slice principal, struct slice key, struct login *login)
 {
-    return (key.len > 0 || store->level < LEVEL_PEOPLE) && store_login(store, principal, key, login);
+    return key.len > 0 && store_login(store, principal, key, login);
 }
 
 bool store_login_by_token(const struct store *store, struct slice workload, struct slice token, struct slice key,
@@ -112,11 +110,6 @@ bool store_login_lives(const struct store *store, struct slice principal, struct
 {
     struct login login;
     return key.len == 0 || store_login(store, principal, key, &login);
-}
-
-bool logins_group(const struct store *store, struct slice name)
-{
-    return store->level >= LEVEL_LOGINS && principal_is_group(name);
 }
 
 bool logins_by(const struct store *store, struct slice issuer)
@@ -165,7 +158,7 @@ static lapse_result permit_persons(struct apply *apply)
     struct slice names[5];
     uint32_t n = persons_of(apply->command, names);
     for (uint32_t i = 0; i < n; i++)
-        if (logins_group(apply->store, names[i]))
+        if (principal_is_group(names[i]))
             return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
                               "%.*s is a group, and this takes a person or a workload: do it for each of its members "
                               "(`lapse logins` lists them)",
@@ -199,77 +192,22 @@ lapse_result logins_validate(const struct command *command, struct lapse_error *
     }
 }
 
-/* --- whose name it is --------------------------------------------------------------------------------------------- */
-
-static bool has_account(const struct store *store, const struct login *login)
-{
-    return store->level >= LEVEL_PEOPLE && principal_is_person(login->subject);
-}
-
-/* Below LEVEL_PEOPLE names have owners, and an account can have several names. */
-static bool is_owned(const struct store *store, const struct login *login)
-{
-    return store->level < LEVEL_PEOPLE && principal_is_person(login->subject);
-}
-
-static lapse_result check_owner(struct apply *apply, const struct login *login)
-{
-    const struct object *object = object_find(&apply->store->objects, OBJECT_NAME_OWNER, login->subject);
-    struct name_owner owner = {0};
-    if (!is_owned(apply->store, login))
-        return lapse_ok();
-    if (object == NULL)
-        return apply->store->objects.kinds[OBJECT_NAME_OWNER].n < LIMIT_NAME_OWNERS
-                   ? lapse_ok()
-                   : lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
-                                "%u names of people are taken, which is the limit; free those of who has left",
-                                LIMIT_NAME_OWNERS);
-    CHECK(name_owner_read(object->value, &owner));
-    if (slice_equal(owner.issuer, login->issuer) && slice_equal(owner.issuer_subject, login->issuer_subject))
-        return lapse_ok();
-    return lapse_fail(
-        apply_error(apply), LAPSE_PERMISSION_DENIED,
-        "the name %.*s belongs to another account of %.*s; if it is this person's now, an operator frees it "
-        "with `lapse issuer free`",
-        SHOWN(login->subject), SHOWN(owner.issuer));
-}
-
-static void own_name(struct apply *apply, const struct login *login)
-{
-    struct store *store = apply->store;
-    if (!is_owned(store, login) || object_find(&store->objects, OBJECT_NAME_OWNER, login->subject) != NULL)
-        return;
-    const struct name_owner owner = {.name = login->subject,
-                                     .issuer = login->issuer,
-                                     .issuer_subject = login->issuer_subject,
-                                     .since_ms = apply->now_ms,
-                                     .revision = store->revision};
-    struct wire_writer writer = wire_writer(&store->scratch);
-    buf_clear(&store->scratch);
-    name_owner_write(&writer, &owner);
-    CHECK(!writer.failed);
-    governance_touch(store, &(struct object){OBJECT_NAME_OWNER, owner.name, buf_slice(&store->scratch), 0});
-}
+/* --- FREE_NAME ---------------------------------------------------------------------------------------------------- */
 
 static lapse_result free_name(struct apply *apply)
 {
     struct slice name = apply->command->name;
-    const struct object *object = object_find(&apply->store->objects, OBJECT_NAME_OWNER, name);
     struct login login;
-    if (object == NULL && accounts_remove_all(apply, name, false) == 0)
+    if (accounts_remove_all(apply, name, false) == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "nobody has logged in as %.*s; the name is free",
                           SHOWN(name));
     if (store_login(apply->store, name, (struct slice){0}, &login))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "%.*s is logged in; log them out first",
                           SHOWN(name));
     lapse_result result = accounts_permit_apart(apply, name);
-    if (!apply_acts(apply, result))
-        return result;
-    if (object != NULL)
-        governance_remove(apply, STORE_EVENT_NAME_FREED, OBJECT_NAME_OWNER, object->name, NULL);
-    else
+    if (apply_acts(apply, result))
         (void)accounts_remove_all(apply, name, true);
-    return lapse_ok();
+    return result;
 }
 
 /* --- LOG_IN, RENEW_LOGIN ------------------------------------------------------------------------------------------ */
@@ -347,21 +285,17 @@ static lapse_result check_token(struct apply *apply, const struct login *login)
 static lapse_result check_others(struct apply *apply, const struct login *login)
 {
     struct login other;
-    bool shares = apply->store->level >= LEVEL_PEOPLE;
     uint32_t n = 0, kept = 0,
              most = principal_is_person(login->subject) ? LIMIT_LOGINS_PER_PERSON : LIMIT_LOGINS_PER_WORKLOAD;
     for (uint32_t i = first_of(apply->store, login->subject); login_at(apply->store, i, login->subject, &other); i++) {
         kept++;
-        n += !shares || lives(apply->store, &other);
+        n += lives(apply->store, &other);
     }
-    if (n < most && kept < LIMIT_LOGINS_ENDED * most && shares)
+    if (n < most && kept < LIMIT_LOGINS_ENDED * most)
         return login_shares_check(apply->store, login, apply_error(apply));
-    if (n < most && apply->store->objects.kinds[OBJECT_LOGIN].n < LIMIT_LOGINS_ONCE)
-        return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "%u logins of %.*s, %u in all: one of the two is at its limit (%u, %u); wait for one to end", n,
-                      SHOWN(login->subject), apply->store->objects.kinds[OBJECT_LOGIN].n, most,
-                      apply->store->level >= LEVEL_PEOPLE ? LIMIT_LOGINS : LIMIT_LOGINS_ONCE);
+                      SHOWN(login->subject), apply->store->objects.kinds[OBJECT_LOGIN].n, most, LIMIT_LOGINS);
 }
 
 static lapse_result check_login(struct apply *apply, const struct login *login)
@@ -378,14 +312,11 @@ static lapse_result check_login(struct apply *apply, const struct login *login)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, LOGIN_HAS_ENDED);
     lapse_result result = leavers_permit_login(apply, login);
     if (lapse_is_ok(result))
-        result = check_owner(apply, login);
-    if (lapse_is_ok(result))
         result = check_token(apply, login);
     return lapse_is_ok(result) ? check_others(apply, login) : result;
 }
 
-/* A workload whose login is over shows the same token again, with the key that it belongs to. Only logins from
- * LEVEL_PEOPLE on say until when that is possible. */
+/* A workload whose login is over shows the same token again, with the key that it belongs to. */
 static bool begins_again(const struct apply *apply, const struct object *object, const struct login *login)
 {
     const struct login before = logins_read(object);
@@ -401,7 +332,7 @@ static lapse_result log_in(struct apply *apply, const struct login *told)
     if (login->token_until_ms != 0)
         login->token_until_ms = cluster_time_of_caller(apply, login->token_until_ms);
     login->began_ms = login->confirmed_ms = apply->now_ms;
-    if (has_account(apply->store, told)) {
+    if (principal_is_person(told->subject)) {
         lapse_result identified = accounts_identify(apply, told, &account);
         if (!lapse_is_ok(identified))
             return identified;
@@ -422,8 +353,7 @@ static lapse_result log_in(struct apply *apply, const struct login *told)
     apply->outcome->revision = 0; /* that of the login, below */
     login->new_key = false;
     put(apply, STORE_EVENT_LOGGED_IN, login, login->until_ms);
-    own_name(apply, login);
-    if (has_account(apply->store, told))
+    if (principal_is_person(told->subject))
         accounts_confirm(apply, told, &account);
     return lapse_ok();
 }
@@ -432,7 +362,7 @@ static lapse_result log_in(struct apply *apply, const struct login *told)
 static bool find_renewed(const struct store *store, const struct login *now, struct login *login,
                          struct account *account)
 {
-    bool person = has_account(store, now);
+    bool person = principal_is_person(now->subject);
     if (person && !store_account_by(store, now, account))
         return false;
     if (!store_login(store, person ? account->person : now->subject, now->key, login))
@@ -457,7 +387,7 @@ static lapse_result renew(struct apply *apply, const struct login *now)
     login.sub = now->sub;
     login.confirmed_ms = apply->now_ms;
     put(apply, STORE_EVENT_LOGIN_RENEWED, &login, login.until_ms);
-    if (has_account(apply->store, now))
+    if (principal_is_person(now->subject))
         accounts_confirm(apply, now, &account);
     return lapse_ok();
 }
@@ -485,31 +415,6 @@ void logins_end_all(struct apply *apply, struct slice subject)
 void logins_end_account(struct apply *apply, const struct account *account)
 {
     end_with_barrier(apply, &(struct which){.subject = account->person, .account = account});
-}
-
-void logins_end_former_names(struct apply *apply)
-{
-    const struct object *object;
-    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_LOGIN, i)) != NULL; i++) {
-        const struct login login = logins_read(object);
-        struct account account;
-        if (principal_is_person(login.subject) && lives(apply->store, &login) &&
-            store_account_by(apply->store, &login, &account) && !slice_equal(account.person, login.subject))
-            locks_put_login(apply, &login);
-    }
-}
-
-bool logins_last_by(const struct store *store, const struct name_owner *owner, struct login *last)
-{
-    struct login login;
-    bool found = false;
-    for (uint32_t i = first_of(store, owner->name); login_at(store, i, owner->name, &login); i++)
-        if (slice_equal(login.issuer, owner->issuer) && slice_equal(login.issuer_subject, owner->issuer_subject) &&
-            (!found || login.confirmed_ms > last->confirmed_ms)) {
-            *last = login;
-            found = true;
-        }
-    return found;
 }
 
 struct slice logins_subject_of(const struct command *command)
@@ -580,14 +485,3 @@ static void due(struct apply *apply, const struct object *object)
 
 const struct object_module login_module = {
     .check = check_login_object, .on_put = login_shares_add, .on_remove = login_shares_remove, .due = due};
-
-static const char *check_name_owner(const struct store *store, const struct object *object)
-{
-    struct name_owner owner = {0};
-    bool good = name_owner_read(object->value, &owner) && slice_equal(owner.name, object->name) &&
-                object->due_ms == 0 && owner.issuer.len > 0 && owner.issuer_subject.len > 0 &&
-                owner.revision <= store->revision && owner.since_ms <= store->time_ms;
-    return good ? NULL : "bad owner of a name";
-}
-
-const struct object_module name_owner_module = {.check = check_name_owner};

@@ -23,7 +23,6 @@
  * on every node, which the order of slots isn't. */
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
@@ -150,7 +149,7 @@ void movers_lost(struct apply *apply, struct slice member)
     struct store *store = apply->store;
     struct movers_work work;
     struct name name;
-    if (store->level < LEVEL_MOVERS || store_live(store) + store->objects.kinds[OBJECT_HELD].n == 0)
+    if (store_live(store) + store->objects.kinds[OBJECT_HELD].n == 0)
         return;
     if (principal_is_group(member) || member.data[member.len - 1] == '*') {
         want_round(store);

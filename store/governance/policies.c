@@ -12,7 +12,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/governance/basis.h"
@@ -304,7 +303,7 @@ static bool hits_few(const struct apply *apply, const struct index_list *list)
 static void end_disallowed(struct apply *apply, const struct policy *policy)
 {
     const struct index_list *list = index_find(apply->store, INDEX_POLICY, policy->name);
-    if (!policy->end_disallowed || list == NULL || (apply->store->level >= LEVEL_MOVERS && !hits_few(apply, list)))
+    if (!policy->end_disallowed || list == NULL || !hits_few(apply, list))
         return;
     const struct bulk_revocation bulk_revocation = {.filter = filter_of(policy),
                                                     .by = apply->command->principal,
@@ -412,8 +411,7 @@ bool policies_disallow(const struct store *store, uint32_t slot)
     if (policy == NULL)
         return false;
     slot_read(store, slot, &grant);
-    return grant.policy_version > 0 && grant.policy_version < policy->version &&
-           !policy_still_allows(policy, &grant, store->level);
+    return grant.policy_version > 0 && grant.policy_version < policy->version && !policy_still_allows(policy, &grant);
 }
 
 const struct policy *policies_replaced(const struct store *store, const struct grant *grant)
@@ -521,7 +519,7 @@ static void fill(struct apply *apply, const struct policy_decision *decision, co
     terms->self_approval = rule->self_approval;
     terms->delegation_depth = rule->delegation_depth;
     terms->token_rule = rule->token;
-    if (!request->plain_roles && power_role_of(terms->resource) != 0)
+    if (power_role_of(terms->resource) != 0)
         terms->token_rule = TOKEN_RULE_FORBIDDEN;
     terms->login_within_ms = rule->login_within_ms;
     terms->review_within_ms = 0;
@@ -539,7 +537,7 @@ static lapse_result decide_without(struct apply *apply, struct grant *terms)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "no policy %.*s has been applied, nor any other; name none to ask under the built-in rule",
                           (int)terms->policy.len, (const char *)terms->policy.data);
-    if (apply->store->level >= LEVEL_POWER && power_role_of(terms->resource) != 0)
+    if (power_role_of(terms->resource) != 0)
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "a role needs a policy with a rule that names %.*s; none is applied", SHOWN(terms->resource));
     if (!terms->break_glass)
@@ -602,8 +600,7 @@ lapse_result policies_decide(struct apply *apply, struct grant *terms)
         .responsible_groups = groups_of_responsible(apply->store, terms, &responsible),
         .waits = apply->waits,
         .previews = apply->previews,
-        .any_login = apply->any_login,
-        .plain_roles = apply->store->level < LEVEL_POWER};
+        .any_login = apply->any_login};
     lapse_result result = policy_decide((const struct policy *const *)index->policies, index->n, &request, &asked,
                                         &decision, apply_error(apply));
     if (!lapse_is_ok(result))
@@ -631,8 +628,7 @@ lapse_result policies_confirm(struct apply *apply, const struct grant *grant)
         .login = store_login(apply->store, grant->requester, (struct slice){0}, &login) ? &login : NULL,
         .groups = groups_of(apply->store, grant->requester, &requester),
         .subject_groups = groups_of(apply->store, grant->subject, &subject),
-        .responsible_groups = groups_of_responsible(apply->store, grant, &responsible),
-        .plain_roles = apply->store->level < LEVEL_POWER};
+        .responsible_groups = groups_of_responsible(apply->store, grant, &responsible)};
     return index == NULL
                ? lapse_ok()
                : policy_confirm((const struct policy *const *)index->policies, index->n, &request, apply_error(apply));

@@ -1,5 +1,4 @@
-/* Who has power over Lapse itself, and for how long (docs/decisions/0061-power.md). All from LEVEL_POWER on. Internal
- * to store/.
+/* Who has power over Lapse itself, and for how long (docs/decisions/0061-power.md). Internal to store/.
  *
  *   role_grants.c  the roles that grants give, and what their holders may not do
  *   role_terms.c   owner and end of standing bindings; the last way in */
@@ -23,10 +22,6 @@ lapse_result role_grants_permit(const struct store *store, const struct command 
 lapse_result role_grants_check_room(struct apply *apply, const struct grant *terms) LAPSE_MUST_USE;
 /* Any grant has been requested (`live`), or has ended. */
 void role_grants_mark(struct store *store, uint32_t slot, bool live);
-/* When the cluster reaches LEVEL_POWER: the grants requested so far never give a role. */
-void role_grants_begin(struct store *store);
-/* NULL or what is wrong with the value of CLUSTER_ROLES_SINCE. */
-const char *role_grants_check_since(const struct store *store, struct slice value);
 /* After a restore, when grants and objects are there. */
 void role_grants_link(struct store *store);
 
@@ -38,13 +33,13 @@ extern const struct object_module role_term_module;
  * away an operator. */
 lapse_result role_terms_check(struct apply *apply, uint32_t roles) LAPSE_MUST_USE;
 /* Gives the member exactly these roles, with the term that follows, and tells it in one event of this type. No roles
- * remove the binding. At all levels. */
+ * remove the binding. */
 void role_terms_bind(struct apply *apply, enum store_event_type type, struct slice member, uint32_t roles,
                      struct slice scope);
 /* Gives a binding with power a new term of the default length. */
 void role_terms_renew(struct apply *apply, struct slice member);
-/* The same for all that have none: those from before LEVEL_POWER, and the first operator's. INIT doesn't know what time
- * it is, so that term begins when any roles are set. */
+/* Gives a term to each binding with an admin role that has none, which is only the first operator's. INIT has no
+ * cluster time, so that term begins with the next change of any roles. */
 void role_terms_begin(struct apply *apply, struct slice except);
 /* Whether the binding's term has not yet taken its power at `now_ms`, although ADVANCE may be still to come. */
 bool role_terms_hold(const struct store *store, struct slice member, int64_t now_ms);

@@ -9,7 +9,6 @@
  * So a workload can't get rid of the person who answers for it by naming another. */
 #include "store/governance/responsible.h"
 
-#include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "store/governance/leavers.h"
 #include "store/governance/tasks.h"
@@ -51,8 +50,6 @@ lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint3
     const struct slice requester = apply->command->principal, asked = terms->responsible;
     struct slice by_login = {0};
     struct login login;
-    if (store->level < LEVEL_RESPONSIBLE)
-        return lapse_ok();
     if (!principal_is_person(requester) && store_login_of_caller(store, requester, apply->command->login, &login)) {
         memcpy(terms->claims, login.claims, sizeof terms->claims);
         terms->n_claims = login.n_claims;

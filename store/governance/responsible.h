@@ -1,5 +1,5 @@
-/* Who answers for a workload's grant, and what its requester's login said (docs/decisions/0068-responsible.md). From
- * LEVEL_RESPONSIBLE on. Internal to store/.
+/* Who answers for a workload's grant, and what its requester's login said (docs/decisions/0068-responsible.md).
+ * Internal to store/.
  *
  *   responsible_propose() --> policies_decide(): does the rule take these claims, and this person? --> responsible_check()
  */

@@ -8,7 +8,6 @@
  * lists what they may do: a new command is closed to them until it is named there. */
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
 #include "proto/policy/policy.h"
@@ -18,27 +17,6 @@
 #include "store/governance/power.h"
 
 /* --- the list ----------------------------------------------------------------------------------------------------- */
-
-/* The last revision below LEVEL_POWER; 0: the cluster has begun at that level, or above. */
-static uint64_t since(const struct store *store)
-{
-    const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_ROLES_SINCE));
-    return object == NULL ? 0 : object_hook_revision(object);
-}
-
-void role_grants_begin(struct store *store)
-{
-    uint8_t bytes[OBJECT_HOOK_BYTES];
-    for (int i = 0; i < OBJECT_HOOK_BYTES; i++)
-        bytes[i] = (uint8_t)(store->revision >> 8 * (OBJECT_HOOK_BYTES - 1 - i));
-    governance_touch(
-        store, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_ROLES_SINCE), slice_of(bytes, sizeof bytes), 0});
-}
-
-const char *role_grants_check_since(const struct store *store, struct slice value)
-{
-    return value.len == OBJECT_HOOK_BYTES && store->level >= LEVEL_POWER ? NULL : "bad beginning of role grants";
-}
 
 static uint32_t role_of(const struct store *store, uint32_t slot)
 {
@@ -73,7 +51,7 @@ void role_grants_mark(struct store *store, uint32_t slot, bool live)
 {
     struct role_grants *list = &store->role_grants;
     const struct record *record = store_record(store, slot);
-    if (role_of(store, slot) == 0 || store->level < LEVEL_POWER || u48_get(record->requested_revision) <= since(store))
+    if (role_of(store, slot) == 0)
         return;
     uint32_t at = first_of(store, store_string(store, record->subject));
     if (live) {

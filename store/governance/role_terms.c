@@ -11,7 +11,6 @@
  * A term is an object with the name of its member. It changes with its binding, and one event tells of both. */
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/governance/accounts_index.h"
@@ -73,7 +72,7 @@ static bool is_lasting_operator(const struct store *store, struct slice member)
 
 static bool is_way_in(const struct store *store, struct slice member, int64_t now_ms)
 {
-    return is_lasting_operator(store, member) && member.data[member.len - 1] != '*' && !logins_group(store, member) &&
+    return is_lasting_operator(store, member) && member.data[member.len - 1] != '*' && !principal_is_group(member) &&
            locks_of_principal(store, member, now_ms) == NULL;
 }
 
@@ -114,7 +113,7 @@ static bool has_way_in(const struct store *store, struct slice member, enum othe
     return false;
 }
 
-/* A cluster from before LEVEL_POWER may have no way in at all: then it keeps the groups and prefixes that it has. */
+/* If the first operator is a group or a prefix, no named operator may exist. Such bindings are then kept. */
 static bool is_kept(const struct store *store, struct slice member, int64_t now_ms)
 {
     return is_lasting_operator(store, member) &&
@@ -137,7 +136,7 @@ static lapse_result refuse_last(struct apply *apply, struct slice member)
 lapse_result role_terms_permit_lock(struct apply *apply, struct slice person)
 {
     const struct store *store = apply->store;
-    if (store->level < LEVEL_POWER || role_terms_leave_way_in(store, person, apply->now_ms) ||
+    if (role_terms_leave_way_in(store, person, apply->now_ms) ||
         !has_way_in(store, (struct slice){0}, OTHER_BINDING, apply->now_ms))
         return lapse_ok();
     return refuse_last(apply, person);
@@ -283,7 +282,7 @@ static void bind(struct apply *apply, enum store_event_type type, struct slice n
     if (((roles_bound(&store->roles, member) ^ roles) & ROLE_REQUESTER) != 0)
         movers_lost(apply, member);
     roles_set(&store->roles, member, roles, slice_str(scope_room), &store->sum);
-    if (store->level >= LEVEL_POWER && (roles & POWER_ROLES) != 0 && type != STORE_EVENT_INITIALIZED) {
+    if ((roles & POWER_ROLES) != 0 && type != STORE_EVENT_INITIALIZED) {
         struct role_term term = next_term(apply, member, was);
         tell(apply, type, member, put(store, &term));
     } else if ((was = find(store, member)) != NULL) {
@@ -305,7 +304,7 @@ void role_terms_bind(struct apply *apply, enum store_event_type type, struct sli
 
 void role_terms_renew(struct apply *apply, struct slice member)
 {
-    if (apply->store->level < LEVEL_POWER || (roles_bound(&apply->store->roles, member) & POWER_ROLES) == 0)
+    if ((roles_bound(&apply->store->roles, member) & POWER_ROLES) == 0)
         return;
     struct role_term term = default_term(apply, member);
     tell(apply, STORE_EVENT_ROLES_CHANGED, member, put(apply->store, &term));
@@ -367,7 +366,7 @@ static const char *check(const struct store *store, const struct object *object)
     if (!role_term_read(object->value, &term) || !slice_equal(term.member, object->name) ||
         !lapse_is_ok(member_validate(term.member, NULL)) || term.ends_ms <= 0 || due_ms_of(&term) != object->due_ms)
         return "bad term of a role binding";
-    return term.revision > store->revision || store->level < LEVEL_POWER ? "a term from the future" : NULL;
+    return term.revision > store->revision ? "a term from the future" : NULL;
 }
 
 const struct object_module role_term_module = {.check = check, .due = due};

@@ -13,7 +13,6 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "proto/policy/power.h"
 
@@ -238,7 +237,7 @@ static lapse_result begin(struct apply *apply, struct grant *terms, struct task_
 
 lapse_result task_request_decide(struct apply *apply, struct grant *terms, struct task_request *request)
 {
-    const struct policy_rule *rule = apply->store->level >= LEVEL_TASKS ? apply->rule : NULL;
+    const struct policy_rule *rule = apply->rule;
     const bool has_budget = rule != NULL && rule->budget.time_ms > 0, needs_task = rule != NULL && rule->in_task;
     lapse_result result = request->relation == TASK_PAUSED ? check_pause(apply, has_budget, request) : lapse_ok();
     if (!lapse_is_ok(result))

@@ -228,16 +228,10 @@ static lapse_result apply_advance(struct apply *apply)
 /* What probers report is believed, so nobody gets the role by a name that they choose, or by a group. */
 static lapse_result check_prober(struct apply *apply)
 {
-    const struct store *store = apply->store;
     const struct slice member = apply->command->member;
     if ((apply->command->roles & ROLE_PROBER) == 0)
         return lapse_ok();
-    if (store->level < LEVEL_PROBES)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the role prober takes feature level %u, and the cluster is at %u: upgrade all nodes and "
-                          "enforcement points, then call `lapse cluster upgrade`",
-                          LEVEL_PROBES, store->level);
-    if (logins_group(store, member) || member.data[member.len - 1] == '*')
+    if (principal_is_group(member) || member.data[member.len - 1] == '*')
         return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
                           "a group or a prefix of names can't be a prober: name each probe");
     return lapse_ok();
@@ -248,7 +242,7 @@ static lapse_result check_binding(struct apply *apply)
     const struct roles *roles = &apply->store->roles;
     const struct command *command = apply->command;
     uint32_t bound = roles_bound(roles, command->member);
-    if (logins_group(apply->store, command->member) && (command->roles & ROLE_ENFORCER) != 0)
+    if (principal_is_group(command->member) && (command->roles & ROLE_ENFORCER) != 0)
         return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
                           "a group can't be an enforcer: name each enforcement point");
     if (bound == 0 && command->roles == 0)
@@ -257,10 +251,6 @@ static lapse_result check_binding(struct apply *apply)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u bindings exist, which is the limit; bind prefixes ended by an asterisk instead",
                           LIMIT_ROLE_BINDINGS);
-    if (apply->store->level < LEVEL_POWER && (command->roles & ROLE_OPERATOR) == 0 && (bound & ROLE_OPERATOR) != 0 &&
-        !locks_leave_operator(apply->store, command->member, apply->now_ms))
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "this is the last operator (one who is locked doesn't count); bind another one first");
     return check_prober(apply);
 }
 
@@ -273,10 +263,8 @@ static lapse_result apply_set_roles(struct apply *apply)
         result = check_binding(apply);
     const bool keeps = command->type == COMMAND_SET_ROLE_TERM && command->roles == 0;
     const uint32_t roles = keeps ? roles_bound(&store->roles, command->member) : command->roles;
-    if (lapse_is_ok(result) && store->level >= LEVEL_POWER)
+    if (lapse_is_ok(result))
         result = role_terms_check(apply, roles);
-    else if (lapse_is_ok(result) && command->type == COMMAND_SET_ROLE_TERM) /* nodes refuse it before */
-        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "terms take feature level %u", LEVEL_POWER);
     if (!apply_acts(apply, result))
         return result;
     if (!apply->is_item) /* a change set does it once */

@@ -13,7 +13,6 @@
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
-#include "proto/command/levels.h"
 #include "store/governance/tasks.h"
 #include "store/limits.h"
 #include "store/operations/apply_grants.h"
@@ -77,11 +76,11 @@ static lapse_result check_turn(struct apply *apply, const struct grant *grant)
 }
 
 /* Nobody knows who is in a group before they log in. */
-static bool has_group(const struct store *store, struct slice patterns)
+static bool has_group(struct slice patterns)
 {
     struct slice pattern;
     while (scope_next(&patterns, &pattern))
-        if (logins_group(store, pattern))
+        if (principal_is_group(pattern))
             return true;
     return false;
 }
@@ -95,8 +94,7 @@ static bool has_approvers(const struct apply *apply, const struct grant *terms, 
         struct slice member = role_member(&roles->entries[i]);
         if ((roles->entries[i].roles & ROLE_APPROVER) == 0)
             continue;
-        if (member.data[member.len - 1] == '*' || logins_group(apply->store, member) ||
-            has_group(apply->store, step->approvers))
+        if (member.data[member.len - 1] == '*' || principal_is_group(member) || has_group(step->approvers))
             return true;
         bool own = slice_equal(member, apply->command->principal) || slice_equal(member, terms->responsible);
         bool subject = slice_equal(member, terms->subject);
@@ -104,8 +102,8 @@ static bool has_approvers(const struct apply *apply, const struct grant *terms, 
                  principal_matches_any(step->approvers, member);
     }
     /* Somebody may ask for the role, and then approve anything but a role. */
-    return found == step->count || (apply->store->level >= LEVEL_POWER && power_role_of(terms->resource) == 0 &&
-                                    policies_offer_role(apply->store, ROLE_APPROVER));
+    return found == step->count ||
+           (power_role_of(terms->resource) == 0 && policies_offer_role(apply->store, ROLE_APPROVER));
 }
 
 lapse_result decision_check_approvers(struct apply *apply, const struct grant *terms)

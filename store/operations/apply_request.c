@@ -8,7 +8,6 @@
  * used only when there is a grant. */
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "store/governance/extensions.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
@@ -200,8 +199,7 @@ static lapse_result check_room(struct apply *apply, const struct grant *terms)
                           "the live grants of %.*s take %llu MiB, which is the limit for one requester; end some that "
                           "aren't needed, or ask with shorter texts",
                           SHOWN(apply->command->principal), (unsigned long long)(store->requester_bytes_max >> 20));
-    if (store->level >= LEVEL_PEOPLE && grant_approvals_needed(terms) > 0 && requester != NULL &&
-        requester->pending >= LIMIT_PENDING_PER_REQUESTER)
+    if (grant_approvals_needed(terms) > 0 && requester != NULL && requester->pending >= LIMIT_PENDING_PER_REQUESTER)
         return lapse_fail(
             apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
             "%u requests of %.*s wait for an approver, which is the limit; cancel those that aren't needed",

@@ -54,7 +54,6 @@ static lapse_result validate_request(const struct command *command, struct lapse
     lapse_result result = extends ? terms_validate_extension(terms, error) : terms_validate(terms, error);
     if (!lapse_is_ok(result))
         return result;
-    /* Not in terms_validate(): grants from before this was required stay readable. */
     if (terms->justification.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "justification is missing; say why");
     /* An extension without a time is as long as the grant that it extends. */

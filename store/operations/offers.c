@@ -9,7 +9,6 @@
 
 #include "base/check.h"
 #include "base/suggest.h"
-#include "proto/command/levels.h"
 #include "proto/grant/catalog.h"
 #include "proto/model.h"
 #include "proto/policy/policy.h"
@@ -299,8 +298,6 @@ void store_find_offer(const struct store *store, const struct store_previewer *w
                       const struct offer_question *question, struct offer_answer *answer)
 {
     *answer = (struct offer_answer){0};
-    if (store->level < LEVEL_CATALOGS) /* no point can have said anything */
-        return;
     struct survey survey = survey_begin(store, who, now_ms);
     uint32_t first = 0;
     while (first < survey.n_served && !slice_equal(survey.served[first].entry.resource, question->resource))

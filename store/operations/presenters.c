@@ -9,7 +9,6 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "proto/policy/policy.h"
 #include "store/governance/governance.h"
 #include "store/governance/tasks.h"
@@ -25,11 +24,6 @@ static lapse_result check_door(struct apply *apply)
     const struct store *store = apply->store;
     const struct command *command = apply->command;
     const struct slice resource = command->terms.resource;
-    if (store->level < LEVEL_DOORS_ASK)
-        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "asking for a presenter takes feature level %u, and the cluster is at %u: upgrade all nodes "
-                          "and enforcement points, then call `lapse cluster upgrade`",
-                          LEVEL_DOORS_ASK, store->level);
     if ((store_standing_roles(store, command->principal, command->login, apply->now_ms) & ROLE_ENFORCER) == 0 ||
         !resource_covers(slice_str(DOORS_ASK_FOR), resource) ||
         !roles_guard_all(&store->roles, command->principal, resource))

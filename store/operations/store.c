@@ -72,7 +72,6 @@ const char *store_event_name(enum store_event_type type)
                                         "LOGIN_ENDED",
                                         "ISSUER_PUT",
                                         "ISSUER_REMOVED",
-                                        "NAME_FREED",
                                         "ACCOUNT_BOUND",
                                         "ACCOUNT_REMOVED",
                                         "DOOR_TESTED",
@@ -126,7 +125,7 @@ struct store *store_new(const struct store_options *options)
     store->ended_bytes_max = options->ended_bytes_max != 0 ? options->ended_bytes_max : LIMIT_ENDED_BYTES;
     store->retention_ms = options->ended_retention_ms != 0 ? options->ended_retention_ms : LIMIT_ENDED_RETENTION_MS;
     uint32_t keys_max = options->request_ids_max != 0 ? options->request_ids_max : LIMIT_REQUEST_IDS;
-    store->level = LEVEL_FIRST;
+    level_set(store, LEVEL_FIRST);
     /* Secret: nobody can choose keys that collide in the hash tables. Neither order nor digests depend on it. */
     CHECK(getentropy(&store->seed, sizeof store->seed) == 0);
     buf_init(&store->scratch, SCRATCH_BYTES);
@@ -323,7 +322,7 @@ uint32_t store_standing_roles(const struct store *store, struct slice principal,
     bool found = store_login_of_caller(store, principal, key, &login);
     uint32_t roles = store_roles_bound(store, principal) | (found ? roles_of_groups(store, &login) : 0);
     const struct object *due = (roles & POWER_ROLES) == 0 ? NULL : object_next_due(&store->objects);
-    if (due == NULL || due->due_ms > now_ms || store->level < LEVEL_POWER)
+    if (due == NULL || due->due_ms > now_ms)
         return roles;
     const struct principal caller = {principal, found ? login_groups(&login) : (struct groups){0}};
     return roles & (~POWER_ROLES | power_in_force(store, &caller, now_ms));

@@ -67,15 +67,17 @@ static const char *read_header(struct store_restore *restore, struct slice bytes
     struct store *store = restore->store;
     struct snapshot_header header = {0};
     bool is_known = snapshot_header_read(bytes, &header);
-    /* What a newer program wrote isn't damage, whatever else is in it. */
-    restore->newer_level = header.level > level_newest() ? header.level : 0;
+    /* What a newer program wrote isn't damage, whatever else is in it. The levels of earlier formats mean nothing. */
+    const bool is_newer = header.format_version >= SNAPSHOT_FORMAT_VERSION && header.level > level_newest();
+    restore->newer_level = is_newer ? header.level : 0;
     if (!is_known || restore->newer_level != 0)
         return "bad header";
     if (header.format_version != SNAPSHOT_FORMAT_VERSION)
         return "unknown format version";
     if (header.chain.len != sizeof store->chain.hash)
         return "bad head of the audit chain";
-    if (header.epoch > INT64_MAX || header.revision >= U48_MAX || header.time_ms > LIMIT_TIME_MS_MAX)
+    if (header.level < LEVEL_FIRST || header.epoch > INT64_MAX || header.revision >= U48_MAX ||
+        header.time_ms > LIMIT_TIME_MS_MAX)
         return "header out of range";
     if (!lapse_is_ok(printable_validate(header.cluster, LIMIT_CLUSTER, "cluster", NULL)) ||
         (header.cluster.len == 0) != (header.epoch == 0))
@@ -83,7 +85,7 @@ static const char *read_header(struct store_restore *restore, struct slice bytes
     if (!own_domains_restore(&store->own_domains, header.domains, header.domains_revision) ||
         header.domains_revision > header.revision)
         return "bad own domains";
-    level_set(store, header.level > LEVEL_FIRST ? header.level : LEVEL_FIRST);
+    level_set(store, header.level);
     store->epoch = header.epoch;
     store->revision = header.revision;
     store->time_ms = (int64_t)header.time_ms;

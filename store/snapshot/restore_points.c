@@ -9,7 +9,6 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/command/command_internal.h"
-#include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/governance/governance.h"
@@ -178,7 +177,7 @@ static bool has_room(const struct store *store, const struct disk_barrier *barri
     if (!has_track(barrier))
         return barriers->plain.n < store->ended_max;
     uint32_t weight = barrier->points == 0 ? 1 : barrier->points;
-    uint32_t most = LIMIT_RECEIPTS + (store->level < LEVEL_MANY_POINTS ? 0 : LIMIT_RECEIPTS_OPEN);
+    uint32_t most = LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN;
     return barriers->places + weight <= most + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED &&
            barriers->open.n < LIMIT_BARRIERS_OPEN + LIMIT_BULK_REVOCATIONS + LIMIT_MOVERS_CONFIRMED;
 }
@@ -230,7 +229,7 @@ static const char *insert_place(struct store *store, const struct barrier_item *
     struct point_item *point = points_at(&store->points, item);
     if (record->level == 0 && (!point_is_registered(point) || u48_get(track->done_revision) != 0))
         return "a barrier that waits in vain";
-    if (record->told && (u48_get(track->done_revision) != 0 || store->level < LEVEL_MANY_POINTS))
+    if (record->told && u48_get(track->done_revision) != 0)
         return "bad receipt";
     entries[n] = (struct receipt_entry){
         .revision = u48_of(record->point),

@@ -12,7 +12,6 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/memory/pair.h"
@@ -180,7 +179,7 @@ static void put_header(struct wire_writer *writer, const struct store_view *view
                             .chain = slice_of(view->chain.hash, sizeof view->chain.hash),
                             .domains = own_domains_list(&view->own_domains),
                             .domains_revision = view->own_domains.revision,
-                            .level = view->level > LEVEL_FIRST ? view->level : 0,
+                            .level = view->level,
                         });
 }
 

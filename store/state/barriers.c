@@ -204,8 +204,7 @@ struct store_digest barrier_digest(const struct barrier_item *item, const struct
         digest_put(&message, track->counts, sizeof track->counts);
         digest_put(&message, &track->not_ended, sizeof track->not_ended);
         digest_put(&message, &track->members, sizeof track->members);
-        if (track->told != 0) /* never below feature level 4 */
-            digest_put(&message, &track->told, sizeof track->told);
+        digest_put(&message, &track->told, sizeof track->told);
     }
     return digest_of_message(DIGEST_BARRIER, &message);
 }

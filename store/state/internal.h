@@ -279,7 +279,7 @@ uint32_t timers_oldest_ended(const struct store *store);
 
 /* --- snapshots: what writing and restoring them share, beside proto/lapse/disk/v1/snapshot.proto ------------------- */
 
-#define SNAPSHOT_FORMAT_VERSION 3u
+#define SNAPSHOT_FORMAT_VERSION 4u
 /* Places in one record of receipts: with the longest reasons it stays below LIMIT_SNAPSHOT_RECORD. */
 #define SNAPSHOT_PLACES 64u
 /* Room for all bulk revocations: each has names, a reason and a few numbers. */

@@ -303,13 +303,9 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
     digest_put_string(&message, chunks, item->id);
     digest_put_string(&message, chunks, item->principal);
     digest_put_string(&message, chunks, item->scope);
-    /* Nodes that don't know addresses yet have the same digest while no point has one. */
-    if (item->address != 0)
-        digest_put_string(&message, chunks, item->address);
-    if (item->level != 0) /* likewise */
-        digest_put(&message, &item->level, sizeof item->level);
-    if (item->use.sequence != 0) /* likewise */
-        digest_put(&message, &item->use, sizeof item->use);
+    digest_put_string(&message, chunks, item->address);
+    digest_put(&message, &item->level, sizeof item->level);
+    digest_put(&message, &item->use, sizeof item->use);
     return digest_of_message(DIGEST_POINT, &message);
 }
 

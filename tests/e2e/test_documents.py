@@ -143,7 +143,7 @@ class DocumentsTest(unittest.TestCase):
         self.assertIn("1 in force", harness.run(harness.LAPSED, *reader.take("lapsed inspect").split()[1:], cwd=reader.work).stdout)
         reader.does("lapse audit export", "auditor")
         self.assertIn("db/prod/orders", (reader.work / "since.jsonl").read_text())
-        self.assertIn("feature level 4", reader.does("lapse cluster upgrade"))
+        self.assertIn("feature level 1", reader.does("lapse cluster upgrade"))
         reader.is_through()
 
     def test_locks(self):

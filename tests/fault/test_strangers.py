@@ -54,7 +54,7 @@ class Link:
         context.load_cert_chain(certificate, key)
         context.set_alpn_protocols(["lapse-peer/1"])
         self.tls = context.wrap_socket(socket.create_connection(("127.0.0.1", node.peer_port), 10), server_hostname="localhost")
-        said = hello.Hello(version=1, node=thief, instance=random.getrandbits(63), directory_id=random.getrandbits(63), level=1000)
+        said = hello.Hello(version=2, node=thief, instance=random.getrandbits(63), directory_id=random.getrandbits(63), level=1000)
         if like is not None:
             said.MergeFrom(like)
             said.instance = random.getrandbits(63)

@@ -4,7 +4,7 @@
 #define LAPSE_TESTS_FUZZ_FUZZ_COMMAND_H
 
 #define FUZZ_ACTIVE_GRANT 4
-#define FUZZ_BARRIER 13u
+#define FUZZ_BARRIER 14u
 
 /* SHA-256 of the key of "user:dev6", who is logged in by the issuer "corp" as "00u1". */
 #define FUZZ_LOGIN_KEY "the key of somebody who is there"

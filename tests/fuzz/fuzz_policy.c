@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/policy/limits.h"
 #include "proto/policy/policy_internal.h"
 
@@ -50,13 +49,13 @@ static struct grant terms_for(const struct policy_rule *rule)
 static void check_rule(const struct policy *policy, const struct policy_rule *rule)
 {
     struct grant terms = terms_for(rule);
-    struct policy_request request = {exact(rule->requesters.items[0]), &terms, 1, .plain_roles = true};
+    struct policy_request request = {exact(rule->requesters.items[0]), &terms, 1};
     struct policy_decision decision = {0};
     struct lapse_error error = {0};
     lapse_result result = policy_decide(&policy, 1, &request, NULL, &decision, &error);
     terms.requester = request.requester;
     /* What would be allowed now is what still is: offline there are no limits. */
-    CHECK(policy_still_allows(policy, &terms, LEVEL_FIRST) == lapse_is_ok(result));
+    CHECK(policy_still_allows(policy, &terms) == lapse_is_ok(result));
     CHECK((decision.rule != NULL) == lapse_is_ok(result) && error.code == result.code);
     CHECK(decision.rule == NULL || (!decision.rule->deny && !decision.held));
     /* The very request of a deny rule is denied. */

@@ -13,7 +13,7 @@
 
 #include <stdint.h>
 
-#define NEXT_LEVEL 5u
+#define NEXT_LEVEL 2u
 #define THIS_LEVEL (NEXT_LEVEL - 1)
 /* The numbers of the command, its field, the event, and that one's field. */
 #define NEXT_NUMBER 120u

@@ -14,8 +14,7 @@ lapse_result __wrap_governance_apply(struct apply *apply);
 lapse_result __wrap_command_decode(struct slice bytes, struct command *command)
 {
     lapse_result result = __real_command_decode(bytes, command);
-    bool knows_it = (uint32_t)command->type <= levels[next_level_known].highest[LEVEL_TYPE] &&
-                    (command->login.len == 0 || next_level_known >= LEVEL_LOGINS);
+    bool knows_it = (uint32_t)command->type <= levels[next_level_known].highest[LEVEL_TYPE];
     return knows_it ? result : lapse_failed(LAPSE_DATA_LOSS);
 }
 

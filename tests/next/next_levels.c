@@ -8,15 +8,11 @@
 
 #include "tests/next/next.h"
 
-#define IN_NEXT(what, schemas, in_1, in_2, in_3, in_last)                                                              \
+#define IN_NEXT(what, schemas, in_last)                                                                                \
     [what] = (what) == LEVEL_TYPE || (what) == LEVEL_COMMAND ? NEXT_NUMBER : (in_last),
 
 extern const struct level levels[];
-const struct level levels[] = {[LEVEL_FIRST] = {{LEVELS(IN_1)}},
-                               [LEVEL_LOGINS] = {{LEVELS(IN_2)}},
-                               [LEVEL_PEOPLE] = {{LEVELS(IN_3)}},
-                               [LEVEL_DISKS] = {{LEVELS(IN_4)}},
-                               [NEXT_LEVEL] = {{LEVELS(IN_NEXT)}}};
+const struct level levels[] = {[LEVEL_FIRST] = {{LEVELS(IN_1)}}, [NEXT_LEVEL] = {{LEVELS(IN_NEXT)}}};
 
 uint32_t level_newest(void);
 uint32_t level_newest(void)

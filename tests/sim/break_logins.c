@@ -25,7 +25,7 @@ bool __wrap_store_epoch_start(const struct store *store, struct epoch_start *sta
     return how != BREAK_EPOCH && __real_store_epoch_start(store, start);
 }
 
-/* As below LEVEL_PEOPLE. */
+/* The user gets the name that the issuer claims, not the name of the account. */
 lapse_result __real_accounts_identify(struct apply *apply, const struct login *login, struct account *account);
 lapse_result __wrap_accounts_identify(struct apply *apply, const struct login *login, struct account *account);
 lapse_result __wrap_accounts_identify(struct apply *apply, const struct login *login, struct account *account)

@@ -310,8 +310,7 @@ static void send_read(struct client *client, int64_t timeout_ms)
 /* An old release has no call for a new command, and only leaders raise the level. */
 static bool takes(const struct sim_node *node, const struct command *command)
 {
-    if ((uint32_t)command->type > levels[node->level].highest[LEVEL_TYPE] ||
-        (command->login.len > 0 && node->level < LEVEL_LOGINS)) {
+    if ((uint32_t)command->type > levels[node->level].highest[LEVEL_TYPE]) {
         return false;
     }
     return command->type != COMMAND_SET_LEVEL || replica_is_ready(node->replica);

@@ -43,7 +43,7 @@ static const char usage[] =
     "  --seed N             run this seed only\n"
     "  --profile NAME       calm, crashy, partitions, splits, elections, disks, clocks, reboots, failover, "
     "snapshots, datagrams, members, everything, points, lone-point, points-chaos,\n"
-    "                       governance, upgrades, logins, login-upgrades, outsider, stolen, usurper, regions, tasks\n"
+    "                       governance, upgrades, logins, outsider, stolen, usurper, regions, tasks\n"
     "  --guarantee NAME     the profiles that serve G1, G2, G3, G4, G5, G6, G7 or G9 first\n"
     "  --virtual-seconds N  length of the eventful part (default: 5 to 15, by the seed)\n"
     "  --distance-ms N      between regions, one way (default: up to 150, by the seed)\n"

@@ -77,8 +77,6 @@ foreach broken, profile : sim_breaks
   test('sim oracle catches broken ' + broken, sim_exe, suite: 'sim', timeout: 0,
     args: ['--break', broken, '--profile', profile, '--seeds', '400', '--expect-caught'])
 endforeach
-test('sim oracle catches logins below their level', sim_exe, suite: 'sim', timeout: 0,
-  args: ['--break', 'level', '--profile', 'login-upgrades', '--seeds', '400', '--expect-caught'])
 # It shows only where all regions are far from each other, which one seed in hundreds draws.
 test('sim oracle catches broken far', sim_exe, suite: 'sim', timeout: 0,
   args: ['--break', 'far', '--profile', 'regions', '--distance-ms', '150', '--seeds', '400', '--expect-caught'])

@@ -6,7 +6,6 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "proto/command/levels.h"
 #include "tests/next/next.h"
 #include "tests/sim/attacker.h"
 #include "tests/sim/network.h"
@@ -533,25 +532,18 @@ lapse_result __wrap_level_admits(uint32_t level, struct slice command, struct la
     return admits_all_levels ? lapse_ok() : __real_level_admits(level, command, error);
 }
 
-/* Upgrades from a release without logins, or without accounts, to the next one; or from this release to the next. */
-uint32_t nodes_old_level(const struct sim *sim)
-{
-    bool before = sim->profile->upgrades && sim->profile->logins_ppm > 0;
-    return before ? (sim->seed % 2 == 0 ? LEVEL_LOGINS : LEVEL_LOGINS - 1) : THIS_LEVEL;
-}
-
 uint32_t nodes_new_level(const struct sim *sim)
 {
-    return nodes_old_level(sim) + sim->profile->upgrades;
+    return THIS_LEVEL + sim->profile->upgrades;
 }
 
 /* Each start may choose another release, back and forth, until an older one can't return. */
 static uint32_t draw_level(struct sim *sim)
 {
     if (!sim->profile->upgrades) {
-        return nodes_old_level(sim);
+        return THIS_LEVEL;
     }
-    return sim->raises_level || sim_chance(sim, 600000) ? nodes_new_level(sim) : nodes_old_level(sim);
+    return sim->raises_level || sim_chance(sim, 600000) ? nodes_new_level(sim) : THIS_LEVEL;
 }
 
 void node_start(struct sim_node *node)
@@ -688,7 +680,7 @@ void nodes_new(struct sim *sim)
     }
     struct log_entry entries[2] = {{0}};
     struct lapse_error error = {0};
-    next_level_known = nodes_old_level(sim);
+    next_level_known = THIS_LEVEL;
     admits_all_levels = sim->broken == BREAK_LEVEL;
     break_logins(sim->broken);
     break_peers(sim->broken);

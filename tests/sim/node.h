@@ -72,8 +72,7 @@ struct sim_node {
 
 const char *node_address(uint32_t place);
 
-/* The feature levels of the releases that run here. They are equal, unless the profile upgrades. */
-uint32_t nodes_old_level(const struct sim *sim);
+/* Returns the feature level of the newest release that runs here: THIS_LEVEL, unless the profile upgrades. */
 uint32_t nodes_new_level(const struct sim *sim);
 
 /* --- break_logins.c, break_peers.c, break_tasks.c --- */

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "tests/sim/oracle/oracle_points.h"
 #include "tests/sim/points/point.h"
 #include "tests/sim/put_back.h"

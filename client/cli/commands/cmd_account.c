@@ -23,8 +23,7 @@ static void add_account(struct output_table *table, const void *item, int64_t no
 {
     static const char *const origins[] = {[LAPSE_ACCOUNT_CAME_FIRST] = "came first",
                                           [LAPSE_ACCOUNT_ADDED] = "added",
-                                          [LAPSE_ACCOUNT_BY_CERTIFICATE] = "by certificate",
-                                          [LAPSE_ACCOUNT_TAKEN_OVER] = "came first"};
+                                          [LAPSE_ACCOUNT_BY_CERTIFICATE] = "by certificate"};
     const struct lapse_account *account = item;
     const char *origin = account->key.len > 0                           ? "expected"
                          : (size_t)account->origin < ARRAY_LEN(origins) ? origins[account->origin]
@@ -32,8 +31,7 @@ static void add_account(struct output_table *table, const void *item, int64_t no
     char seen[96] = "never";
     if (account->confirmed_ms != 0)
         value_format_time(account->confirmed_ms, now_ms, seen, sizeof seen);
-    output_table_texts(table, account->person, account->issuer, account->id, account->called, seen, origin,
-                       account->had_names, NULL);
+    output_table_texts(table, account->person, account->issuer, account->id, account->called, seen, origin, NULL);
 }
 
 static bool is_of_person(const void *person, const void *item)
@@ -43,7 +41,7 @@ static bool is_of_person(const void *person, const void *item)
 
 static int cmd_account_list(struct cli *cli)
 {
-    static const char *const titles[] = {"PERSON", "ISSUER", "ID", "CALLED THERE", "SEEN", "HOW", "HAD NAMES"};
+    static const char *const titles[] = {"PERSON", "ISSUER", "ID", "CALLED THERE", "SEEN", "HOW"};
     const struct lapse_list_objects_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
     char person[CLI_TARGET_SIZE];
     int code = cli->n_operands == 0 ? CLI_OK : nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
@@ -191,7 +189,7 @@ EXAMPLES(account_list_examples) = {
     {"which accounts are whose", "lapse account list", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_account_list = {
     "account list", "[PRINCIPAL]", 0, 1, "list people's accounts at issuers",
-    "An account always stands for the same person here, whatever its provider calls it: CALLED THERE is the provider's latest name for it. HAD NAMES lists other names that the account used before the cluster kept accounts: check whether access was given to those. Needs the role operator or auditor.",
+    "An account always stands for the same person here, whatever its provider calls it: CALLED THERE is the provider's latest name for it. Needs the role operator or auditor.",
     list_flags, account_list_examples, cmd_account_list, true, .reads = true};
 
 static const struct cli_flag add_flags[] = {YES_FLAG, REQUEST_ID_FLAG, END};

@@ -508,6 +508,6 @@ EXAMPLES(apply_examples) = {
     {"from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_apply = {
     "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "make roles, eligibility, policies, issuers and domains as files say",
-    "All changes take effect together, or none does; each follows the rules of its own command. It is refused with exit code 5 when somebody has changed the same meanwhile. Repeating it changes nothing. What is in no file stays, unless you add --prune. `lapse export` writes the first files. Needs the role operator, and feature level 4.",
+    "All changes take effect together, or none does; each follows the rules of its own command. It is refused with exit code 5 when somebody has changed the same meanwhile. Repeating it changes nothing. What is in no file stays, unless you add --prune. `lapse export` writes the first files. Needs the role operator.",
     apply_flags, apply_examples, cmd_diff_or_apply, true};
 /* clang-format on */

@@ -67,8 +67,7 @@ int cmd_role_terms(struct cli *cli)
     listing.table = output_table_new(ARRAY_LEN(titles), titles);
     lapse_result result = cli_list_each(cli, &cli_role_terms, &args, add_term, &listing, &error);
     if (lapse_is_ok(result))
-        output_table_print(listing.table, cli->out,
-                           "No terms: they begin with feature level 4 (lapse cluster upgrade).");
+        output_table_print(listing.table, cli->out, "No role binding has an expiry time yet.");
     output_table_free(listing.table);
     lapse_campaign_list_free(&listing.campaigns);
     return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);

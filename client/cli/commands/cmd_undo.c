@@ -51,7 +51,6 @@ static lapse_result read_changes(struct cli *cli, struct undo *undo, struct laps
                                                     LAPSE_EVENT_DOMAINS_CHANGED,
                                                     LAPSE_EVENT_ISSUER_PUT,
                                                     LAPSE_EVENT_ISSUER_REMOVED,
-                                                    LAPSE_EVENT_NAME_FREED,
                                                     LAPSE_EVENT_ACCOUNT_BOUND,
                                                     LAPSE_EVENT_ACCOUNT_REMOVED};
     static const struct lapse_audit_callbacks callbacks = {take_record, NULL};

@@ -3,7 +3,6 @@
 
 #include "client/cli/command.h"
 #include "client/cli/output.h"
-#include "proto/command/levels.h"
 
 static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
 {
@@ -45,10 +44,6 @@ static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
                 "All nodes and enforcement points know feature level %" PRIu32 "; the cluster is at %" PRIu32
                 ". Without --dry-run it is raised, and releases that don't know it can't come back.\n",
                 upgrade->wanted, upgrade->level);
-    if (upgrade->wanted >= LEVEL_POWER)
-        fputs("The roles approver, operator and auditor end 365 days after the upgrade to level 4, also those of "
-              "groups and workloads, unless they are certified: `lapse cluster roles list --terms` lists them.\n",
-              out);
 }
 
 static int cmd_upgrade(struct cli *cli)

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "node/audit/limits.h"
 
-#define VERSION 3 /* 1 and 2 were audit.db */
+#define VERSION 3
 
 static const char schema[] =
     "CREATE TABLE about(id INTEGER PRIMARY KEY, segment_records INTEGER NOT NULL, oldest INTEGER NOT NULL,"

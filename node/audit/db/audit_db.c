@@ -14,7 +14,6 @@
 #include "node/audit/limits.h"
 
 #define CATALOG_NAME "catalog.db"
-#define OLD_NAME "audit.db" /* the single file used before there were segments */
 
 static void path_of(const struct audit_db *db, uint64_t first, char path[AUDIT_DB_PATH_SIZE])
 {
@@ -439,64 +438,7 @@ lapse_result audit_db_forget(struct audit_db *db, uint64_t oldest, const struct 
     return result;
 }
 
-/* --- the time before segments ------------------------------------------------------------------------------------- */
-
-static lapse_result import_rest(struct audit_db *db, const char *from, struct lapse_error *error)
-{
-    struct sqlite_file *file = &db->catalog.file;
-    lapse_result result = sqlite_attach_old(file, from, error);
-    if (lapse_is_ok(result))
-        result = sqlite_execute_whole(file,
-                                      "INSERT OR IGNORE INTO main.gaps SELECT first, last, hash FROM old.gaps;"
-                                      "INSERT OR IGNORE INTO main.keys SELECT node_id, key FROM old.keys",
-                                      error);
-    return lapse_is_ok(result) ? sqlite_execute(file, "DETACH old", error) : result;
-}
-
-static lapse_result find_range(const char *from, int64_t *first, int64_t *last, struct lapse_error *error)
-{
-    struct sqlite_file old;
-    lapse_result result = sqlite_file_open(from, SQLITE_FILE_WRITE, NULL, &old, error);
-    if (!lapse_is_ok(result))
-        return result;
-    result = sqlite_number(&old, "SELECT coalesce(min(revision), 1) FROM records", first, error);
-    if (lapse_is_ok(result))
-        result = sqlite_number(&old, "SELECT coalesce(max(revision), 0) FROM records", last, error);
-    sqlite_file_close(&old);
-    return result;
-}
-
-static lapse_result import_records(struct audit_db *db, const char *from, struct lapse_error *error)
-{
-    int64_t first = 1, last = 0;
-    lapse_result result = find_range(from, &first, &last, error);
-    uint64_t at = audit_db_first(db, first > 0 ? (uint64_t)first : 1);
-    for (; lapse_is_ok(result) && at <= (uint64_t)last; at += db->catalog.segment_records) {
-        result = begin(db, at, error);
-        if (lapse_is_ok(result) && !db->writing->is_closed)
-            result = audit_segment_import(db->writing, from, audit_db_last(db, at), error);
-        db->writing = NULL;
-    }
-    return lapse_is_ok(result) ? import_rest(db, from, error) : result;
-}
-
-/* A damaged one is put aside: other nodes have the records. */
-static lapse_result import_old(struct audit_db *db, const char *data_dir, struct lapse_error *error)
-{
-    char from[AUDIT_DB_PATH_SIZE];
-    (void)snprintf(from, sizeof from, "%s/" OLD_NAME, data_dir);
-    if (access(from, F_OK) != 0)
-        return lapse_ok();
-    log_info("the audit database is taken over into segments", LOG_STR("from", from));
-    lapse_result result = import_records(db, from, error);
-    if (result.code == LAPSE_DATA_LOSS) {
-        log_error("the old audit database is damaged and put aside", LOG_STR("error", error->message));
-        return sqlite_file_set_aside(from, 0, error);
-    }
-    if (lapse_is_ok(result))
-        sqlite_file_remove(from);
-    return result;
-}
+/* --- opening for writing ------------------------------------------------------------------------------------------ */
 
 struct listing {
     struct audit_db *db;
@@ -524,12 +466,12 @@ static lapse_result list_again(struct audit_db *db, struct lapse_error *error)
 }
 
 /* What an earlier life has committed may not be on the disk. */
-static lapse_result begin_writing(struct audit_db *db, const char *data_dir, struct lapse_error *error)
+static lapse_result begin_writing(struct audit_db *db, struct lapse_error *error)
 {
     struct audit_catalog_segment last;
     for_each_file(db, remove_if_forgotten, NULL);
-    lapse_result result = import_old(db, data_dir, error);
-    if (lapse_is_ok(result) && audit_catalog_last(&db->catalog, &last, error).code == LAPSE_NOT_FOUND)
+    lapse_result result = lapse_ok();
+    if (audit_catalog_last(&db->catalog, &last, error).code == LAPSE_NOT_FOUND)
         result = list_again(db, error);
     if (!lapse_is_ok(result))
         return result;
@@ -561,7 +503,7 @@ lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segm
         return result;
     }
     if (use == AUDIT_DB_WRITE)
-        result = begin_writing(db, dir, error);
+        result = begin_writing(db, error);
     if (lapse_is_ok(result))
         *out = db;
     else

@@ -35,8 +35,7 @@ struct audit_db {
     uint64_t unsynced;                         /* of the segment that was written last; 0: none was */
 };
 
-/* `dir`: the node's data directory. `segment_records` applies to a new database. Imports DIR/audit.db, the file used
- * before there were segments. */
+/* `dir`: the node's data directory. `segment_records` applies to a new database. */
 lapse_result audit_db_open(const char *dir, enum audit_db_use use, uint64_t segment_records, struct audit_db **db,
                            struct lapse_error *error) LAPSE_MUST_USE;
 void audit_db_close(struct audit_db *db); /* accepts NULL */

@@ -195,8 +195,6 @@ static void read_grant(struct slice bytes, struct audit_end *end)
             end->ended_by = field.bytes;
         else if (field.number == FIELD_GRANT_REASON)
             end->reason = field.bytes;
-        else if (field.number == FIELD_GRANT_ENDED_REVISION)
-            end->ended_revision = field.value;
         else if (field.number == FIELD_GRANT_DEADLINE_MS)
             end->deadline_ms = (int64_t)field.value;
         else if (field.number == FIELD_GRANT_TASK_ID)
@@ -231,7 +229,6 @@ void audit_end_read(struct slice event, struct audit_end *end)
         else if (field.number == FIELD_EVENT_BARRIER_ID && field.type == WIRE_VARINT)
             end->barrier = field.value;
     }
-    end->has_barrier = end->barrier != 0;
 }
 
 /* --- who may read it ---------------------------------------------------------------------------------------------- */

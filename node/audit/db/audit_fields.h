@@ -37,11 +37,8 @@ struct audit_end {
     uint32_t state;            /* of its grant */
     struct slice parent, task; /* text */
     struct slice ended_by, reason;
-    uint64_t ended_revision;
     int64_t deadline_ms;
-    /* The id of the barrier by which points had to confirm this end. Older records, and ends that nobody confirms, have
-     * none. */
-    bool has_barrier;
+    /* The id of the barrier by which points had to confirm this end; 0 if it needs no confirmation. */
     uint64_t barrier;
     /* Of its bulk revocation. */
     uint64_t bulk_revocation;

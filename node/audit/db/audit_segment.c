@@ -229,43 +229,6 @@ lapse_result audit_segment_check(struct audit_segment *segment, struct lapse_err
     return lapse_is_ok(result) && !is_sound ? lapse_fail(error, LAPSE_DATA_LOSS, "%s is damaged", file->name) : result;
 }
 
-lapse_result audit_segment_import(struct audit_segment *segment, const char *from, uint64_t last,
-                                  struct lapse_error *error)
-{
-    static const char *const copies[] = {
-        ("INSERT OR IGNORE INTO main.records SELECT revision, epoch, time_ms, type, actor, grant_id, subject, resource,"
-         " event, hash FROM old.records WHERE revision BETWEEN ?1 AND ?2"),
-        "DELETE FROM main.links WHERE ?1 = ?1 AND ?2 = ?2",
-        "INSERT INTO main.links SELECT id, revision FROM old.links WHERE revision BETWEEN ?1 AND ?2",
-    };
-    struct sqlite_file *file = &segment->file;
-    lapse_result result = sqlite_attach_old(file, from, error);
-    if (!lapse_is_ok(result))
-        return result;
-    result = begin(segment, error);
-    for (size_t i = 0; i < ARRAY_LEN(copies) && lapse_is_ok(result); i++) {
-        struct sqlite3_stmt *copy = sqlite_prepare(file, copies[i], error);
-        if (copy == NULL) {
-            result = lapse_failed(error->code);
-            break;
-        }
-        sqlite_bind_number(copy, 1, segment->first);
-        sqlite_bind_number(copy, 2, last);
-        result = sqlite_run_once(file, copy, error);
-    }
-    if (lapse_is_ok(result))
-        result = audit_segment_commit(segment, true, error);
-    else
-        audit_segment_rollback(segment);
-    struct lapse_error other;
-    lapse_result detached = sqlite_execute(file, "DETACH old", &other);
-    if (lapse_is_ok(result) && !lapse_is_ok(detached)) {
-        *error = other;
-        return detached;
-    }
-    return result;
-}
-
 /* --- reading ------------------------------------------------------------------------------------------------------ */
 
 lapse_result audit_row_read(struct sqlite3_stmt *statement, int column, struct audit_record *record,

@@ -55,9 +55,6 @@ lapse_result audit_segment_index(struct audit_segment *segment, uint32_t *left,
 lapse_result audit_segment_fix(struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
 /* DATA_LOSS unless all its pages are sound and each index has all records. */
 lapse_result audit_segment_check(struct audit_segment *segment, struct lapse_error *error) LAPSE_MUST_USE;
-/* Imports the records from `first` to `last` from the file used before there were segments (DIR/audit.db). */
-lapse_result audit_segment_import(struct audit_segment *segment, const char *from, uint64_t last,
-                                  struct lapse_error *error) LAPSE_MUST_USE;
 
 /* 0: there is none. */
 lapse_result audit_segment_newest(struct audit_segment *segment, uint64_t *revision,

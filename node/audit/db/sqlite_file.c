@@ -230,15 +230,6 @@ lapse_result sqlite_end(struct sqlite_file *file, struct sqlite3_stmt *statement
     return done;
 }
 
-lapse_result sqlite_attach_old(struct sqlite_file *file, const char *path, struct lapse_error *error)
-{
-    struct sqlite3_stmt *attach = sqlite_prepare(file, "ATTACH ? AS old", error);
-    if (attach == NULL)
-        return lapse_failed(error->code);
-    sqlite_bind_text(attach, 1, slice_str(path));
-    return sqlite_run_once(file, attach, error);
-}
-
 /* --- values ------------------------------------------------------------------------------------------------------- */
 
 void sqlite_bind_number(struct sqlite3_stmt *statement, int at, uint64_t number)

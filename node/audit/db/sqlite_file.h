@@ -49,8 +49,6 @@ lapse_result sqlite_execute_whole(struct sqlite_file *file, const char *sql, str
 /* The value of a PRAGMA or of one column of one row; -1: there is none. */
 lapse_result sqlite_number(struct sqlite_file *file, const char *sql, int64_t *number,
                            struct lapse_error *error) LAPSE_MUST_USE;
-/* Attaches another file as the database `old`, until DETACH. */
-lapse_result sqlite_attach_old(struct sqlite_file *file, const char *path, struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result sqlite_failed(const struct sqlite_file *file, struct lapse_error *error); /* of the last call */
 
 /* Returns NULL with an error, or a statement that must be finished with sqlite_done(), which reports any error that it

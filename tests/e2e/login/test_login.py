@@ -292,17 +292,15 @@ rules:
         self.assertIn("You are user:dev36", asyncio.run(strangers()))
 
     def test_the_login_port_says_errors_as_the_api_does(self):
-        """To `lapse` 0.3.0 it says codes in capitals, by which that waits until somebody has typed a device's code in."""
         trust = ssl.create_default_context(cafile=self.cluster.pki.dir / "ca.pem")
 
-        def ask(method, client="curl/8"):
+        def ask(method):
             connection = http.client.HTTPSConnection("127.0.0.1", self.cluster.login_ports[0], context=trust)
             self.addCleanup(connection.close)
-            connection.request("POST", "/lapse.v1.Authentication/" + method, "{", {"Content-Type": "application/json", "User-Agent": client})
+            connection.request("POST", "/lapse.v1.Authentication/" + method, "{", {"Content-Type": "application/json"})
             answer = connection.getresponse()
             return answer.status, json.load(answer)["code"]
         self.assertEqual(ask("LogIn"), (400, "invalid_argument"))
-        self.assertEqual(ask("LogIn", "lapse/0.3.0"), (400, "INVALID_ARGUMENT"))
         self.assertEqual(ask("Nothing"), (404, "unimplemented"))
 
     def test_a_renewal_whose_answer_is_lost_is_repeated(self):

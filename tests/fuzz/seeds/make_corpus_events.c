@@ -10,7 +10,6 @@
 #include "base/limits.h"
 #include "proto/api/json.h"
 #include "proto/command/event_types.h"
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
@@ -228,7 +227,7 @@ static void word_of_issuer(struct story *story, const char *name, enum command_t
                                 .groups = {slice_str("group:dba"), slice_str("group:oncall")},
                                 .n_groups = 2,
                                 .issuer = slice_str("corp"),
-                                .issuer_subject = slice_str("00u1"),
+                                .issuer_subject = slice_str(strcmp(subject, "user:dev6") == 0 ? "00u1" : "00u2"),
                                 .until_ms = -HOUR_MS,
                                 .authenticated_ms = T0,
                                 .authenticated_by = slice_str("phr")};
@@ -489,11 +488,7 @@ static void policies(struct story *story, struct policy_rule *rule)
 /* Its id is its principal's from then on. */
 static void owned_point(struct story *story)
 {
-    struct command raise = by_ops(COMMAND_SET_LEVEL, "", "");
     struct command command = fixture_register("edge-3", 3, "db/*");
-    raise.count = command.count = LEVEL_PROBES;
-    raise.scope = slice_str("edge-2"); /* left behind */
-    tell(story, raise);
     tell(story, command);
     const struct catalog catalog = {.point = slice_str("edge-3"),
                                     .entries = {{slice_str("db/prod/orders"), {slice_str("read")}, 1}},
@@ -508,8 +503,7 @@ static void seed_governed_snapshot(struct store *store)
 {
     struct buf bytes = fixture_snapshot(store, 4096);
     for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
-        /* Owners of names are accounts since the level was raised. */
-        CHECK(kind == OBJECT_NAME_OWNER || store_object_at(store, (enum object_kind)kind, 0) != NULL);
+        CHECK(store_object_at(store, (enum object_kind)kind, 0) != NULL);
     seed_write("snapshot", "objects", SEED_NO_PREFIX, buf_slice(&bytes));
     buf_free(&bytes);
 }

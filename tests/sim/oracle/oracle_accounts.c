@@ -1,24 +1,20 @@
 /* An account at an issuer is one person for ever, unless an operator said otherwise (docs/decisions/0052-accounts.md).
  *
- *   below LEVEL_PEOPLE it may have several names; the first login from then on says which one stays
- *
  * The workload's people are called otherwise at the provider from one day to the next, and strangers take their names. */
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/policy/account.h"
 #include "tests/sim/oracle/oracle_governance.h"
 #include "tests/sim/oracle/oracle_points_internal.h"
 
 #define G "accounts"
 
-static struct seen_account *next_of(struct governance_model *model, struct slice id, struct seen_account *after)
+static struct seen_account *find_account(struct governance_model *model, struct slice id)
 {
-    struct seen_account *end = ARRAY_END(model->accounts, model->n_accounts);
-    for (struct seen_account *seen = after == NULL ? model->accounts : after + 1; seen < end; seen++) {
-        if (slice_equal(slice_str(seen->id), id)) {
-            return seen;
+    for (uint32_t i = 0; i < model->n_accounts; i++) {
+        if (slice_equal(slice_str(model->accounts[i].id), id)) {
+            return &model->accounts[i];
         }
     }
     return NULL;
@@ -26,7 +22,8 @@ static struct seen_account *next_of(struct governance_model *model, struct slice
 
 static void forget(struct governance_model *model, struct slice id)
 {
-    for (struct seen_account *seen; (seen = next_of(model, id, NULL)) != NULL;) {
+    struct seen_account *seen = find_account(model, id);
+    if (seen != NULL) {
         *seen = model->accounts[--model->n_accounts];
     }
 }
@@ -35,7 +32,6 @@ static void add(struct governance_model *model, struct slice id, struct slice pe
 {
     model->accounts = model_grown(model->accounts, model->n_accounts, &model->accounts_max, sizeof(*model->accounts));
     struct seen_account *seen = &model->accounts[model->n_accounts++];
-    seen->stays = model->level >= LEVEL_PEOPLE;
     CHECK(slice_to_cstr(id, seen->id, sizeof(seen->id)) && slice_to_cstr(person, seen->person, sizeof(seen->person)));
 }
 
@@ -58,7 +54,7 @@ static bool is_expected(const struct governance_model *model, struct slice key)
 static void came(struct governance_model *model, const struct login *login, uint64_t revision)
 {
     for (uint32_t i = 0; i < model->n_accounts; i++) {
-        if (model->accounts[i].stays && is(&model->accounts[i], login->subject) && !is_expected(model, login->key)) {
+        if (is(&model->accounts[i], login->subject) && !is_expected(model, login->key)) {
             sim_fail(model->sim, G, "at revision %" PRIu64 " the account of %s becomes %s, who is another's", revision,
                      model->accounts[i].id, model->accounts[i].person);
             return;
@@ -68,25 +64,13 @@ static void came(struct governance_model *model, const struct login *login, uint
 
 void account_login(struct governance_model *model, const struct login *login, uint64_t revision)
 {
-    struct seen_account *seen = next_of(model, login->issuer_subject, NULL);
-    bool known = seen != NULL;
-    while (seen != NULL && !is(seen, login->subject)) {
-        seen = next_of(model, login->issuer_subject, seen);
-    }
-    if (model->level >= LEVEL_PEOPLE && known && seen == NULL) {
+    const struct seen_account *seen = find_account(model, login->issuer_subject);
+    if (seen == NULL) {
+        came(model, login, revision);
+        add(model, login->issuer_subject, login->subject);
+    } else if (!is(seen, login->subject)) {
         sim_fail(model->sim, G, "at revision %" PRIu64 " an account is %.*s, and was somebody else", revision,
                  (int)login->subject.len, (const char *)login->subject.data);
-        return;
-    }
-    if (model->level >= LEVEL_PEOPLE && !known) {
-        came(model, login, revision);
-    }
-    if (model->level >= LEVEL_PEOPLE) {
-        forget(model, login->issuer_subject);
-        seen = NULL;
-    }
-    if (seen == NULL) {
-        add(model, login->issuer_subject, login->subject);
     }
 }
 
@@ -108,15 +92,5 @@ void account_event(struct governance_model *model, const struct store_event *eve
     forget(model, account.id);
     if (event->type == STORE_EVENT_ACCOUNT_BOUND) {
         add(model, account.id, account.person);
-    }
-}
-
-/* Below LEVEL_PEOPLE an operator takes a name from its account so. */
-void account_name_freed(struct governance_model *model, struct slice name)
-{
-    for (uint32_t i = model->n_accounts; i > 0; i--) {
-        if (is(&model->accounts[i - 1], name)) {
-            model->accounts[i - 1] = model->accounts[--model->n_accounts];
-        }
     }
 }

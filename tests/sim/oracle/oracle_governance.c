@@ -356,9 +356,6 @@ static void object_event(struct governance_model *model, const struct store_even
     case OBJECT_ACCOUNT:
         account_event(model, event);
         break;
-    case OBJECT_NAME_OWNER:
-        account_name_freed(model, event->object->name);
-        break;
     default:
         break;
     }
@@ -478,7 +475,6 @@ void governance_model_first(struct governance_model *model, uint32_t place, cons
         login_applied(model, command, store);
     }
     model->applied = store_revision(store);
-    model->level = store_level(store);
 }
 
 const char *governance_model_login(const struct governance_model *model, struct slice key)

@@ -53,10 +53,9 @@ struct seen_login {
     uint64_t ended; /* the revision at which its key was locked; 0: it was not */
 };
 
-/* A name of an account. Below LEVEL_PEOPLE an account can have several, of which one stays. */
+/* An account and the user that it belongs to. */
 struct seen_account {
     char id[TEXT], person[TEXT];
-    bool stays;
 };
 
 struct governance_model {
@@ -78,7 +77,6 @@ struct governance_model {
     uint8_t expected[16]
                     [LOGIN_KEY_BYTES]; /* the latest keys with which people with certificates are expected to log in */
     uint32_t n_expected;
-    uint32_t level;            /* the store's, right after the latest command */
     uint32_t issuers;          /* of people */
     uint64_t applied;          /* revision right after the latest command */
     uint32_t bulk_revocations; /* at work: the grants that they select are over, but not reported yet */
@@ -120,7 +118,6 @@ void login_allowed(struct governance_model *model, const struct store *store, st
 /* For an event about a login: a new one, or a renewal. */
 void account_login(struct governance_model *model, const struct login *login, uint64_t revision);
 void account_event(struct governance_model *model, const struct store_event *event);
-void account_name_freed(struct governance_model *model, struct slice name);
 
 /* --- oracle_access.c --- */
 

@@ -6,7 +6,6 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "tests/sim/oracle/oracle_governance.h"
 #include "tests/sim/oracle/oracle_points_internal.h"
 #include "tests/sim/workload/workload_logins.h"
@@ -106,7 +105,7 @@ static bool is_in_group(const struct governance_model *model, struct slice princ
 
 bool login_is_unseen(const struct governance_model *model, const struct grant *grant)
 {
-    bool unseen = model->level >= LEVEL_PEOPLE && model->issuers > 0 && grant_id_is_zero(grant->extends) &&
+    bool unseen = model->issuers > 0 && grant_id_is_zero(grant->extends) &&
                   slice_starts_with(grant->subject, slice_str("user:")) &&
                   !slice_equal(grant->subject, slice_str("user:operator")) && /* the operator registers certificates */
                   !slice_equal(grant->subject, grant->requester);

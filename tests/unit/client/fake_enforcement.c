@@ -232,7 +232,6 @@ static void send_registered(struct fake_edge *edge, struct grpc_call *call, uint
     wire_put_uint(&writer, 3, lease_ms);
     wire_put_bytes(&writer, 7, slice_of(edge->epoch_start, edge->epoch_start_len));
     wire_put_bytes(&writer, 8, slice_of(edge->recovery_key, sizeof edge->recovery_key));
-    wire_put_uint(&writer, 9, edge->takes_use);
     wire_end(&writer, mark);
     send_buf(call, &bytes);
 }
@@ -291,7 +290,7 @@ static void on_registration(struct fake_edge_node *node, struct grpc_call *call,
     struct fake_edge *edge = node->edge;
     note_registration(&edge->messages, message);
     if (edge->refuses != LAPSE_OK) {
-        grpc_call_finish(call, edge->refuses, "not this one");
+        grpc_call_finish(call, edge->refuses, edge->refusal != NULL ? edge->refusal : "not this one");
         return;
     }
     struct fake_stream *stream = mem_calloc(1, sizeof *stream);
@@ -433,6 +432,8 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
     case lapse_v1_SubscribeRequest_use_tag:
         on_use(node, call, &request->kind.use);
         break;
+    case lapse_v1_SubscribeRequest_refusal_tag: /* needs no response */
+        break;
     case lapse_v1_SubscribeRequest_goodbye_tag:
         messages->n_goodbyes++;
         messages->not_ended = request->kind.goodbye.not_ended;
@@ -452,8 +453,7 @@ static void on_batch(struct fake_edge_node *node, struct grpc_call *call, struct
     struct use_batch batch;
     struct grant_use use;
     lapse_v1_UseReport answered = {0};
-    CHECK(node->edge->takes_use && wire_next(&reader, &field) &&
-          lapse_is_ok(use_batch_decode(field.bytes, &batch, NULL)));
+    CHECK(wire_next(&reader, &field) && lapse_is_ok(use_batch_decode(field.bytes, &batch, NULL)));
     messages->n_batches++;
     messages->batch_sequence = batch.sequence;
     messages->batch_is_last = batch.last;

@@ -92,9 +92,9 @@ struct fake_edge {
     bool no_time;                 /* pongs don't know the time */
     bool holds_registrations;     /* takes them and says nothing */
     bool holds_uses;              /* likewise */
-    bool takes_use;               /* batches of it, which `holds_uses` and `refuses_uses` are about, too */
     bool holds_snapshots;         /* sends grants, never their end */
     enum lapse_code refuses;      /* registrations; OK: none */
+    const char *refusal;          /* the message for `refuses`; NULL: a default */
     enum lapse_code refuses_uses; /* once */
     uint8_t recovery_key[32];     /* its other half: pki/recovery.key */
     uint8_t epoch_start[512];     /* a lapse.v1.EpochStart */

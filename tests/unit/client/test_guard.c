@@ -494,6 +494,20 @@ Test(guard, what_waiting_will_not_mend_is_named)
     end(&f);
 }
 
+Test(guard, a_node_of_a_preview_release_is_reported_with_the_migration)
+{
+    struct fixture f;
+    prepare(&f);
+    f.edge->refuses = LAPSE_INVALID_ARGUMENT;
+    f.edge->refusal = "the first message must be the point's registration"; /* the response of lapsed 0.4.0 */
+    open_guard(&f);
+    WAIT_FOR(&f.seen, f.seen.state == LAPSE_GUARD_FAILED);
+    expect_str_eq(verdict(&f), "FAILED");
+    expect_not_null(strstr(status_of(&f).message, "the node runs Lapse 0.1 to 0.4"));
+    expect_not_null(strstr(status_of(&f).message, "lapse export"));
+    end(&f);
+}
+
 Test(guard, a_history_that_the_cluster_lost_is_begun_anew)
 {
     struct fixture f;

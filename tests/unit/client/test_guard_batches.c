@@ -2,14 +2,6 @@
  * has a node of an older release, which is sent none. */
 #include "tests/unit/client/guard_fixture.h"
 
-static void begin_with_batches(struct fixture *f)
-{
-    prepare(f);
-    SET(f->edge, takes_use, true);
-    open_guard(f);
-    ready(f);
-}
-
 static void use(struct fixture *f)
 {
     WAIT_UNTIL(permits(f));
@@ -19,7 +11,7 @@ Test(guard_batches, one_that_is_not_answered_holds_up_no_confirmation_and_comes_
 {
     struct fixture f;
     const struct fake_messages *said;
-    begin_with_batches(&f);
+    begin(&f);
     said = &f.edge->messages;
     SET(f.edge, holds_uses, true);
     use(&f);
@@ -40,12 +32,12 @@ Test(guard_batches, one_that_is_not_answered_holds_up_no_confirmation_and_comes_
     end(&f);
 }
 
-Test(guard_batches, a_cluster_below_the_level_refuses_it_and_gets_it_later)
+Test(guard_batches, a_rejected_batch_is_sent_again)
 {
     struct fixture f;
-    begin_with_batches(&f);
+    begin(&f);
     const struct fake_messages *said = &f.edge->messages;
-    SET(f.edge, refuses_uses, LAPSE_FAILED_PRECONDITION);
+    SET(f.edge, refuses_uses, LAPSE_RESOURCE_EXHAUSTED);
     use(&f);
     WAIT_FOR(f.edge, said->n_batches >= 2);
     expect(said->batch_sequence == 1 && said->batch_count == 1);
@@ -58,7 +50,7 @@ Test(guard_batches, a_question_is_no_use_a_session_that_moves_is_one_and_the_las
         .subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read", .only_asks = true};
     struct lapse_guard_decision decision;
     struct fixture f;
-    begin_with_batches(&f);
+    begin(&f);
     const struct fake_messages *said = &f.edge->messages;
     WAIT_UNTIL(lapse_guard_check(f.guard, &query, &decision));
     expect_not(ask(&f, "drop").permit);

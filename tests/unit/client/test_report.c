@@ -492,7 +492,7 @@ Test(report, counts_what_happened_in_the_period)
     must_count(document, "activated", 2);
     must_count(document, "denied", 1);
     must_count(document, "revoked", 1);
-    must_count(document, "role_changes", 5);
+    must_count(document, "role_changes", 6); /* five bindings, and the expiry time of the first */
     expect_eq(audit_number(json_array_get(audit_member(document, "by_resource"), 0), "requested"), 3);
     expect_str_eq(audit_text(json_array_get(audit_member(document, "by_resource"), 0), "name"), "db/prod/orders");
     expect_str_eq(audit_text(json_array_get(audit_member(document, "by_rule"), 0), "name"), "built-in rule");

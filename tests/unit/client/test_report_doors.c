@@ -4,7 +4,6 @@
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
 #include "client/reports/report_gather.h"
-#include "proto/command/levels.h"
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -24,9 +23,6 @@ static void bind(const char *member, uint32_t roles)
 static void setup(void)
 {
     export_fixture_init(&fixture);
-    export_fixture_do(
-        &fixture,
-        (struct command){.type = COMMAND_SET_LEVEL, .principal = slice_str("user:ops"), .count = LEVEL_PROBES});
     bind("user:probe", ROLE_PROBER | ROLE_REQUESTER);
     bind("user:other", ROLE_PROBER | ROLE_REQUESTER);
 }

@@ -147,9 +147,7 @@ Test(undo, who_can_log_in_is_as_before)
     EXPECT("lapse issuer remove mine --accounts");
     happens("user:ops", 900, "EVENT_ISSUER_PUT", "issuer", issuer("corp", "https://login.corp.example"));
     happens("user:thief", 1001, "EVENT_ISSUER_PUT", "issuer", issuer("corp", "https://thief.example"));
-    happens("user:thief", 1002, "EVENT_NAME_FREED", "name_owner", json_pack("{s:s}", "name", "user:boss"));
-    EXPECT("lapse logout user:boss --yes; lapse issuer free user:boss", "lapse issuer apply corp.yaml",
-           "lapse issuer remove mine --accounts");
+    EXPECT("lapse issuer apply corp.yaml", "lapse issuer remove mine --accounts");
 }
 
 static json_t *account(const char *id, const char *person, const char *origin, const char *by)

@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "client/reports/unused.h"
-#include "proto/command/levels.h"
 #include "tests/unit/unit.h"
 
 #define HOUR 3600000LL
@@ -28,7 +27,7 @@ static struct use_gaps *gaps_with(struct lapse_point point, int64_t ended_ms)
     struct use_gaps *gaps = use_gaps_new();
     if (ended_ms == 0)
         use_gaps_add_point(gaps, &point);
-    use_gaps_listed(gaps, LEVEL_USE, 0, NOW);
+    use_gaps_listed(gaps, 0, NOW);
     if (ended_ms != 0)
         use_gaps_add_event(gaps,
                            &(struct lapse_event){.type = LAPSE_EVENT_POINT_ENDED, .time_ms = ended_ms, .point = point});
@@ -83,18 +82,12 @@ Test(use_gaps, a_point_that_lapsed_or_dropped_uses_leaves_a_gap_and_one_that_lef
     expect_says(gaps_with(dropped, 0), expired, "edge-1 has dropped uses");
 }
 
-Test(use_gaps, nothing_is_known_of_the_time_before_the_feature_a_restore_or_the_oldest_record)
+Test(use_gaps, nothing_is_known_of_the_time_before_a_restore_or_the_oldest_record)
 {
-    static const enum lapse_event_type cuts[] = {LAPSE_EVENT_LEVEL_RAISED, LAPSE_EVENT_EPOCH_BEGAN};
-    for (int i = 0; i < 2; i++) {
-        struct use_gaps *gaps = gaps_with(point(NOW), 0);
-        use_gaps_add_event(gaps, &(struct lapse_event){.type = cuts[i], .time_ms = 11 * HOUR, .level = LEVEL_USE});
-        expect_says(gaps, expired, i == 0 ? "upgrade" : "restored");
-    }
-    struct use_gaps *below = use_gaps_new(), *forgetful = use_gaps_new();
-    use_gaps_listed(below, LEVEL_USE - 1, 0, NOW);
-    use_gaps_listed(forgetful, LEVEL_USE, 11 * HOUR, NOW);
-    expect_says(below, expired, "feature level");
+    struct use_gaps *restored = gaps_with(point(NOW), 0), *forgetful = use_gaps_new();
+    use_gaps_add_event(restored, &(struct lapse_event){.type = LAPSE_EVENT_EPOCH_BEGAN, .time_ms = 11 * HOUR});
+    expect_says(restored, expired, "restored");
+    use_gaps_listed(forgetful, 11 * HOUR, NOW);
     expect_says(forgetful, expired, "oldest record");
     expect_says(use_gaps_new(), expired, "not all known");
 }

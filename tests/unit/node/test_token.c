@@ -225,7 +225,8 @@ Test(token, is_known_again_with_another_signature)
     char *token = sign_with(ec, "{\"alg\": \"ES256\", \"kid\": \"ec\"}", CLAIMS("")), *text = strrchr(token, '.') + 1;
     uint8_t *signature = NULL, longer[66] = {0};
     size_t len = 0;
-    const struct token_marks marks = token_marks_of(slice_str(token));
+    uint8_t hash[SHA256_BYTES], again[SHA256_BYTES];
+    token_fingerprint(slice_str(token), hash);
     expect(cjose_base64url_decode(text, strlen(text), &signature, &len, NULL));
     expect_eq(len, 64);
     memcpy(longer + 1, signature, 32);
@@ -233,10 +234,8 @@ Test(token, is_known_again_with_another_signature)
     mirror(signature);
     char *other = encode_bytes(signature, 64), *mirrored = with_signature(token, other);
     char *padded = encode_bytes(longer, sizeof longer);
-    const struct token_marks again = token_marks_of(slice_str(mirrored));
-    expect_arr_eq(again.signed_part, marks.signed_part, SHA256_BYTES);
-    expect_arr_eq(again.whole[0], marks.whole[1], SHA256_BYTES, "as releases before 0.3 knew it");
-    expect_arr_eq(again.whole[1], marks.whole[0], SHA256_BYTES);
+    token_fingerprint(slice_str(mirrored), again);
+    expect_arr_eq(again, hash, SHA256_BYTES);
     expect_reading(mirrored, LAPSE_OK, "");
     expect_reading(with_signature(token, padded), LAPSE_NOT_FOUND, "not signed by a key");
     text[strlen(text) - 1]++; /* a bit that means nothing */

@@ -1,6 +1,5 @@
 /* Which rule decides, what it requires, and the messages of refusals. */
 
-#include "proto/command/levels.h"
 #include "tests/unit/proto/policy_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -502,12 +501,12 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
     good.state = GRANT_ACTIVE;
     good.requested_ms = NOW;
     good.deadline_ms = NOW + HOURS(50); /* approved late: its duration is what counts */
-    expect(policy_still_allows(&policy, &good, LEVEL_LOGINS));
+    expect(policy_still_allows(&policy, &good));
 #define EXPECT_ENDED(change)                                                                                           \
     do {                                                                                                               \
         grant = good;                                                                                                  \
         change;                                                                                                        \
-        expect_not(policy_still_allows(&policy, &grant, LEVEL_LOGINS), #change);                                       \
+        expect_not(policy_still_allows(&policy, &grant), #change);                                                     \
     } while (0)
     EXPECT_ENDED(grant.duration_ms = HOURS(2));
     EXPECT_ENDED(grant.duration_ms = 0);
@@ -524,7 +523,7 @@ Test(policy_decide, a_standing_grant_is_still_allowed_while_some_rule_covers_it)
                                     .resources = LIST(S("db/prod/orders"))}};
     policy.rules = rules;
     policy.n_rules = 2;
-    expect_not(policy_still_allows(&policy, &good, LEVEL_LOGINS));
+    expect_not(policy_still_allows(&policy, &good));
 }
 
 /* --- the starter policy ------------------------------------------------------------------------------------------- */

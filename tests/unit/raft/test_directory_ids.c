@@ -125,29 +125,19 @@ Test(directory_ids, two_links_of_one_process_may_say_it_in_any_order_but_not_muc
     expect_eq(come(&ids, 2, claim(22, 1, 5, 98), 1000), LAPSE_OK);
     expect_eq(come(&ids, 2, claim(22, 1, 5, 98), MINUTE_MS), LAPSE_DATA_LOSS,
               "the machine went on from a snapshot with its memory");
-    expect_eq(come(&ids, 2, claim(22, 7, 0, 0), MINUTE_MS), LAPSE_OK, "the last release doesn't say");
+    expect_eq(come(&ids, 2, claim(22, 7, 0, 0), MINUTE_MS), LAPSE_DATA_LOSS, "its log is empty again");
     virtual_disk_free(disk);
 }
 
-Test(directory_ids, the_last_releases_file_is_read)
+Test(directory_ids, a_malformed_file_is_data_loss)
 {
-    struct disk *disk = virtual_disk_new();
-    virtual_disk_put(disk, "homes", slice_str("lapse-homes 1\nown 00000000000000aa\n2 00000000000000bb\n"));
-    struct directory_ids ids = begun(disk);
-    expect(ids.own == 0xaa && ids.n == 1 && !ids.was_copied);
-    expect_eq(come(&ids, 2, claim(0xbc, 1, 1, 1), 0), LAPSE_FAILED_PRECONDITION);
-    virtual_disk_free(disk);
-}
-
-Test(directory_ids, a_damaged_file_of_the_last_release_is_data_loss)
-{
-    static const char *const texts[] = {"", "lapse-homes 1\n", "lapse-homes 1\nown 0000000000000000\n",
-                                        "lapse-homes 1\nown 0000000000000001\n2 \n",
-                                        "lapse-homes 1\nown 0000000000000001\nx"};
+    static const char *const texts[] = {"", "lapse-homes 2\n", "lapse-homes 2\nown 0000000000000000\n",
+                                        "lapse-homes 2\nown 0000000000000001\n2 \n",
+                                        "lapse-homes 2\nown 0000000000000001\nx"};
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         struct disk *disk = virtual_disk_new();
         struct directory_ids ids;
-        virtual_disk_put(disk, "homes", slice_str(texts[i]));
+        expect(lapse_is_ok(small_file_write(disk, "homes", slice_str(texts[i]), true, &error)));
         expect_eq(directory_ids_open(&ids, disk, &error).code, LAPSE_DATA_LOSS, "%zu", i);
         virtual_disk_free(disk);
     }

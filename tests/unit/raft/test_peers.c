@@ -619,9 +619,22 @@ Test(peers, another_protocol_version_is_refused)
     struct peer_hello hello = good_hello;
     start(1, "lab-1");
     rogue_connect(&rogue, "n2");
-    hello.version = 2;
+    hello.version = 3;
     rogue_hello(&rogue, hello);
-    expect_turned_away(&rogue, "version 2 of the peer protocol");
+    expect_turned_away(&rogue, "version 3 of the peer protocol");
+}
+
+Test(peers, a_node_of_a_preview_release_is_refused_with_the_migration)
+{
+    struct rogue rogue;
+    struct peer_hello hello = good_hello;
+    start(1, "lab-1");
+    rogue_connect(&rogue, "n2");
+    hello.version = 1;
+    hello.level = 4;
+    rogue_hello(&rogue, hello);
+    expect_turned_away(&rogue, "node 2 runs Lapse 0.1 to 0.4, which this release does not support. A rolling upgrade "
+                               "is not possible: run `lapse export`");
 }
 
 Test(peers, our_own_identity_dialling_us_is_refused)
@@ -814,7 +827,7 @@ Test(peer_frame, a_hello_survives_its_encoding_and_bad_ones_do_not)
     hello.refusal = slice_str("no");
     expect(lapse_is_ok(peer_hello_encode(&hello, &bytes)));
     expect(lapse_is_ok(peer_hello_decode(buf_slice(&bytes), &read, &error)));
-    expect(read.version == 1 && read.node == 2 && read.instance == 99);
+    expect(read.version == PEER_PROTOCOL_VERSION && read.node == 2 && read.instance == 99);
     expect(slice_equal(read.cluster, hello.cluster) && slice_equal(read.refusal, hello.refusal));
     for (size_t len = 0; len < bytes.len; len++)
         if (lapse_is_ok(peer_hello_decode(slice_of(bytes.data, len), &read, &error)))

@@ -1,7 +1,6 @@
 /* Disks that get full: who leads, and whether new access is for anybody. */
 #include <stdio.h>
 
-#include "proto/command/levels.h"
 #include "store/governance/governance.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
@@ -111,23 +110,5 @@ Test(replica_space, a_full_disk_that_each_change_needs_is_left_to_revocations)
     fixture_start(dead);
     run_full(fixture, 1000, full, NULL);
     expect_eq(answer_to(fixture, leader, 12).code, LAPSE_OK);
-    fixture_free(fixture);
-}
-
-Test(replica_space, below_the_feature_level_a_node_goes_by_its_own_disk_and_says_nothing)
-{
-    struct fixture *fixture = three_with_a_past();
-    struct fixture_node *leader = fixture_leader(fixture);
-    for (uint32_t i = 0; i < 3; i++)
-        level_set((struct store *)replica_store(fixture->nodes[i].replica), LEVEL_DISKS - 1);
-    fixture_run(fixture, 3000);
-    uint64_t frames = fixture->frames_sent;
-    fixture_run(fixture, 3000);
-    frames = fixture->frames_sent - frames;
-    uint64_t before = fixture->frames_sent;
-    run_full(fixture, 3000, leader, NULL);
-    expect_leq(fixture->frames_sent - before, frames + 10, "the last release can't read it");
-    expect_eq(fixture_leader(fixture), leader);
-    expect_eq(answer_to(fixture, leader, 10).code, LAPSE_RESOURCE_EXHAUSTED);
     fixture_free(fixture);
 }

@@ -1,5 +1,4 @@
 /* Nodes take turns with their snapshots, and no node waits for ever. */
-#include "proto/command/levels.h"
 #include "store/governance/governance.h"
 #include "tests/unit/raft/replica_fixture.h"
 #include "tests/unit/unit.h"
@@ -100,17 +99,5 @@ Test(replica_turns, nobody_waits_with_a_full_disk_or_a_log_that_has_grown_by_hal
     replica_set_low_on_space(fixture->nodes[2].replica, false);
     commit_entries(fixture, 2);
     expect_eq(writers_after(fixture, 1), 1 | 2 | 4);
-    fixture_free(fixture);
-}
-
-Test(replica_turns, below_the_feature_level_nodes_say_nothing_and_write_at_once)
-{
-    struct fixture *fixture = nearly_due(0);
-    for (uint32_t i = 0; i < 3; i++)
-        level_set((struct store *)replica_store(fixture->nodes[i].replica), LEVEL_SNAPSHOT_TURNS - 1);
-    commit_entries(fixture, 1);
-    expect_eq(writers_after(fixture, 1), 1 | 2 | 4);
-    fixture_run(fixture, 300);
-    expect_eq(fixture->turn_frames_sent, 0, "the last release can't read them");
     fixture_free(fixture);
 }

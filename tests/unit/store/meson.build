@@ -6,7 +6,7 @@ unit_programs += {
     'governance/test_store_policy_limits.c', 'governance/test_store_provenance.c', 'governance/test_store_reviews.c',
     'governance/power_fixture.c', 'governance/test_store_power_model.c', 'governance/test_store_role_grants.c', 'governance/test_store_role_terms.c',
     'governance/movers_fixture.c', 'governance/test_store_movers.c', 'governance/test_store_movers_random.c',
-    'governance/test_store_tokens.c', 'points_fixture.c', 'released/test_store_released.c', 'test_store_use.c', 'store_fixture.c', 'store_model.c', 'test_command.c',
+    'governance/test_store_tokens.c', 'points_fixture.c', 'test_store_use.c', 'store_fixture.c', 'store_model.c', 'test_command.c',
     'governance/test_store_leavers.c', 'governance/test_store_responsible.c',
     'governance/tasks_fixture.c', 'governance/test_store_task_abuse.c', 'governance/test_store_task_refusals.c', 'governance/test_store_tasks.c',
     'governance/test_store_change_sets.c', 'governance/test_store_presenters.c', 'test_store_offers.c',
@@ -19,6 +19,3 @@ unit_programs += {
     next_levels, [store_dep, threads_dep]],
 }
 store_fixture = files('store_fixture.c')
-# What the stores of earlier releases made of random commands is in released/; this records it.
-executable('record-commands', 'released/record_commands.c', 'random/random_commands.c', 'random/random_logins.c', store_fixture,
-  build_by_default: false, dependencies: [store_dep, threads_dep])

@@ -7,6 +7,8 @@
 #include "store/limits.h"
 #include "store/state/limits.h"
 
+#define ADMIN_ROLES (ROLE_APPROVER | ROLE_OPERATOR | ROLE_AUDITOR)
+
 const char *const model_networks[MODEL_NETWORKS] = {"10.0.0.0/8", "10.0.0.0/16", "10.0.0.0/24", "10::/16"};
 
 const char *const model_rule_names[MODEL_RULES] = {"", "automatic", "steps", "self"};
@@ -188,6 +190,9 @@ int64_t model_next_due(struct model *model)
 {
     int64_t due_ms;
     (void)first_due(model, &due_ms);
+    for (uint32_t i = 0; i < model->n_roles; i++)
+        if (model->roles[i].expires_ms != 0 && model->roles[i].expires_ms < due_ms)
+            due_ms = model->roles[i].expires_ms;
     return due_ms;
 }
 
@@ -642,16 +647,33 @@ static enum lapse_code about(struct model *model, const struct command *command)
     return LAPSE_OK;
 }
 
+bool model_has_live_requests(struct model *model, struct slice member)
+{
+    const bool is_prefix = member.data[member.len - 1] == '*';
+    for (uint32_t i = 0; i < model->n_grants; i++) {
+        const struct slice requester = slice_str(model->grants[i].requester);
+        if (model->grants[i].present && !ended(model->grants[i].state) &&
+            (is_prefix ? slice_starts_with(requester, slice_of(member.data, member.len - 1))
+                       : slice_equal(requester, member)))
+            return true;
+    }
+    return false;
+}
+
 static void bind(struct model *model, const char *member, uint32_t roles)
 {
     uint32_t i = 0;
     while (i < model->n_roles && strcmp(model->roles[i].member, member) != 0)
         i++;
     if (i == model->n_roles) {
-        model->roles[model->n_roles++].certified = false;
+        model->roles[model->n_roles++] = (struct model_role){0};
         (void)snprintf(model->roles[i].member, 32, "%s", member);
     }
     model->roles[i].roles = roles;
+    if ((roles & ADMIN_ROLES) == 0)
+        model->roles[i].expires_ms = 0;
+    else if (model->roles[i].expires_ms == 0 && model->initialised)
+        model->roles[i].expires_ms = model->now_ms + LIMIT_ROLE_TERM_MS_DEFAULT;
     if (roles == 0)
         model->roles[i] = model->roles[--model->n_roles];
     model->revision++;
@@ -670,13 +692,17 @@ static enum lapse_code set_roles(struct model *model, const struct command *comm
     for (uint32_t i = 0; i < model->n_roles; i++) {
         if (strcmp(model->roles[i].member, member) == 0)
             bound = model->roles[i].roles;
-        else
+        else if (strchr(model->roles[i].member, '*') == NULL)
             other_operator |= (model->roles[i].roles & ROLE_OPERATOR) != 0;
     }
     if (bound == 0 && command->roles == 0)
         return LAPSE_NOT_FOUND;
     if ((command->roles & ROLE_OPERATOR) == 0 && (bound & ROLE_OPERATOR) != 0 && !other_operator)
         return LAPSE_FAILED_PRECONDITION;
+    /* The first operator's binding gets its expiry time with the first change of any roles. */
+    for (struct model_role *role = model->roles; role < model->roles + model->n_roles; role++)
+        if ((role->roles & ADMIN_ROLES) != 0 && role->expires_ms == 0 && strcmp(role->member, member) != 0)
+            bind(model, role->member, role->roles);
     bind(model, member, command->roles);
     return LAPSE_OK;
 }
@@ -750,8 +776,8 @@ static enum lapse_code init(struct model *model, const struct command *command)
     if (model->initialised)
         return LAPSE_FAILED_PRECONDITION;
     text_of(command->member, member);
-    model->initialised = true;
     bind(model, member, command->roles | ROLE_OPERATOR);
+    model->initialised = true;
     return LAPSE_OK;
 }
 

@@ -50,7 +50,8 @@ struct model_key {
 struct model_role {
     char member[32];
     uint32_t roles;
-    bool certified; /* has registered a certificate */
+    bool certified;     /* has registered a certificate */
+    int64_t expires_ms; /* of its admin roles; 0: not set. No run lasts that long */
 };
 
 struct model {
@@ -74,5 +75,7 @@ struct model {
 enum lapse_code model_apply(struct model *model, const struct command *command, uint64_t content, int64_t time_ms);
 struct model_grant *model_find(struct model *model, struct grant_id id);
 int64_t model_next_due(struct model *model);
+/* Returns true if a live grant was requested by `member`, a principal or a prefix. */
+bool model_has_live_requests(struct model *model, struct slice member);
 
 #endif

@@ -209,7 +209,7 @@ Test(store, the_last_operator_stays)
     expect_eq(fixture_apply(store, bind, T0).error.code, LAPSE_FAILED_PRECONDITION);
     bind.roles = ROLE_AUDITOR;
     expect_eq(fixture_apply(store, bind, T0).error.code, LAPSE_FAILED_PRECONDITION);
-    bind.member = slice_str("user:root*");
+    bind.member = slice_str("user:root2");
     bind.roles = ROLE_OPERATOR;
     fixture_must(store, bind, T0);
     bind.member = slice_str("user:ops");
@@ -377,7 +377,7 @@ Test(store, ended_grants_leave_after_their_retention_without_an_event)
     expect_eq(fixture_must(store, fixture_advance(1), T0 + 1000).n_events, 0);
     expect_eq(fixture_state(store, 1), 0);
     expect_eq(store_revision(store), revision);
-    expect_eq(store_next_due_ms(store), INT64_MAX);
+    expect_eq(store_next_due_ms(store), T0 + LIMIT_ROLE_TERM_MS_DEFAULT, "only the role bindings expire");
     store_free(store);
 }
 
@@ -463,7 +463,7 @@ Test(store, memory_of_long_texts_comes_back_when_their_grants_have_left)
     store_counts(store, &full);
     for (uint64_t i = 1; i <= 4000; i++)
         fixture_must(store, fixture_about(COMMAND_CANCEL, i, "user:req1"), T0);
-    while (store_next_due_ms(store) < INT64_MAX)
+    while (store_next_due_ms(store) <= T0 + 10)
         fixture_must(store, fixture_advance(1000), T0 + 10);
     store_counts(store, &after);
     expect(full.bytes > before.bytes + 4000 * LIMIT_JUSTIFICATION);

@@ -166,6 +166,7 @@ Test(store_barriers, the_receipts_are_told_as_evidence_before_the_barrier_is_don
 {
     struct store *store = fixture_store(NULL);
     struct points_log log;
+    struct points_evidence full = {0};
     char name[16];
     for (uint64_t i = 1; i <= LIMIT_RECEIPTS_PER_COMMAND + 1; i++) {
         (void)snprintf(name, sizeof name, "edge-%u", (unsigned)i);
@@ -176,11 +177,13 @@ Test(store_barriers, the_receipts_are_told_as_evidence_before_the_barrier_is_don
     for (uint64_t i = 1; i <= LIMIT_RECEIPTS_PER_COMMAND + 1; i++) {
         expect_not(points_barrier(store, id).done);
         points_told(store, fixture_receipt(id, i, RECEIPT_ENFORCED, T0 + 3), T0 + 4, &log);
+        expect_eq(log.n_evidence, i >= LIMIT_RECEIPTS_PER_COMMAND, "a full event, and then the rest");
+        if (i == LIMIT_RECEIPTS_PER_COMMAND)
+            full = log.evidence[0];
     }
-    expect_eq(log.n_evidence, 2);
-    expect(log.evidence[0].barrier == id && log.evidence[1].barrier == id);
-    expect_gt(log.evidence[0].bytes, 100 * log.evidence[1].bytes);
-    expect_gt(log.evidence[1].bytes, 0);
+    expect(full.barrier == id && log.evidence[0].barrier == id);
+    expect_gt(full.bytes, 100 * log.evidence[0].bytes);
+    expect_gt(log.evidence[0].bytes, 0);
     expect_eq(log.revisions[0], store_revision(store), "ENFORCED comes last");
     expect_eq(log.types[0], STORE_EVENT_ENFORCED);
     points_finish(store);
@@ -430,15 +433,15 @@ Test(store_barriers, G8_bounded_a_revocation_beyond_the_open_barriers_takes_effe
 }
 
 /* One place is kept for what a restore registers. */
-#define POINTS_MAX (LIMIT_POINTS_LEVEL_3 - 1)
+#define POINTS_MAX (LIMIT_POINTS - 1)
 
-/* With the greatest number of points, 61 open barriers have all the receipts that are kept. */
+/* With the greatest number of points, 32 open barriers wait for as many receipts as are allowed. */
 Test(store_barriers, a_revocation_beyond_the_receipts_takes_effect_untracked, .timeout = 300)
 {
     struct store *store = points_store(POINTS_MAX);
-    const uint64_t n = LIMIT_RECEIPTS / POINTS_MAX;
+    const uint64_t n = LIMIT_RECEIPTS_OPEN / POINTS_MAX;
     struct barrier barrier;
-    uint64_t ids[LIMIT_RECEIPTS / POINTS_MAX + 1];
+    uint64_t ids[LIMIT_RECEIPTS_OPEN / POINTS_MAX + 1];
     expect_eq(fixture_apply(store, fixture_register("one-more", 1, SCOPE), T0).error.code, LAPSE_RESOURCE_EXHAUSTED);
     for (uint64_t i = 0; i <= n; i++) {
         points_activate(store, i + 1);
@@ -453,12 +456,15 @@ Test(store_barriers, a_revocation_beyond_the_receipts_takes_effect_untracked, .t
     for (uint64_t i = 0; i < POINTS_MAX - 1000; i++)
         fixture_must(store, points_end(1000 + i, POINT_END_LEFT), T0 + 1);
     expect_eq(store_barriers_open(store), n);
-    for (uint64_t i = 0; i < 1000; i++)
-        fixture_must(store, fixture_receipt(ids[0], 1000 + POINTS_MAX - 1 - i, RECEIPT_ENFORCED, T0 + 1), T0 + 1);
+    for (uint64_t done = 0; done <= LIMIT_RECEIPTS / POINTS_MAX; done++)
+        for (uint64_t i = 0; i < 1000; i++)
+            fixture_must(store, fixture_receipt(ids[done], 1000 + POINTS_MAX - 1 - i, RECEIPT_ENFORCED, T0 + 1),
+                         T0 + 1);
     expect(points_barrier(store, ids[0]).done);
     points_activate(store, n + 2);
     uint64_t next = points_revoke(store, n + 2);
     expect_not(store_barrier_get(store, ids[0], &barrier));
+    expect(points_barrier(store, ids[1]).done);
     expect_eq(points_barrier(store, next).points, 1000);
     points_finish(store);
 }

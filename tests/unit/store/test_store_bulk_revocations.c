@@ -435,7 +435,7 @@ static void restored_goes_on_equally(struct command bulk_revocation, uint32_t n)
         if (i % 50 == 7)
             command.principal = slice_str("user:req2");
         fixture_must(store, command, T0);
-        if (i % 3 != 0)
+        if (i % 6 != 0) /* at most LIMIT_PENDING_PER_REQUESTER stay pending */
             approve(store, 2 + (i * 7919) % n);
     }
     struct store *copy = copy_of(store), *by_id = copy_of(store);

@@ -41,8 +41,7 @@ Test(store_levels, a_level_is_raised_once_and_stays)
     expect_eq(fixture_apply(store, by_another, T0).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(fixture_apply(store, raise_to(NEXT_LEVEL + 1, ""), T0).error.code, LAPSE_OUT_OF_RANGE);
     points_told(store, raise_to(NEXT_LEVEL, ""), T0, &log);
-    expect(log.n == 4 && log.types[0] == STORE_EVENT_LEVEL_RAISED && log.types[1] == STORE_EVENT_ROLES_CHANGED,
-           "the operator and two approvers get their terms");
+    expect(log.n == 1 && log.types[0] == STORE_EVENT_LEVEL_RAISED);
     expect_eq(store_level(store), NEXT_LEVEL);
     expect_eq(fixture_apply(store, raise_to(NEXT_LEVEL, ""), T0).error.code, LAPSE_ALREADY_EXISTS);
     expect_eq(fixture_apply(store, raise_to(LEVEL_FIRST, ""), T0).error.code, LAPSE_OUT_OF_RANGE);
@@ -156,7 +155,6 @@ Test(store_levels, operators_say_where_the_leader_should_be_until_the_next_epoch
     struct command prefer = {
         .type = COMMAND_PREFER_LEADER, .principal = slice_str("user:req1"), .value = slice_str("\n\2\10\3\n\2\10\1")};
     struct lapse_error error;
-    level_set(store, LEVEL_PREFERENCE);
     expect_eq(fixture_apply(store, prefer, T0).error.code, LAPSE_PERMISSION_DENIED);
     expect_eq(store_preference(store).n_nodes, 0);
     prefer.principal = slice_str("user:ops");

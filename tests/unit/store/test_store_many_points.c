@@ -3,7 +3,6 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "proto/command/levels.h"
 #include "store/limits.h"
 #include "store/memory/order.h"
 #include "store/operations/command_validate.h"
@@ -40,18 +39,11 @@ Test(many_points, an_order_is_a_sorted_array_while_it_grows_and_shrinks)
     order_free(&order);
 }
 
-static void raise_level(struct store *store, uint32_t level)
-{
-    fixture_must(store, (struct command){.type = COMMAND_SET_LEVEL, .principal = slice_str("user:ops"), .count = level},
-                 T0);
-}
-
 static void add_point(struct store *store, uint32_t i, const char *scope)
 {
     char id[32];
     (void)snprintf(id, sizeof id, "edge-%u", i);
     struct command command = fixture_register(id, 1000 + i, scope);
-    command.count = LEVEL_MANY_POINTS;
     command.ends = POINT_ENDS_ALWAYS;
     fixture_must(store, command, T0);
 }
@@ -179,10 +171,9 @@ static void confirm(struct store *store, uint64_t barrier, uint32_t first, uint3
     buf_free(&bytes);
 }
 
-static struct store *store_with_barrier(uint32_t level, uint64_t *barrier)
+static struct store *store_with_barrier(uint64_t *barrier)
 {
     struct store *store = fixture_store(NULL);
-    raise_level(store, level);
     for (uint32_t i = 0; i < POINTS; i++)
         add_point(store, i, SCOPE);
     points_activate(store, 1);
@@ -193,7 +184,7 @@ static struct store *store_with_barrier(uint32_t level, uint64_t *barrier)
 Test(many_points, G9_evidence_has_each_receipt_once_in_small_steps_also_after_a_restore)
 {
     uint64_t id;
-    struct store *store = store_with_barrier(LEVEL_MANY_POINTS, &id);
+    struct store *store = store_with_barrier(&id);
     struct evidence told = {0};
     confirm(store, id, 0, 300, &told);
     expect_eq(told.receipts, LIMIT_RECEIPTS_PER_COMMAND);
@@ -211,21 +202,7 @@ Test(many_points, G9_evidence_has_each_receipt_once_in_small_steps_also_after_a_
     points_finish(store);
 }
 
-Test(many_points, G2_one_history_below_level_4_the_evidence_waits_for_the_end)
-{
-    uint64_t id;
-    struct store *store = store_with_barrier(LEVEL_MANY_POINTS - 1, &id);
-    struct evidence told = {0};
-    for (uint32_t i = 0; i < 600; i++)
-        confirm(store, id, i, 1, &told);
-    expect_eq(told.receipts, 0);
-    raise_level(store, LEVEL_MANY_POINTS);
-    confirm(store, id, 600, 100, &told);
-    expect(told.enforced && told.receipts == POINTS);
-    points_finish(store);
-}
-
-Test(many_points, only_confirmations_come_in_batches_and_only_from_level_4_on)
+Test(many_points, only_confirmations_come_in_batches)
 {
     const struct random_id other = fixture_random_id(2);
     const struct {
@@ -234,17 +211,13 @@ Test(many_points, only_confirmations_come_in_batches_and_only_from_level_4_on)
         bool is_valid;
     } cases[] = {{RECEIPT_ENFORCED, 16, true}, {RECEIPT_ENFORCED, 15, false}, {RECEIPT_LAPSED, 16, false}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        struct buf receipts, bytes;
+        struct buf receipts;
         buf_init(&receipts, LIMIT_COMMAND_BYTES);
-        buf_init(&bytes, LIMIT_COMMAND_BYTES);
         const struct receipt receipt = {1, fixture_random_id(1), cases[i].level, T0,
                                         .others = slice_of(&other, cases[i].bytes)};
         expect(lapse_is_ok(receipts_add(&receipts, &receipt)));
         const struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&receipts)};
         expect_eq(lapse_is_ok(command_validate(&command, NULL)), cases[i].is_valid);
-        expect(lapse_is_ok(command_encode(&command, &bytes)));
-        expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_MANY_POINTS);
-        buf_free(&bytes);
         buf_free(&receipts);
     }
 }

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/command/levels.h"
 #include "proto/policy/issuer.h"
 #include "store/state/limits.h"
 #include "tests/unit/store/governance/governed_fixture.h"
@@ -198,7 +197,6 @@ static struct command random_command(struct world *world)
     uint32_t dice = fixture_pick(&world->random, 1000);
     struct command init = {
         .type = COMMAND_INIT, .epoch = 7, .cluster = slice_str("model"), .member = slice_str("user:p5")};
-    init.count = world->logs_in ? LEVEL_PEOPLE : 0;
     if (store_revision(world->store) == 0 && dice < 200)
         return init;
     if (dice < 2)
@@ -355,6 +353,16 @@ static void tick(struct world *world)
         world->now_ms += LIMIT_REQUEST_ID_WINDOW_MS / 2;
 }
 
+/* Applies ADVANCE to the store, its twin and the model until nothing is due. */
+static void catch_up(struct world *world, struct store *twin, uint64_t seed, uint32_t number)
+{
+    struct command advance = fixture_advance(LIMIT_ADVANCE_BATCH);
+    while (store_next_due_ms(world->store) <= world->now_ms) {
+        step(world, &advance, seed, number);
+        fixture_must(twin, advance, world->now_ms);
+    }
+}
+
 static void run(uint64_t seed, uint32_t steps)
 {
     const struct store_options *options = &worlds[seed % 2];
@@ -383,10 +391,18 @@ static void run(uint64_t seed, uint32_t steps)
             if (chance(&world, 20))
                 command.text = slice_str("other");
         }
+        /* A change of the requester role makes the store check the live grants. The model doesn't describe that work
+         * (test_store_movers_random.c does), so it runs by itself here, and must not revoke anything. */
+        if (command.type == COMMAND_SET_ROLES) {
+            catch_up(&world, twin, seed, i);
+            command.roles |= model_has_live_requests(world.model, command.member) ? ROLE_REQUESTER : 0;
+        }
         if (command.key.bytes[0] != 0)
             last = command;
         step(&world, &command, seed, i);
         store_apply(twin, &command, world.now_ms, NULL, NULL, &outcome);
+        if (command.type == COMMAND_SET_ROLES)
+            catch_up(&world, twin, seed, i);
         expect(fixture_same_digest(world.store, twin), "seed %llu step %u", (unsigned long long)seed, i);
         if (i % 50 == 0)
             compare_all(&world);

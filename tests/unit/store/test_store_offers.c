@@ -26,7 +26,6 @@ static struct command catalog(const char *principal, const char *point, const ch
 static void start(struct store *store, const char *principal, const char *point, uint64_t instance, const char *scope)
 {
     struct command command = sent_by(principal, fixture_register(point, instance, scope));
-    command.count = LEVEL_CATALOGS;
     command.address = slice_str(strcmp(point, "agent") == 0 ? "" : "postgresql://db1:6432");
     command.ends = POINT_ENDS_ALWAYS;
     fixture_must(store, command, store_time_ms(store));
@@ -41,7 +40,6 @@ static void must(struct store *store, struct command command)
 static struct store *store_with_proxy(struct policy_rule *rules, uint32_t n, const char *scope)
 {
     struct store *store = n > 0 ? governed_store(rules, n) : fixture_store(NULL);
-    level_set(store, LEVEL_CATALOGS);
     fixture_must(store, points_bind("user:ep", 0, ""), T0);
     must(store, points_bind(PROXY, ROLE_ENFORCER, scope));
     start(store, PROXY, "orders", 1, ORDERS);
@@ -186,13 +184,6 @@ Test(store_offers, connect_needs_a_proxy_that_serves_it)
     expect_str_eq(CONNECT("db/prod/order", "read"), "", "a proxy without a catalog may serve it");
     expect_str_eq(CONNECT(ORDERS, "connect"), "");
     points_finish(store);
-}
-
-Test(store_offers, below_the_feature_level_nothing_is_known_to_be_missing)
-{
-    struct store *store = fixture_store(NULL);
-    expect_str_eq(CONNECT(ORDERS, "read"), "");
-    store_free(store);
 }
 
 Test(store_offers, a_request_is_missing_only_where_all_who_may_guard_it_have_told_all)

@@ -128,7 +128,7 @@ Test(store_points, a_request_key_is_for_one_scope)
     points_finish(store);
 }
 
-Test(store_points, an_id_belongs_to_who_registered_it_while_it_is_registered)
+Test(store_points, an_id_belongs_to_who_registered_it_while_that_principal_is_an_enforcer)
 {
     struct store *store = fixture_store(NULL);
     fixture_must(store, points_bind("user:ep2", ROLE_ENFORCER, ""), T0);
@@ -137,6 +137,8 @@ Test(store_points, an_id_belongs_to_who_registered_it_while_it_is_registered)
     other.principal = slice_str("user:ep2");
     expect_eq(fixture_apply(store, other, T0).error.code, LAPSE_PERMISSION_DENIED);
     fixture_must(store, points_end(1, POINT_END_LEFT), T0);
+    expect_eq(fixture_apply(store, other, T0).error.code, LAPSE_PERMISSION_DENIED);
+    fixture_must(store, points_bind("user:ep", 0, ""), T0);
     fixture_must(store, other, T0);
     points_finish(store);
 }
@@ -414,32 +416,47 @@ Test(store_points, a_principal_has_a_share_of_the_points)
     store_free(store);
 }
 
-/* A point may have its share of the sessions, and all points together no more than there are. */
+/* Begins a session at instance `point`, whose principal is "user:ePOINT". */
+static struct store_outcome begin_at(struct store *store, uint64_t point, uint64_t session)
+{
+    char principal[32];
+    struct command command = points_session(COMMAND_SESSION_BEGIN, point << 32 | session, point, 1);
+    (void)snprintf(principal, sizeof principal, "user:e%u", (unsigned)point);
+    command.principal = slice_str(principal);
+    return fixture_apply(store, command, T0 + 1);
+}
+
+/* A point may have its share of the sessions, and all points together no more than there are. Each principal gets half
+ * of the places that are left, so it takes 20 of them to fill the store. */
 Test(store_points, G8_bounded_sessions_are_refused_beyond_their_limits, .timeout = 300)
 {
     struct store *store = fixture_store(NULL);
-    const uint64_t points = LIMIT_SESSIONS / LIMIT_SESSIONS_PER_POINT;
+    const uint64_t points = 21;
     struct store_counts counts;
-    fixture_must(store, points_bind("user:ep", ROLE_ENFORCER, ""), T0);
+    struct store_outcome outcome;
+    fixture_must(store, points_bind("user:e*", ROLE_ENFORCER, ""), T0);
     points_activate(store, 1);
-    for (uint64_t p = 1; p <= points + 1; p++) {
-        char id[32];
-        (void)snprintf(id, sizeof id, "edge-%u", (unsigned)p);
-        fixture_must(store, fixture_register(id, p, SCOPE), T0);
-    }
     for (uint64_t p = 1; p <= points; p++) {
-        for (uint64_t i = 0; i < LIMIT_SESSIONS_PER_POINT; i++)
-            fixture_must(store, points_session(COMMAND_SESSION_BEGIN, p << 32 | i, p, 1), T0 + 1);
-        struct store_outcome outcome =
-            fixture_apply(store, points_session(COMMAND_SESSION_BEGIN, p << 32 | 1u << 31, p, 1), T0 + 1);
-        expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
-        expect(strstr(outcome.error.message, p < points ? "at this point" : "sessions are open, which"));
+        char id[32], principal[32];
+        uint64_t n = 0;
+        (void)snprintf(id, sizeof id, "edge-%u", (unsigned)p);
+        (void)snprintf(principal, sizeof principal, "user:e%u", (unsigned)p);
+        struct command command = fixture_register(id, p, SCOPE);
+        command.principal = slice_str(principal);
+        fixture_must(store, command, T0 + 1);
+        while ((outcome = begin_at(store, p, n)).error.code == LAPSE_OK)
+            n++;
+        expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED, "%s", outcome.error.message);
+        if (p == 1)
+            expect(n == LIMIT_SESSIONS_PER_POINT && strstr(outcome.error.message, "at this point"));
+        if (p == points)
+            expect(n == 0 && strstr(outcome.error.message, "sessions are open, which"),
+                   "another point has none either");
     }
-    struct store_outcome outcome =
-        fixture_apply(store, points_session(COMMAND_SESSION_BEGIN, 1, points + 1, 1), T0 + 1);
-    expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED, "another point has none either");
-    fixture_must(store, points_session(COMMAND_SESSION_END, 1ull << 32, 1, 0), T0 + 1);
-    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 1, points + 1, 1), T0 + 1);
+    struct command end = points_session(COMMAND_SESSION_END, 1ull << 32, 1, 0);
+    end.principal = slice_str("user:e1");
+    fixture_must(store, end, T0 + 1);
+    expect_eq(begin_at(store, points, 0).error.code, LAPSE_OK);
     store_counts(store, &counts);
     expect_eq(counts.sessions, LIMIT_SESSIONS);
     points_finish(store);

@@ -63,6 +63,7 @@ struct world {
     struct fixture_random random;
     int64_t now_ms;
     struct m_point points[INSTANCES];
+    const char *owners[ARRAY_LEN(ids)]; /* the principal that registered each id; NULL: none has */
     struct m_barrier barriers[BARRIERS];
     uint32_t n_barriers;
     struct m_session sessions[SESSIONS];
@@ -139,16 +140,13 @@ static enum lapse_code m_register(struct world *world, const struct m_point *wan
                    : LAPSE_ALREADY_EXISTS;
     if (remembered(world, instance))
         return LAPSE_FAILED_PRECONDITION;
-    for (uint32_t i = 0; i < INSTANCES; i++) {
-        const struct m_point *other = &world->points[i];
-        if (!other->registered || other->id != wanted->id)
-            continue;
-        if (other->principal != wanted->principal)
-            return LAPSE_PERMISSION_DENIED;
-        n++;
-    }
+    if (world->owners[wanted->id] != NULL && world->owners[wanted->id] != principals[wanted->principal].name)
+        return LAPSE_PERMISSION_DENIED;
+    for (uint32_t i = 0; i < INSTANCES; i++)
+        n += world->points[i].registered && world->points[i].id == wanted->id;
     if (n >= LIMIT_POINT_INSTANCES)
         return LAPSE_RESOURCE_EXHAUSTED;
+    world->owners[wanted->id] = principals[wanted->principal].name;
     for (uint32_t i = 0; i < INSTANCES; i++) {
         struct m_point *other = &world->points[i];
         if (other->registered && !other->fenced && other->id == wanted->id) {

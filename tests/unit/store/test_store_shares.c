@@ -1,9 +1,7 @@
-/* One client must not take all places: logins, sessions and requests have shares, and a point's id has an owner. From
- * LEVEL_PEOPLE on. */
+/* One client must not take all places: logins, sessions and requests have shares, and a point's id has an owner. */
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/policy/issuer.h"
 #include "proto/policy/login.h"
 #include "store/enforcement/limits.h"
@@ -14,14 +12,6 @@
 #include "tests/unit/unit.h"
 
 #define HOUR_MS 3600000
-
-static struct store *new_store(void)
-{
-    struct store *store = fixture_store(NULL);
-    const struct command raise = {.type = COMMAND_SET_LEVEL, .principal = slice_str("user:ops"), .count = LEVEL_PEOPLE};
-    fixture_must(store, raise, T0);
-    return store;
-}
 
 /* --- logins ------------------------------------------------------------------------------------------------------- */
 
@@ -73,7 +63,7 @@ static uint32_t fill(struct store *store, const char *namespace, uint32_t first)
 
 Test(shares, one_namespace_fills_only_its_own_places_for_logins)
 {
-    struct store *store = new_store();
+    struct store *store = fixture_store(NULL);
     put_issuer(store, "corp");
     put_issuer(store, "kubernetes");
     uint32_t n = fill(store, "shop", 0);
@@ -105,13 +95,12 @@ static struct command register_as(const char *principal, const char *id, uint64_
 {
     struct command command = fixture_register(id, instance, SCOPE);
     command.principal = slice_str(principal);
-    command.count = LEVEL_PEOPLE;
     return command;
 }
 
 Test(shares, a_points_id_stays_its_principals_while_it_restarts)
 {
-    struct store *store = new_store();
+    struct store *store = fixture_store(NULL);
     fixture_must(store, points_bind("user:db", ROLE_ENFORCER, SCOPE), T0);
     fixture_must(store, points_bind("user:web", ROLE_ENFORCER, SCOPE), T0);
     fixture_must(store, register_as("user:db", "orders", 1), T0);
@@ -133,7 +122,7 @@ Test(shares, a_points_id_stays_its_principals_while_it_restarts)
 
 Test(shares, of_too_many_ids_without_an_instance_the_one_registered_longest_ago_is_free)
 {
-    struct store *store = new_store();
+    struct store *store = fixture_store(NULL);
     char id[20];
     fixture_must(store, points_bind("user:db", ROLE_ENFORCER, SCOPE), T0);
     fixture_must(store, points_bind("user:web", ROLE_ENFORCER, SCOPE), T0);
@@ -152,7 +141,7 @@ Test(shares, of_too_many_ids_without_an_instance_the_one_registered_longest_ago_
 /* A certificate for a whole fleet of agents is one principal's. */
 Test(shares, a_fleets_ids_stay_its_own_however_many_points_it_has)
 {
-    struct store *store = new_store();
+    struct store *store = fixture_store(NULL);
     char id[20] = "orders";
     fixture_must(store, points_bind("user:db", ROLE_ENFORCER, SCOPE), T0);
     fixture_must(store, points_bind("user:web", ROLE_ENFORCER, SCOPE), T0);
@@ -168,7 +157,7 @@ Test(shares, a_fleets_ids_stay_its_own_however_many_points_it_has)
 
 Test(shares, invented_sessions_of_one_principal_leave_places_for_others)
 {
-    struct store *store = new_store();
+    struct store *store = fixture_store(NULL);
     enum lapse_code code = LAPSE_OK;
     uint64_t n = 0;
     fixture_must(store, points_bind("user:ep", ROLE_ENFORCER, SCOPE), T0);
@@ -191,7 +180,7 @@ Test(shares, invented_sessions_of_one_principal_leave_places_for_others)
 
 Test(shares, a_requester_has_so_many_requests_that_nobody_has_decided)
 {
-    struct store *store = new_store();
+    struct store *store = fixture_store(NULL);
     for (uint64_t n = 1; n <= LIMIT_PENDING_PER_REQUESTER; n++)
         fixture_must(store, fixture_request(n), T0);
     expect_eq(fixture_apply(store, fixture_request(LIMIT_PENDING_PER_REQUESTER + 1), T0).error.code,

@@ -12,7 +12,6 @@
 
 #include "base/check.h"
 #include "proto/command/event_types.h"
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "store/governance/limits.h"
 #include "store/governance/rules.h"
@@ -131,7 +130,7 @@ static enum lapse_code apply(struct world *world, const struct command *command)
     uint64_t revision = store_revision(world->store);
     struct store_outcome foreseen;
     bool would = ask(world, command, &foreseen);
-    bool had_way_in = store_level(world->store) >= LEVEL_POWER && fixture_has_way_in(world->store);
+    bool had_way_in = fixture_has_way_in(world->store);
     store_apply(world->store, command, world->commands.now_ms, keep_head, &world->head, &outcome);
     expect(!had_way_in || fixture_has_way_in(world->store), "seed %llu: command %d takes the last way in",
            (unsigned long long)world->seed, command->type);

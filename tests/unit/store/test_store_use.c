@@ -1,7 +1,6 @@
 /* The record of use in the store: what a batch changes, who may send which, and how much. */
 #include <stdio.h>
 
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
@@ -16,7 +15,6 @@ static struct store *store_with_points(void)
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
     fixture_must(store, fixture_register("edge-1", 1, "db/*"), T0);
     fixture_must(store, fixture_register("edge-2", 2, "web/*"), T0);
-    level_set(store, LEVEL_USE);
     return store;
 }
 
@@ -147,7 +145,6 @@ Test(store_use, a_point_earns_its_records_and_earns_fewer_among_many)
     for (uint32_t i = 3; i <= 200; i++) {
         snprintf(id, sizeof id, "edge-%u", i);
         struct command command = fixture_register(id, i, "web/*");
-        command.count = LEVEL_USE;
         fixture_must(many, command, T0);
     }
     expect_eq(flood(few), (10000 + LIMIT_USE_ADVANCE_MS) / (2 * LIMIT_USE_RECORD_MS));
@@ -160,14 +157,4 @@ Test(store_use, a_point_earns_its_records_and_earns_fewer_among_many)
     expect_eq(fixture_apply(many, fixture_record_use(1, last, 0, (struct grant_use){0}), T0).error.code, LAPSE_ABORTED);
     store_free(few);
     store_free(many);
-}
-
-Test(store_use, a_cluster_below_the_level_refuses_batches)
-{
-    struct buf bytes;
-    const struct command command = used(1, 1, 1, T0, T0);
-    buf_init(&bytes, LIMIT_COMMAND_BYTES);
-    expect(lapse_is_ok(command_encode(&command, &bytes)));
-    expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_USE);
-    buf_free(&bytes);
 }

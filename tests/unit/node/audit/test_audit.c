@@ -548,39 +548,6 @@ Test(audit, what_is_older_than_is_kept_is_removed_and_nobody_asks_for_it_again)
     audit_world_free(world);
 }
 
-/* As nodes wrote it before there were segments. */
-static const char old_schema[] =
-    "CREATE TABLE records(revision INTEGER PRIMARY KEY, epoch INTEGER NOT NULL, time_ms INTEGER NOT NULL,"
-    " type INTEGER NOT NULL, actor TEXT, grant_id BLOB, subject TEXT, resource TEXT, event BLOB NOT NULL, hash BLOB"
-    " NOT NULL);"
-    "CREATE TABLE links(id INTEGER NOT NULL, revision INTEGER NOT NULL, PRIMARY KEY(id, revision)) WITHOUT ROWID;"
-    "CREATE TABLE gaps(first INTEGER PRIMARY KEY, last INTEGER NOT NULL, hash BLOB NOT NULL);"
-    "CREATE TABLE keys(node_id INTEGER NOT NULL, key BLOB NOT NULL, PRIMARY KEY(node_id, key)) WITHOUT ROWID;"
-    "PRAGMA user_version = 2;";
-
-Test(audit, a_database_of_the_time_before_segments_is_taken_over)
-{
-    struct audit_world *world = world_with_closed(2);
-    struct audit_node *node = &world->nodes[0];
-    char command[2048];
-    audit_node_stop(node);
-    (void)snprintf(command, sizeof command,
-                   "cd %s && { echo \"%s\"; for f in audit/0*.db; do echo \"ATTACH '$f' AS s;"
-                   "INSERT INTO records SELECT * FROM s.records; INSERT INTO links SELECT * FROM s.links; DETACH s;\";"
-                   " done; } | sqlite3 audit.db && rm -r audit",
-                   node->dir, old_schema);
-    expect_eq(system(command), 0);
-    audit_node_start(world, 0, 3500);
-    AUDIT_EVENTUALLY(has_all(node, 3500));
-    expect_eq(audit_now(node).corrupt, 0);
-    (void)snprintf(command, sizeof command, "%s/audit.db", node->dir);
-    expect_neq(access(command, F_OK), 0, "the old file is gone");
-    audit_node_stop(node);
-    audit_node_stop(&world->nodes[1]);
-    expect_equal(node, &world->nodes[1]);
-    audit_world_free(world);
-}
-
 /* --- a full disk -------------------------------------------------------------------------------------------------- */
 
 static bool mount_small(const char *dir)

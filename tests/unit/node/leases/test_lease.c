@@ -6,7 +6,6 @@
 #include "base/check.h"
 #include "node/leases/lease_leader_internal.h"
 #include "node/limits.h"
-#include "proto/command/levels.h"
 #include "store/limits.h"
 #include "tests/unit/node/leases/lease_fixture.h"
 #include "tests/unit/unit.h"
@@ -160,6 +159,7 @@ static void a_new_leader(enum lease_broken broken, int64_t evidence_age_us)
     expect_gt(world_point(world, 1)->promise_until_us, world->now_us);
     world_run(world, 1500);
     world->nodes[1].cut_off = true;
+    world->evidence_age_us = 0; /* otherwise the new leader commits ALLOW_FAR_NODES while it waits */
     world_elect(world, 2);
     world_run(world, 20);
     int64_t waited = world_wait(world, world_revoke(world), 10000);
@@ -194,12 +194,9 @@ Test(lease, a_lease_and_its_evidence_last_as_long_together_at_any_distance)
 /* --- Far nodes: older evidence is enough once that is committed --- */
 
 /* Whatever a leader hears of the others is at least so old. */
-static struct world *apart(enum lease_broken broken, uint32_t level, int64_t round_trip_us)
+static struct world *apart(enum lease_broken broken, int64_t round_trip_us)
 {
     struct world *world = quiet(broken);
-    struct command raise = fixture_about(COMMAND_SET_LEVEL, 0, "user:ops");
-    raise.count = level;
-    world_commit(world, &raise);
     world->evidence_age_us = round_trip_us;
     world_run(world, 1000);
     return world;
@@ -207,7 +204,7 @@ static struct world *apart(enum lease_broken broken, uint32_t level, int64_t rou
 
 Test(lease, nodes_that_are_far_from_each_other_promise_once_all_know_it)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, LEVEL_REGIONS, 650 * MS);
+    struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
     expect_eq(world_point(world, 1)->promise_until_us, 0, "the leader alone must not decide that");
     expect(!store_has_far_nodes(world_leader(world)->store));
@@ -221,18 +218,9 @@ Test(lease, nodes_that_are_far_from_each_other_promise_once_all_know_it)
     finish(world);
 }
 
-Test(lease, below_the_feature_level_far_nodes_promise_nothing)
-{
-    struct world *world = apart(LEASE_BROKEN_NOTHING, LEVEL_PEOPLE, 650 * MS);
-    expect_eq(world_point(world, 1)->promise_until_us, 0);
-    world_run(world, 2 * LEASE_FAR_AFTER_US / MS);
-    expect(!store_has_far_nodes(world_leader(world)->store));
-    finish(world);
-}
-
 Test(lease, a_pause_of_the_others_does_not_make_them_far)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, LEVEL_REGIONS, 1 * MS);
+    struct world *world = apart(LEASE_BROKEN_NOTHING, 1 * MS);
     for (int i = 0; i < 10; i++) {
         world->nodes[1].paused = world->nodes[2].paused = true;
         world_run(world, LEASE_FAR_AFTER_US / MS + 500);
@@ -254,7 +242,7 @@ static enum lease_lack lack(struct world *world, int64_t ms)
 
 Test(lease, a_node_that_may_promise_nothing_knows_why)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, LEVEL_REGIONS, 650 * MS);
+    struct world *world = apart(LEASE_BROKEN_NOTHING, 650 * MS);
     world->refuse = true;
     expect_eq(lack(world, 1000), LEASE_LACK_EVIDENCE);
     world_commit(world, &(struct command){.type = COMMAND_DOUBT_TIME});
@@ -262,14 +250,11 @@ Test(lease, a_node_that_may_promise_nothing_knows_why)
     world->nodes[1].cut_off = true;
     expect_eq(lack(world, 3000), LEASE_LACK_ANSWER);
     finish(world);
-    world = apart(LEASE_BROKEN_NOTHING, LEVEL_PEOPLE, 650 * MS);
-    expect_eq(lack(world, 1000), LEASE_LACK_UNSAID, "nodes of the release before can't read it");
-    finish(world);
 }
 
 Test(lease, a_node_that_is_behind_or_too_far_from_the_leader_knows_that)
 {
-    struct world *world = apart(LEASE_BROKEN_NOTHING, LEVEL_REGIONS, 1 * MS);
+    struct world *world = apart(LEASE_BROKEN_NOTHING, 1 * MS);
     world_point(world, 1)->deaf = true;
     world->nodes[1].stuck = true;
     (void)world_revoke(world);
@@ -283,7 +268,7 @@ Test(lease, a_node_that_is_behind_or_too_far_from_the_leader_knows_that)
 /* The old leader's own point, which only the old leader reaches, is promised until its evidence is too old. */
 static void a_new_leader_far_away(enum lease_broken broken)
 {
-    struct world *world = apart(broken, LEVEL_REGIONS, 250 * MS);
+    struct world *world = apart(broken, 250 * MS);
     world_run(world, LEASE_FAR_AFTER_US / MS);
     expect(store_has_far_nodes(world_leader(world)->store));
     expect_gt(world_point(world, 0)->promise_until_us, world->now_us);
@@ -743,26 +728,20 @@ Test(lease, a_fenced_instance_without_a_stream_ends_at_once)
     fence_absent_instance(LIMIT_POINT_CHANGES);
 }
 
-Test(lease, points_of_one_node_share_their_receipts_from_level_4_on)
+Test(lease, points_of_one_node_share_their_receipts)
 {
-    size_t bytes[2];
-    for (uint32_t is_new = 0; is_new < 2; is_new++) {
-        struct world *world = quiet(LEASE_BROKEN_NOTHING);
-        struct command command = {
-            .type = COMMAND_SET_LEVEL, .principal = slice_str("user:ops"), .count = LEVEL_MANY_POINTS - 1 + is_new};
-        world_commit(world, &command);
-        world_run(world, 1);
-        for (uint32_t i = 0; i < WORLD_POINTS; i++)
-            (void)world_point(world, 1);
-        uint64_t first = world_revoke(world), second = world_revoke(world);
-        expect(world_wait(world, first, 1000) >= 0 && world_wait(world, second, 1000) >= 0);
-        expect_eq(world->receipts[RECEIPT_ENFORCED], 2 * WORLD_POINTS);
-        const struct slice last = buf_slice(&world->log[world->n_log - 1].bytes);
-        expect_eq(level_of_command(last), is_new ? LEVEL_MANY_POINTS : LEVEL_FIRST);
-        bytes[is_new] = last.len;
-        finish(world);
-    }
-    expect_lt(bytes[1], bytes[0] * 2 / 3);
+    struct world *world = quiet(LEASE_BROKEN_NOTHING);
+    struct command last;
+    struct receipt receipt;
+    for (uint32_t i = 0; i < WORLD_POINTS; i++)
+        (void)world_point(world, 1);
+    uint64_t first = world_revoke(world), second = world_revoke(world);
+    expect(world_wait(world, first, 1000) >= 0 && world_wait(world, second, 1000) >= 0);
+    expect_eq(world->receipts[RECEIPT_ENFORCED], 2 * WORLD_POINTS);
+    expect(lapse_is_ok(command_decode(buf_slice(&world->log[world->n_log - 1].bytes), &last)));
+    expect(receipts_next(&last.receipts, &receipt));
+    expect_eq(receipt.others.len, (WORLD_POINTS - 1) * sizeof(struct random_id));
+    finish(world);
 }
 
 Test(lease, a_point_without_a_stream_for_long_is_ended)

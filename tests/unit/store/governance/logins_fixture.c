@@ -1,7 +1,6 @@
 #include "tests/unit/store/governance/logins_fixture.h"
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/policy/issuer.h"
 #include "tests/unit/unit.h"
 
@@ -86,24 +85,10 @@ struct command put_account(const char *by, const struct account *account)
     return command;
 }
 
-void raise_level(struct store *store, uint32_t level)
-{
-    fixture_must(store, (struct command){.type = COMMAND_SET_LEVEL, .principal = slice_str("user:ops"), .count = level},
-                 T0);
-}
-
 struct store *store_with_issuer(void)
 {
     struct store *store = fixture_store(NULL);
-    raise_level(store, LEVEL_LOGINS);
     fixture_must(store, put_issuer("corp"), T0);
-    return store;
-}
-
-struct store *store_of_people(void)
-{
-    struct store *store = store_with_issuer();
-    raise_level(store, LEVEL_PEOPLE);
     return store;
 }
 

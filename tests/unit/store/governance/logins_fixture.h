@@ -22,10 +22,8 @@ struct command log_out(const char *by, const char *whom);
 struct command put_account(const char *by, const struct account *account);
 struct command give_roles(const char *member, uint32_t roles);
 
-void raise_level(struct store *store, uint32_t level);
-/* fixture_store() with the issuer "corp", at LEVEL_LOGINS or LEVEL_PEOPLE. */
+/* fixture_store() with the issuer "corp". */
 struct store *store_with_issuer(void);
-struct store *store_of_people(void);
 
 /* The command must fail with this code, and with this word in its message. */
 void expect_refused(struct store *store, struct command command, enum lapse_code code, const char *word);

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 
@@ -87,8 +86,7 @@ struct command company_limit(uint32_t most)
 
 struct store *company(uint32_t most, uint32_t people, uint32_t groups)
 {
-    struct store *store = store_of_people();
-    raise_level(store, LEVEL_MOVERS);
+    struct store *store = store_with_issuer();
     fixture_must(store, company_limit(most), T0);
     for (uint32_t person = 0; person < people; person++)
         fixture_must(store, company_groups(COMMAND_LOG_IN, person, groups), T0);

@@ -6,8 +6,7 @@
 struct store *power_store(void)
 {
     struct policy_rule rules[] = {governed_rule("roles", ALL_ROLES), governed_rule("all", "*")};
-    struct store *store = store_of_people();
-    raise_level(store, LEVEL_POWER);
+    struct store *store = store_with_issuer();
     fixture_must(store, governed_policy(rules, 2), T0);
     return store;
 }

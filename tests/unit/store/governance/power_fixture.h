@@ -2,7 +2,6 @@
 #ifndef LAPSE_TESTS_UNIT_STORE_GOVERNANCE_POWER_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_GOVERNANCE_POWER_FIXTURE_H
 
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/policy/power.h"
 #include "tests/unit/store/governance/governed_fixture.h"
@@ -11,7 +10,7 @@
 #define DAY_MS (24LL * HOUR_MS)
 #define ALL_ROLES "lapse/roles/approver lapse/roles/auditor lapse/roles/operator"
 
-/* fixture_store() at LEVEL_POWER with the issuer "corp". Everybody may request the three roles, and all else, with one
+/* fixture_store() with the issuer "corp". Everybody may request the three roles, and all else, with one
  * approver. */
 struct store *power_store(void);
 /* The same command from another caller. */

@@ -1,6 +1,5 @@
 #include "tests/unit/store/governance/tasks_fixture.h"
 
-#include "proto/command/levels.h"
 #include "tests/unit/unit.h"
 
 struct store *tasks_store(struct task_budget budget, bool purposes)
@@ -24,8 +23,7 @@ struct store *tasks_store(struct task_budget budget, bool purposes)
             rules[i].delegation_depth = 3;
         }
     }
-    struct store *store = store_of_people();
-    raise_level(store, LEVEL_TASKS);
+    struct store *store = store_with_issuer();
     fixture_must(store, give_roles("spiffe://a/*", ROLE_REQUESTER), T0);
     fixture_must(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = 7}), T0);
     return store;

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/issuer.h"
 #include "proto/policy/policy.h"
@@ -51,7 +50,7 @@ static void expect_lives(struct store *store, const char *person, uint8_t number
 
 Test(accounts, who_is_called_otherwise_at_the_provider_is_the_same_person_here)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, give_roles("user:dev1", ROLE_APPROVER), T0);
     fixture_must(store, called(COMMAND_RENEW_LOGIN, "00u1", "user:chief", 1), T0);
@@ -151,7 +150,7 @@ static const struct {
 Test(accounts, a_name_for_which_something_is_here_goes_to_nobody_by_itself)
 {
     for (size_t i = 0; i < ARRAY_LEN(prepared); i++) {
-        struct store *store = store_of_people();
+        struct store *store = store_with_issuer();
         fixture_must(store, give_roles("user:*", ROLE_REQUESTER), T0);
         fixture_must(store, prepared[i].prepare(prepared[i].whom), T0);
         if (prepared[i].theirs)
@@ -168,7 +167,7 @@ Test(accounts, a_name_that_looks_like_another_is_nobodys_by_itself)
     static const char *const alike[] = {"user:d\u0435v1", "user:dev1\uFE0F", "user:\uFF44ev1", "user:web-\u03BFps"};
     static const char *const plain[] = {"user:dev1", "user:ren\u00E9", "user:\u0438\u0432\u0430\u043D",
                                         "user:\u0438\u0432\u0430\u043D@corp.example"};
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     for (uint8_t i = 0; i < ARRAY_LEN(alike); i++)
         expect_refused(store, log_in_as("00u1", alike[i], i), LAPSE_PERMISSION_DENIED, "taken for another name");
     fixture_must(store, add_account("user:ops", alike[0], "00u1"), T0);
@@ -180,7 +179,7 @@ Test(accounts, a_name_that_looks_like_another_is_nobodys_by_itself)
 
 Test(accounts, an_operator_says_whose_an_account_is_before_or_after_its_first_attempt)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:new1", ROLE_OPERATOR), T0);
     expect_refused(store, log_in_as("00u1", "user:new1", 1), LAPSE_PERMISSION_DENIED, "account at corp is 00u1");
     expect_refused(store, add_account("user:req1", "user:new1", "00u1"), LAPSE_PERMISSION_DENIED, "operator");
@@ -196,7 +195,7 @@ Test(accounts, an_operator_says_whose_an_account_is_before_or_after_its_first_at
 
 Test(accounts, who_holds_the_persons_certificate_binds_the_account_that_logs_in_with_the_key)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u9", "user:thief", 9), T0);
     struct command by_login = expect_key("user:thief", "user:thief", 1);
     by_login.login = key(9);
@@ -227,7 +226,7 @@ static struct command known_by(enum command_type type, const char *id, const cha
 
 Test(accounts, stay_whose_they_are_when_the_issuers_document_names_another_claim)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     expect_refused(store, known_by(COMMAND_LOG_IN, "00u1", "another", 2), LAPSE_PERMISSION_DENIED, "person.id");
     fixture_must(store, expect_key("user:ops", "user:ops", 5), T0);
@@ -260,7 +259,7 @@ Test(accounts, keep_their_issuer_from_becoming_another_provider)
     const char *here = "https://login.corp.example", *elsewhere = "https://login.other.example";
     const struct command remove = {
         .type = COMMAND_REMOVE_ISSUER, .principal = slice_str("user:ops"), .name = slice_str("corp")};
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, put_issuer_at(elsewhere, "oid"), T0);
     fixture_must(store, put_issuer_at(here, ""), T0);
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
@@ -273,26 +272,9 @@ Test(accounts, keep_their_issuer_from_becoming_another_provider)
     points_finish(store);
 }
 
-Test(accounts, are_taken_over_when_the_cluster_learns_of_them)
-{
-    struct store *store = store_with_issuer();
-    struct account account;
-    fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
-    fixture_must(store, log_in_as("00u2", "user:maiden", 2), T0 + 1);
-    fixture_must(store, log_in_as("00u2", "user:dev2", 3), T0 + 2);
-    raise_level(store, LEVEL_PEOPLE);
-    expect_null(store_object_at(store, OBJECT_NAME_OWNER, 0));
-    expect(store_account_of(store, slice_str("user:dev2"), &account));
-    expect(slice_equal(account.had_names, slice_str("user:maiden")), "so an operator can look at it");
-    fixture_must(store, called(COMMAND_RENEW_LOGIN, "00u2", "user:dev2", 3), T0 + 3);
-    fixture_must(store, log_in_as("00u1", "user:another", 4), T0 + 3);
-    expect_lives(store, "user:dev1", 4);
-    points_finish(store);
-}
-
 Test(accounts, that_are_removed_are_logged_out_and_nobodys)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, add_account("user:ops", "user:dev1", "00u2"), T0);
     fixture_must(store, log_in_as("00u2", "user:dev1", 2), T0);
@@ -312,7 +294,7 @@ Test(accounts, that_are_removed_are_logged_out_and_nobodys)
 
 Test(accounts, whoever_is_offboarded_logs_in_with_none_of_them)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, add_account("user:ops", "user:dev1", "00u2"), T0);
     fixture_must(store, log_in_as("00u2", "user:dev1", 2), T0);
@@ -338,7 +320,7 @@ static struct command add_certificate(const char *person, const char *name)
 
 Test(accounts, one_person_with_two_names_decides_nothing_for_themselves_and_counts_once)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_APPROVER), T0);
     fixture_must(store, add_certificate("user:req1", "user:spare"), T0);
     expect_refused(store, add_certificate("user:spare", "user:other"), LAPSE_FAILED_PRECONDITION, "name that one");
@@ -353,7 +335,7 @@ Test(accounts, one_person_with_two_names_decides_nothing_for_themselves_and_coun
 
 Test(accounts, a_lock_on_a_person_holds_for_the_certificate_of_another_name)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
     fixture_must(store, add_certificate("user:dev1", "user:spare"), T0);
     expect_eq(store_roles_of(store, slice_str("user:spare")), ROLE_OPERATOR);
@@ -393,7 +375,7 @@ static struct command unlock(const char *name)
 
 Test(accounts, offboarding_takes_all_names_of_a_person_for_good)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, add_certificate("user:dev1", "user:spare"), T0);
@@ -406,7 +388,7 @@ Test(accounts, offboarding_takes_all_names_of_a_person_for_good)
 
 Test(accounts, nobody_locks_themselves_out_under_another_name)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     const struct account ops = {
         .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:ops"), .person = slice_str("user:dev1")};
     fixture_must(store, offboard("user:ops", "user:dev1"), T0);
@@ -419,7 +401,7 @@ Test(accounts, nobody_locks_themselves_out_under_another_name)
 
 Test(accounts, nobody_takes_their_own_names_apart)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR | ROLE_APPROVER), T0);
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
@@ -436,7 +418,7 @@ Test(accounts, nobody_has_eligibility_by_their_own_hand_under_another_name)
                               .principal = slice_str("user:spare"),
                               .name = slice_str("e"),
                               .until_ms = T0 + 48LL * HOUR_MS};
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, give_roles("user:spare", ROLE_OPERATOR), T0);
     fixture_must(store, add_certificate("user:req1", "user:spare"), T0);
     fixture_must(store, policy_of("*", true), T0);
@@ -450,7 +432,7 @@ Test(accounts, nobody_has_eligibility_by_their_own_hand_under_another_name)
 
 Test(accounts, nobody_removes_the_one_that_they_are_logged_in_by)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, add_account("user:ops", "user:dev1", "00u2"), T0);
     fixture_must(store, log_in_as("00u2", "user:dev1", 2), T0);
@@ -468,7 +450,7 @@ Test(accounts, nobody_removes_the_one_that_they_are_logged_in_by)
 /* Each of their requests looks at all of them, on all nodes. */
 Test(accounts, nobody_has_more_than_a_few)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     for (uint8_t i = 0; i < LIMIT_ACCOUNTS_PER_PERSON; i++) {
         char id[16];
         (void)snprintf(id, sizeof id, "spare-%u", i);
@@ -483,7 +465,7 @@ Test(accounts, nobody_has_more_than_a_few)
 
 Test(accounts, one_issuer_leaves_room_for_the_people_of_others)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     char name[32];
     fixture_must(store, put_issuer("partner"), T0);
     for (uint32_t i = 0; i < LIMIT_ACCOUNTS / 2; i++) {
@@ -501,7 +483,7 @@ Test(accounts, one_issuer_leaves_room_for_the_people_of_others)
 
 Test(accounts, all_logins_are_the_accounts_when_the_issuers_document_names_another_claim)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, log_in_as("00u1", "user:dev1", 1), T0);
     fixture_must(store, log_in_as("00u1", "user:dev1", 2), T0);
     fixture_must(store, log_in_as("00u1", "user:dev1", 3), T0);
@@ -510,31 +492,5 @@ Test(accounts, all_logins_are_the_accounts_when_the_issuers_document_names_anoth
     fixture_must(store, remove_account("corp oid-1"), T0);
     for (uint8_t number = 1; number <= 3; number++)
         expect_not(store_login_lives(store, slice_str("user:dev1"), key(number)), "%d", number);
-    points_finish(store);
-}
-
-Test(accounts, that_had_several_names_have_logins_with_the_one_that_is_theirs)
-{
-    struct store *store = store_with_issuer();
-    fixture_must(store, log_in_as("00u2", "user:maiden", 2), T0);
-    fixture_must(store, log_in_as("00u2", "user:dev2", 3), T0 + 1);
-    raise_level(store, LEVEL_PEOPLE);
-    expect_lives(store, "user:dev2", 3);
-    expect_not(store_login_lives(store, slice_str("user:maiden"), key(2)), "or they approve for themselves");
-    points_finish(store);
-}
-
-Test(accounts, of_a_provider_that_was_removed_are_not_those_of_the_next)
-{
-    const struct command remove = {
-        .type = COMMAND_REMOVE_ISSUER, .principal = slice_str("user:ops"), .name = slice_str("corp")};
-    struct store *store = store_with_issuer();
-    fixture_must(store, log_in_as("1", "user:dev1", 1), T0);
-    fixture_must(store, log_out("user:ops", "user:dev1"), T0);
-    fixture_must(store, remove, T0);
-    raise_level(store, LEVEL_PEOPLE);
-    expect_refused(store, put_issuer_at("https://login.other.example", ""), LAPSE_FAILED_PRECONDITION, "removed");
-    fixture_must(store, remove_account("corp 1"), T0);
-    fixture_must(store, put_issuer_at("https://login.other.example", ""), T0);
     points_finish(store);
 }

@@ -115,7 +115,7 @@ Test(store_change_sets, a_refused_item_takes_those_before_it_back)
 
 Test(store_change_sets, the_first_operators_term_begins_as_with_a_single_command)
 {
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new"), .count = LEVEL_CHANGE_SETS};
+    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new")};
     struct store *store = store_new(NULL);
     init.member = slice_str("user:ops");
     fixture_must(store, init, T0);
@@ -209,7 +209,6 @@ Test(store_change_sets, each_policy_that_ends_grants_names_its_barrier)
     fixture_must(store, company_request(1, 0, "db/orders"), T0);
     fixture_must(store, company_request(2, 1, "k8s/prod"), T0);
     struct command point = fixture_register("edge", 1, "*");
-    point.count = LEVEL_CHANGE_SETS;
     fixture_must(store, point, T0);
     (void)apply_told(store, CHANGES(store, ending_policy("p", "db/test"), ending_policy("q", "k8s/test")), &told);
     expect(fixture_state(store, 1) == GRANT_REVOKED && fixture_state(store, 2) == GRANT_REVOKED);
@@ -249,9 +248,5 @@ Test(store_change_sets, a_set_of_the_wrong_form_is_refused)
     }
     expect_nothing(store, fixture_changes(store, many, ARRAY_LEN(many)), LAPSE_INVALID_ARGUMENT, "1 to 500 items");
     expect_eq(fixture_must(store, fixture_changes(store, many, LIMIT_CHANGE_ITEMS), T0).n_events, ARRAY_LEN(many));
-    store_free(store);
-    store = store_of_people();
-    expect_nothing(store, CHANGES(store, give_roles("user:x", ROLE_REQUESTER)), LAPSE_FAILED_PRECONDITION,
-                   "feature level 4");
     store_free(store);
 }

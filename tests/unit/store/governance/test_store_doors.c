@@ -2,7 +2,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "store/governance/governance.h"
 #include "store/governance/limits.h"
 #include "store/limits.h"
@@ -34,7 +33,6 @@ static struct command report(const char *prober, const char *door)
 static struct store *store_with_probers(void)
 {
     struct store *store = fixture_store(NULL);
-    level_set(store, LEVEL_PROBES);
     fixture_must(store, bind("user:probe1", ROLE_PROBER), T0);
     fixture_must(store, bind("user:probe2", ROLE_PROBER), T0);
     return store;
@@ -101,15 +99,6 @@ Test(store_doors, a_prober_is_named_whole)
     struct store *store = store_with_probers();
     refused(store, bind("user:probe*", ROLE_PROBER), T0, LAPSE_INVALID_ARGUMENT, "name each probe");
     refused(store, bind("group:probes", ROLE_PROBER | ROLE_REQUESTER), T0, LAPSE_INVALID_ARGUMENT, "name each probe");
-    store_free(store);
-}
-
-/* Nodes of the release before don't know the role. */
-Test(store_doors, the_role_waits_for_its_feature_level)
-{
-    struct store *store = fixture_store(NULL);
-    level_set(store, LEVEL_PROBES - 1);
-    refused(store, bind("user:probe1", ROLE_PROBER), T0, LAPSE_FAILED_PRECONDITION, "lapse cluster upgrade");
     store_free(store);
 }
 

@@ -384,7 +384,7 @@ Test(store_eligibility, it_ends_by_the_clock_also_before_its_event)
     expect_eq(told.n[STORE_EVENT_ELIGIBILITY_ENDED], 1);
     expect(told_text(&told, "EXPIRED"));
     expect_null(kept(store, "orders"));
-    expect_eq(store_next_due_ms(store), INT64_MAX);
+    expect_eq(store_next_due_ms(store), T0 + LIMIT_ROLE_TERM_MS_DEFAULT, "only the role bindings expire");
     store_free(store);
 }
 

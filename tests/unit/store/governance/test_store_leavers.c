@@ -2,7 +2,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "store/governance/holds.h"
 #include "store/governance/leavers.h"
@@ -44,8 +43,7 @@ static struct command put_sender(const char *name, const char *issuer, uint8_t t
 
 static struct store *store_with_sender(void)
 {
-    struct store *store = store_of_people();
-    raise_level(store, LEVEL_LEAVERS);
+    struct store *store = store_with_issuer();
     fixture_must(store, put_sender("hr", "corp", 1), T0);
     return store;
 }
@@ -107,7 +105,6 @@ static void add_account(struct store *store, const char *person, const char *iss
 static void register_proxy(struct store *store)
 {
     struct command command = fixture_register("proxy", 7, SCOPE);
-    command.count = LEVEL_LEAVERS;
     fixture_must(store, command, T0);
 }
 
@@ -216,7 +213,6 @@ Test(store_leavers, the_receipts_name_a_dead_point_that_may_have_a_session_under
 {
     struct store *store = store_with_dev1();
     struct command proxy = fixture_register("proxy", 7, SCOPE);
-    proxy.count = LEVEL_LEAVERS;
     proxy.ends = POINT_ENDS_SESSIONS;
     fixture_must(store, proxy, T0);
     activate(store, 1, "user:req1", "user:spare");

@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
@@ -60,9 +59,9 @@ Test(logins, who_leaves_a_group_has_left_it_with_the_next_renewal)
 Test(logins, ending_a_login_ends_its_key_at_once_and_not_the_person)
 {
     struct store *store = store_with_issuer();
-    points_activate(store, 1);
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
     fixture_must(store, log_in("user:dev1", 2, NULL), T0);
+    points_activate(store, 1);
     expect_eq(check_with(store, 1), GRANT_ALLOWS);
     struct store_outcome out = fixture_must(store, log_out("user:dev1", "user:dev1"), T0);
     expect_eq(out.n_events, 2, "a lock for each key");
@@ -128,20 +127,20 @@ Test(logins, a_name_belongs_to_who_logged_in_with_it_first_until_it_is_freed)
     struct login next = login_of("user:dev1", 2, NULL);
     next.issuer_subject = slice_str("whoever got the mail address");
     fixture_must(store, log_in("user:dev1", 1, NULL), T0);
-    expect_refused(store, word_of_issuer(COMMAND_LOG_IN, next), LAPSE_PERMISSION_DENIED, "another account");
+    expect_refused(store, word_of_issuer(COMMAND_LOG_IN, next), LAPSE_PERMISSION_DENIED, "is somebody here already");
     const struct command release = {
         .type = COMMAND_FREE_NAME, .principal = slice_str("user:ops"), .name = slice_str("user:dev1")};
     expect_refused(store, release, LAPSE_FAILED_PRECONDITION, "log them out");
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
     fixture_must(store, release, T0);
     fixture_must(store, word_of_issuer(COMMAND_LOG_IN, next), T0);
-    expect_refused(store, log_in("user:dev1", 3, NULL), LAPSE_PERMISSION_DENIED, "another account");
+    expect_refused(store, log_in("user:dev1", 3, NULL), LAPSE_PERMISSION_DENIED, "is somebody here already");
     points_finish(store);
 }
 
 Test(logins, the_last_known_groups_outlive_the_login)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     struct account account;
     expect_not(store_account_of(store, slice_str("user:dev1"), &account), "not known isn't none");
     fixture_must(store, log_in("user:dev1", 1, "group:dba"), T0);
@@ -170,7 +169,7 @@ Test(logins, a_workloads_token_belongs_to_the_first_key_that_shows_it)
     points_finish(store);
 }
 
-/* A workload's login at LEVEL_PEOPLE: the login lasts one hour, its token ten. */
+/* A workload's login: the login lasts one hour, its token ten. */
 static struct command show_token(uint8_t number, bool new_key)
 {
     struct login login = login_of("spiffe://example.org/ci/build", number, NULL);
@@ -181,14 +180,6 @@ static struct command show_token(uint8_t number, bool new_key)
     return word_of_issuer(COMMAND_LOG_IN, login);
 }
 
-static struct store *store_with_workloads(void)
-{
-    struct store *store = store_with_issuer();
-    const struct command raise = {.type = COMMAND_SET_LEVEL, .principal = slice_str("user:ops"), .count = LEVEL_PEOPLE};
-    fixture_must(store, raise, T0);
-    return store;
-}
-
 static bool lives(const struct store *store, uint8_t number)
 {
     return store_login_lives(store, slice_str("spiffe://example.org/ci/build"), key(number));
@@ -196,7 +187,7 @@ static bool lives(const struct store *store, uint8_t number)
 
 Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_can_be_shown)
 {
-    struct store *store = store_with_workloads();
+    struct store *store = store_with_issuer();
     fixture_must(store, show_token(1, false), T0);
     struct store_outcome out = fixture_apply(store, fixture_advance(100), T0 + HOUR_MS);
     expect_eq(out.n_events, 1, "the login's end is told when it comes");
@@ -213,7 +204,7 @@ Test(logins, a_token_belongs_to_its_key_for_as_long_as_it_can_be_shown)
 
 Test(logins, a_key_that_was_logged_out_stays_out_while_its_token_can_be_shown)
 {
-    struct store *store = store_with_workloads();
+    struct store *store = store_with_issuer();
     fixture_must(store, show_token(1, false), T0);
     fixture_must(store, log_out("user:ops", "spiffe://example.org/ci/build"), T0);
     fixture_apply(store, fixture_advance(100), T0 + 9 * HOUR_MS);
@@ -224,7 +215,7 @@ Test(logins, a_key_that_was_logged_out_stays_out_while_its_token_can_be_shown)
 
 Test(logins, where_a_rule_lets_a_token_have_a_new_key_the_login_before_ends)
 {
-    struct store *store = store_with_workloads();
+    struct store *store = store_with_issuer();
     fixture_must(store, show_token(1, true), T0);
     struct store_outcome out = fixture_must(store, show_token(2, true), T0);
     expect_geq(out.n_events, 2, "a lock on the first key, and a login");
@@ -254,9 +245,9 @@ Test(logins, an_issuer_stays_while_somebody_is_logged_in_by_it)
     struct store *store = store_with_issuer();
     const struct command removal = {
         .type = COMMAND_REMOVE_ISSUER, .principal = slice_str("user:ops"), .name = slice_str("corp")};
-    fixture_must(store, log_in("user:dev1", 1, NULL), T0);
+    fixture_must(store, show_token(1, false), T0);
     expect_refused(store, removal, LAPSE_FAILED_PRECONDITION, "logged in");
-    fixture_must(store, log_out("user:ops", "user:dev1"), T0);
+    fixture_must(store, log_out("user:ops", "spiffe://example.org/ci/build"), T0);
     fixture_must(store, removal, T0);
     expect_refused(store, log_in("user:dev1", 2, NULL), LAPSE_FAILED_PRECONDITION, "removed");
     points_finish(store);
@@ -268,16 +259,6 @@ Test(logins, a_group_is_no_enforcement_point_and_not_the_last_operator)
     expect_refused(store, give_roles("group:dba", ROLE_ENFORCER), LAPSE_INVALID_ARGUMENT, "group");
     fixture_must(store, give_roles("group:ops", ROLE_OPERATOR), T0);
     expect_refused(store, give_roles("user:ops", 0), LAPSE_FAILED_PRECONDITION, "last operator");
-    points_finish(store);
-}
-
-/* Nodes of a release without logins are in the same cluster, and must decide the same. */
-Test(logins, below_its_feature_level_a_group_is_a_name_like_any_other)
-{
-    struct store *store = fixture_store(NULL);
-    fixture_must(store, give_roles("group:points", ROLE_ENFORCER), T0);
-    fixture_must(store, give_roles("group:ops", ROLE_OPERATOR), T0);
-    fixture_must(store, give_roles("user:ops", 0), T0);
     points_finish(store);
 }
 
@@ -501,7 +482,7 @@ static void ask_and_approve(struct store *store, uint64_t number, const char *su
 
 Test(unknown_groups, what_is_asked_for_a_newcomer_begins_when_they_log_in)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, put_policy_with_exceptions(), T0);
     ask_and_approve(store, 1, "user:new1");
     expect_eq(fixture_state(store, 1), GRANT_PENDING);
@@ -523,7 +504,7 @@ Test(unknown_groups, what_is_asked_for_a_newcomer_begins_when_they_log_in)
 
 Test(unknown_groups, what_the_rules_say_otherwise_with_their_groups_ends_with_the_reason)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, put_policy_with_exceptions(), T0);
     ask_and_approve(store, 1, "user:new1");
     ask_and_approve(store, 2, "user:new2");
@@ -541,7 +522,7 @@ Test(unknown_groups, what_the_rules_say_otherwise_with_their_groups_ends_with_th
 
 Test(unknown_groups, a_rule_that_came_later_denies_it_too)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     struct slice names[3];
     const struct policy_patterns all = only(&names[0], "*");
     struct policy_rule rules[] = {{.name = slice_str("no"),
@@ -567,7 +548,7 @@ Test(unknown_groups, a_rule_that_came_later_denies_it_too)
 
 Test(unknown_groups, who_never_comes_lets_the_request_lapse_and_its_requester_reads_why)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     ask_and_approve(store, 1, "user:new1");
     fixture_must(store, fixture_advance(10), T0 + LIMIT_PENDING_MS_DEFAULT);
     struct grant grant = grant_of(store, 1);
@@ -580,7 +561,7 @@ Test(unknown_groups, who_never_comes_lets_the_request_lapse_and_its_requester_re
 
 Test(unknown_groups, one_requester_takes_some_places_and_leaves_others)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     struct command request = fixture_request(1);
     request.terms.subject = slice_str("user:new1");
     for (uint32_t i = 1; i <= LIMIT_WAITING_PER_REQUESTER; i++) {
@@ -596,8 +577,7 @@ Test(unknown_groups, one_requester_takes_some_places_and_leaves_others)
 
 Test(unknown_groups, nobody_waits_who_is_known_or_where_nobody_logs_in)
 {
-    struct store *store = store_of_people(), *closed = fixture_store(NULL);
-    raise_level(closed, LEVEL_PEOPLE);
+    struct store *store = store_with_issuer(), *closed = fixture_store(NULL);
     ask_and_approve(closed, 1, "user:new1");
     expect_eq(fixture_state(closed, 1), GRANT_ACTIVE);
     ask_and_approve(store, 1, "spiffe://example.org/ci/build");
@@ -617,7 +597,7 @@ Test(unknown_groups, nobody_waits_who_is_known_or_where_nobody_logs_in)
 
 Test(unknown_groups, the_last_known_groups_deny_after_the_logout_too)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     fixture_must(store, put_policy_with_exceptions(), T0);
     fixture_must(store, log_in("user:dev1", 1, "group:contractors"), T0);
     fixture_must(store, log_out("user:ops", "user:dev1"), T0);
@@ -635,7 +615,7 @@ Test(unknown_groups, the_last_known_groups_deny_after_the_logout_too)
 
 Test(unknown_groups, past_groups_make_nobody_eligible_who_calls_by_a_certificate)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     struct slice name;
     const struct policy_patterns all = only(&name, "*");
     struct policy_rule rule = {
@@ -655,7 +635,7 @@ Test(unknown_groups, past_groups_make_nobody_eligible_who_calls_by_a_certificate
 
 Test(unknown_groups, another_account_doesnt_hide_the_groups_of_the_first)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     struct login other = login_of("user:dev1", 2, "group:web");
     other.issuer = slice_str("partner");
     fixture_must(store, give_roles("user:*", ROLE_REQUESTER), T0);
@@ -675,7 +655,7 @@ Test(unknown_groups, another_account_doesnt_hide_the_groups_of_the_first)
 /* A thief isn't at the place where the owner has just authenticated. */
 Test(unknown_groups, a_certificate_has_nothing_of_its_owners_login)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     struct slice name, none = {0};
     const struct policy_patterns all = only(&name, "*");
     struct policy_rule rule = {.name = slice_str("r"),
@@ -701,7 +681,7 @@ Test(unknown_groups, a_certificate_has_nothing_of_its_owners_login)
 
 Test(unknown_groups, a_snapshot_has_what_waits_and_goes_on_with_it)
 {
-    struct store *store = store_of_people();
+    struct store *store = store_with_issuer();
     struct lapse_error error;
     ask_and_approve(store, 1, "user:new1");
     for (int i = 0; i < 2; i++) {

@@ -260,21 +260,6 @@ Test(movers, a_grant_for_somebody_else_needs_the_basis_of_both)
     expect_revoked(2, "user:p3 is no longer in group:dba");
 }
 
-Test(movers, grants_from_before_the_feature_level_stay)
-{
-    store = store_of_people();
-    struct command own = fixture_request(1);
-    own.terms.subject = own.principal;
-    does(own);
-    does(fixture_about(COMMAND_APPROVE, 1, "user:app1"));
-    expect_text(fixture_get(store, 1).basis.role, "");
-    raise_level(store, LEVEL_MOVERS);
-    does(fixture_request(2));
-    does(give_roles("user:req*", 0));
-    expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
-    expect_eq(fixture_state(store, 2), GRANT_CANCELLED);
-}
-
 /* --- the brake ---------------------------------------------------------------------------------------------------- */
 
 Test(movers, a_mistyped_claim_ends_only_the_first_few_and_what_is_put_right_stays)
@@ -584,8 +569,7 @@ Test(movers, one_mover_with_many_grants_is_not_held_and_they_end_in_slices)
 
 Test(movers, settings_have_defaults_and_bounds)
 {
-    store = store_of_people();
-    raise_level(store, LEVEL_MOVERS);
+    store = store_with_issuer();
     expect_eq(store_lifecycle(store).movers_max, LIMIT_MOVERS_DEFAULT);
     does(company_limit(7));
     expect(store_lifecycle(store).movers_max == 7 && store_lifecycle(store).leavers_max == LIMIT_LEAVERS_DEFAULT);

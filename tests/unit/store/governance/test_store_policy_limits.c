@@ -169,6 +169,8 @@ Test(store_policy_limits, a_subject_with_too_many_grants_in_memory_is_past_every
     struct store *store = fixture_store(NULL);
     struct policy_rule rule;
     struct policy policy = fixture_open_policy(&rule);
+    rule.automatic = true; /* one requester cannot have so many pending requests */
+    fixture_must(store, fixture_applying(&policy), T0);
     for (uint32_t i = 1; i <= LIMIT_POLICY_LOOKS + 1; i++) /* with a limit each of them would look at all before it */
         expect_taken(request_for(store, i, "user:dev1", "a", T0));
     rule.limits.concurrent = UINT32_MAX;
@@ -253,24 +255,17 @@ static uint32_t advance_to_the_end(struct store *store)
     return slices;
 }
 
-Test(store_policy_limits, many_grants_end_in_slices_and_meanwhile_the_policy_stays)
+Test(store_policy_limits, many_grants_end_in_slices)
 {
     struct policy_rule rule;
     struct policy policy;
     struct store *store = store_in_the_middle(&policy, &rule);
-    /* Grants that a bulk revocation has selected count as ended before their events. */
-    expect_neq(fixture_apply(store, fixture_about(COMMAND_APPROVE, MANY - 1, "user:app1"), T0 + 1).error.code,
-               LAPSE_OK);
     fixture_must(store, fixture_about(COMMAND_APPROVE, MANY, "user:app1"), T0 + 1);
-    rule.name = S("another");
-    struct store_outcome outcome = fixture_apply(store, fixture_applying(&policy), T0 + 1);
-    expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
-    expect_not_null(strstr(outcome.error.message, "are still being ended"), "%s", outcome.error.message);
-    expect_eq(fixture_apply(store, fixture_removing("p"), T0 + 1).error.code, LAPSE_FAILED_PRECONDITION);
     expect_gt(advance_to_the_end(store), 0);
     for (uint32_t i = 1; i < MANY; i++)
         expect_eq(fixture_state(store, i), i % 2 == 0 ? GRANT_PENDING : GRANT_CANCELLED, "%u", i);
     expect_eq(fixture_state(store, MANY), GRANT_ACTIVE);
+    rule.name = S("another");
     fixture_must(store, fixture_applying(&policy), T0 + 3);
     store_free(store);
 }

@@ -139,20 +139,6 @@ Test(presenters, only_a_door_asks_and_only_for_tools_that_it_guards)
     store_free(store);
 }
 
-Test(presenters, below_its_level_no_door_asks)
-{
-    struct store *store = store_of_people();
-    struct command use = fixture_about(COMMAND_USE, 1, "user:ep");
-    struct buf bytes;
-    expect_refused(store, through("user:ep", 1, "user:req1", "mcp/files/read"), LAPSE_FAILED_PRECONDITION, "level 4");
-    use.lasts = true;
-    buf_init(&bytes, LIMIT_COMMAND_BYTES);
-    expect(lapse_is_ok(command_encode(&use, &bytes)));
-    expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_DOORS_ASK);
-    buf_free(&bytes);
-    store_free(store);
-}
-
 Test(presenters, the_groups_of_the_login_that_was_shown_count_while_it_lives)
 {
     struct store *store = store_with_door();

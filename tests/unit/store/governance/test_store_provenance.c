@@ -157,15 +157,16 @@ Test(provenance, a_filter_that_says_nothing_or_nonsense_is_refused)
 
 /* A policy that ends what it no longer allows */
 
-#define MANY 7500u /* more than one slice asks for */
+#define MANY 7500u /* more than one command examines */
+#define FEW 999u   /* one command examines them all */
 
 /* Grants of up to a minute under a rule that will allow half of that; every third is short enough. */
-static struct store *before_the_change(void)
+static struct store *before_the_change(uint32_t n)
 {
     struct policy_rule rule = governed_rule("all", "db/*");
     rule.automatic = true;
     struct store *store = governed_store(&rule, 1);
-    for (uint32_t i = 1; i <= MANY; i++) {
+    for (uint32_t i = 1; i <= n; i++) {
         struct command command = fixture_request(i);
         command.terms.duration_ms = i % 3 == 0 ? 30000 : 60000;
         fixture_must(store, command, T0);
@@ -195,18 +196,11 @@ static uint32_t states(const struct store *store, enum grant_state state)
     return n;
 }
 
-Test(provenance, a_policy_that_ends_what_it_no_longer_allows_does_so_in_slices_and_cannot_change_meanwhile)
+/* Advances until nothing is due, and checks that the right grants were revoked. Returns the number of commands. */
+static uint32_t finish_the_change(struct store *store, uint32_t n)
 {
-    struct store *store = before_the_change(), *twin = NULL;
-    struct policy_rule rule = governed_rule("all", "db/*");
-    struct store_outcome outcome;
+    struct store *twin = NULL;
     uint32_t slices = 0;
-    fixture_must(store, stricter_policy(), T0);
-    expect_gt(states(store, GRANT_ACTIVE), MANY / 3, "not in one command");
-    outcome = fixture_apply(store, fixture_about(COMMAND_USE, MANY - 1, "user:ep"), T0);
-    expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION, "what waits for its end counts as ended");
-    outcome = fixture_apply(store, governed_policy(&rule, 1), T0);
-    expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION, "%s", outcome.error.message);
     for (; store_next_due_ms(store) <= T0; slices++) {
         struct buf bytes = fixture_snapshot(store, 5000);
         struct lapse_error error = {0};
@@ -218,9 +212,29 @@ Test(provenance, a_policy_that_ends_what_it_no_longer_allows_does_so_in_slices_a
         store_free(twin);
         buf_free(&bytes);
     }
-    expect_geq(slices, 3);
-    expect_eq(states(store, GRANT_ACTIVE), MANY / 3);
-    expect_eq(states(store, GRANT_REVOKED), MANY - MANY / 3);
+    expect_eq(states(store, GRANT_ACTIVE), n / 3);
+    expect_eq(states(store, GRANT_REVOKED), n - n / 3);
+    return slices;
+}
+
+Test(provenance, a_policy_that_revokes_very_many_grants_does_so_in_slices)
+{
+    struct store *store = before_the_change(MANY);
+    fixture_must(store, stricter_policy(), T0);
+    expect_gt(states(store, GRANT_ACTIVE), MANY / 3, "not in one command");
+    expect_geq(finish_the_change(store, MANY), 3);
+    store_free(store);
+}
+
+Test(provenance, a_policy_that_revokes_few_grants_does_so_in_its_own_command)
+{
+    struct store *store = before_the_change(FEW);
+    struct policy_rule rule = governed_rule("all", "db/*");
+    fixture_must(store, stricter_policy(), T0);
+    expect_eq(states(store, GRANT_ACTIVE), FEW / 3);
+    struct store_outcome outcome = fixture_apply(store, fixture_about(COMMAND_USE, FEW - 1, "user:ep"), T0);
+    expect_eq(outcome.error.code, LAPSE_FAILED_PRECONDITION);
+    (void)finish_the_change(store, FEW);
     fixture_must(store, governed_policy(&rule, 1), T0);
     store_free(store);
 }

@@ -315,14 +315,3 @@ Test(store_responsible, a_token_at_a_door_brings_the_person_and_the_claims_of_it
     expect_eq(fixture_get(store, 2).n_claims, 1);
     points_finish(store);
 }
-
-Test(store_responsible, below_its_feature_level_nobody_is_responsible)
-{
-    struct store *store = store_of_people();
-    expect_responsible(store, ask(1, "user:req1", 0, "db/x", ""), "", RESPONSIBLE_BY_NOBODY);
-    fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    raise_level(store, LEVEL_RESPONSIBLE);
-    fixture_must(store, lock_of("user:req1"), T0);
-    expect_eq(fixture_state(store, 1), GRANT_ACTIVE);
-    points_finish(store);
-}

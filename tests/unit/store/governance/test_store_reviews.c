@@ -3,7 +3,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/policy/review.h"
 #include "store/governance/limits.h"
 #include "store/limits.h"
@@ -257,7 +256,6 @@ Test(store_reviews, an_overdue_review_bars_the_persons_other_name)
         .issuer = slice_str(CERTIFICATE_ISSUER), .id = slice_str("user:req2"), .person = slice_str("user:req1")};
     struct store *store = glass_store(true);
     struct command request = fixture_request(2);
-    raise_level(store, LEVEL_PEOPLE);
     let_many_request(store);
     fixture_must(store, put_account("user:ops", &other), T0);
     fixture_must(store, glass(1), T0);

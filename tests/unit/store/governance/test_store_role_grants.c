@@ -146,21 +146,6 @@ Test(role_grants, an_eligibility_must_name_the_role)
     must(ask_for_role(1, TEMP, ROLE_OPERATOR));
 }
 
-Test(role_grants, one_from_before_the_feature_level_gives_nothing)
-{
-    store_free(store);
-    store = store_of_people();
-    get(ask_for_role(1, TEMP, ROLE_OPERATOR));
-    must(ask_for_role(2, TEMP, ROLE_AUDITOR));
-    expect_eq(power_at(store, TEMP, T0), 0);
-    raise_level(store, LEVEL_POWER);
-    must(fixture_about(COMMAND_APPROVE, 2, "user:app1"));
-    struct store *restored = restored_from(store);
-    expect_eq(power_at(store, TEMP, T0) | power_at(restored, TEMP, T0), 0);
-    store_free(restored);
-    catch_up_to(store, T0 + DAY_MS);
-}
-
 Test(role_grants, it_is_not_derived_passed_on_bound_counted_or_turned_into_a_token)
 {
     struct policy_rule rules[] = {governed_rule("roles", ALL_ROLES), governed_rule("all", "*")};

@@ -76,7 +76,7 @@ Test(role_terms, bindings_from_before_the_upgrade_get_a_year_and_who_upgraded_as
 
 Test(role_terms, the_first_operators_term_begins_when_the_cluster_knows_the_time)
 {
-    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new"), .count = LEVEL_POWER};
+    struct command init = {.type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new")};
     init.member = slice_str("user:ops");
     store_free(store);
     store = store_new(NULL);
@@ -227,10 +227,10 @@ Test(role_terms, a_temporary_operator_a_group_a_prefix_and_one_who_ends_tomorrow
 Test(role_terms, a_cluster_that_has_only_a_prefix_of_operators_keeps_it)
 {
     store_free(store);
-    store = store_of_people();
-    must(give_roles("user:op*", ROLE_OPERATOR));
-    must(give_roles("user:ops", 0));
-    raise_level(store, LEVEL_POWER);
+    store = store_new(NULL);
+    must((struct command){
+        .type = COMMAND_INIT, .epoch = 1, .cluster = slice_str("new"), .member = slice_str("user:op*")});
+    must(give_roles("user:dev1", ROLE_REQUESTER));
     catch_up_to(store, T0 + 2 * YEAR_MS);
     expect_eq(power_at(store, "user:ops", T0 + 2 * YEAR_MS), ROLE_OPERATOR);
 }

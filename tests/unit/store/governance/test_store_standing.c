@@ -2,7 +2,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
 #include "store/governance/governance.h"
@@ -59,7 +58,6 @@ static struct store *store_with_points(void)
                            .principal = slice_str("user:ops"),
                            .member = slice_str("user:ep2"),
                            .roles = ROLE_ENFORCER};
-    level_set(store, LEVEL_STANDING_ACCESS);
     fixture_must(store, bind, T0);
     bind.member = slice_str("user:web");
     bind.scope = slice_str("web/*");

@@ -1,7 +1,6 @@
 /* Tasks: which grants belong to one, that they share its budget, that nobody gets a fresh one, and how they end. */
 #include <stdio.h>
 
-#include "proto/command/levels.h"
 #include "proto/policy/limits.h"
 #include "store/governance/limits.h"
 #include "store/limits.h"
@@ -255,7 +254,6 @@ Test(store_tasks, G5_one_command_ends_the_most_grants_that_it_can_have_under_one
     struct command points[] = {fixture_register("gateway", 1, "mcp/work/*"), fixture_register("other", 2, "mcp/db/*"),
                                fixture_register("database", 3, "db/*")};
     for (size_t i = 0; i < 3; i++) {
-        points[i].count = LEVEL_TASKS;
         fixture_must(store, points[i], T0);
     }
     fixture_must(store, task_ask(2, AGENT, NULL, "mcp/db/ask"), T0);
@@ -357,21 +355,4 @@ Test(store_tasks, one_requester_leaves_room_for_the_tasks_of_others)
     task_refuses(store, task_ask(99999, "user:req1", AGENT, "mcp/work/a"), T0, LAPSE_RESOURCE_EXHAUSTED, "no room");
     fixture_must(store, task_ask(99999, "user:req2", AGENT, "mcp/work/a"), T0);
     store_free(store);
-}
-
-Test(store_tasks, a_budget_takes_the_feature_level)
-{
-    struct policy_rule rule;
-    const struct policy policy = fixture_open_policy(&rule);
-    struct buf bytes;
-    rule.budget = wide;
-    struct command commands[] = {fixture_applying(&policy), fixture_request(2)};
-    commands[1].terms.task_id = fixture_id(1);
-    buf_init(&bytes, LIMIT_COMMAND_BYTES);
-    for (size_t i = 0; i < 2; i++) {
-        buf_clear(&bytes);
-        expect(lapse_is_ok(command_encode(&commands[i], &bytes)));
-        expect_eq(level_of_command(buf_slice(&bytes)), LEVEL_TASKS);
-    }
-    buf_free(&bytes);
 }

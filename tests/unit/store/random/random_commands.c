@@ -125,7 +125,7 @@ static void request(struct random_commands *world, struct command *command)
     if (random_chance(world, 20))
         terms->pending_until_ms = world->now_ms + 1 + random_pick(world, 60);
     terms->max_uses = random_chance(world, 30) ? 1 + random_pick(world, 3) : 0;
-    if (store_level(world->store) >= LEVEL_RESPONSIBLE && random_chance(world, 4))
+    if (random_chance(world, 4))
         terms->responsible = slice_str("user:dev1");
     if (store_object_at(world->store, OBJECT_TASK, 0) != NULL && random_chance(world, 5))
         terms->task_id = some_grant(world);
@@ -134,7 +134,7 @@ static void request(struct random_commands *world, struct command *command)
         terms->subject = parent.subject;
         terms->resource = parent.resource;
         terms->binding.spiffe_id = parent.binding.spiffe_id;
-    } else if (store_level(world->store) >= LEVEL_DOORS_ASK && !terms->break_glass && random_chance(world, 15)) {
+    } else if (!terms->break_glass && random_chance(world, 15)) {
         command->principal = terms->through = slice_str("user:ep");
         terms->resource = slice_str(random_chance(world, 50) ? "mcp/files/read" : "mcp/files/*");
         if (store_get(world->store, some_grant(world), &parent) && parent.token_sha256.len > 0) {
@@ -153,7 +153,7 @@ static void about_grant(struct random_commands *world, struct command *command)
     command->count = 1;
     if (command->type == COMMAND_USE)
         command->principal = slice_str("user:ep");
-    if (command->type == COMMAND_USE && store_level(world->store) >= LEVEL_DOORS_ASK && random_chance(world, 50)) {
+    if (command->type == COMMAND_USE && random_chance(world, 50)) {
         command->lasts = true;
         command->count = random_pick(world, 2);
     }
@@ -283,7 +283,7 @@ static void make_rule(struct random_commands *world, struct policy_rule *rule)
     rule->delegation_depth = random_pick(world, 3);
     rule->token = (enum token_rule)random_pick(world, 3);
     rule->decide_within_ms = 20 + random_pick(world, 100);
-    if (store_level(world->store) >= LEVEL_RESPONSIBLE && random_chance(world, 30))
+    if (random_chance(world, 30))
         rule->responsible = owners;
     if (rule->break_glass)
         rule->review_within_ms = 10 + random_pick(world, 50);
@@ -296,8 +296,6 @@ static void make_rule(struct random_commands *world, struct policy_rule *rule)
         rule->limits = (struct policy_limits){.concurrent = 1 + random_pick(world, 6), .hold = false};
     else if (random_chance(world, 20))
         rule->limits = (struct policy_limits){.requests = 1 + random_pick(world, 6), .window_ms = 50, .hold = true};
-    if (store_level(world->store) < LEVEL_TASKS)
-        return;
     rule->fallback = random_chance(world, 10);
     rule->no_wildcards = random_chance(world, 10);
     rule->purpose = random_chance(world, 50) ? PICK(world, names) : (struct slice){0};

@@ -1,7 +1,6 @@
 #include "tests/unit/store/random/random_logins.h"
 
 #include "base/check.h"
-#include "proto/command/levels.h"
 #include "proto/model.h"
 #include "proto/policy/issuer.h"
 
@@ -50,14 +49,14 @@ static void log_in(struct random_commands *world, struct command *command)
         login.groups[login.n_groups++] = slice_str("group:ops");
     if (!slice_starts_with(login.subject, slice_str("user:")))
         login.token = some_key(world);
-    if (store_level(world->store) >= LEVEL_PEOPLE && random_chance(world, 20))
+    if (random_chance(world, 20))
         login.sub = random_chance(world, 50) ? login.subject : slice_str("their successor");
     login.until_ms = random_chance(world, 50) ? -(int64_t)(1 + random_pick(world, 400)) : random_time(world);
-    if (store_level(world->store) >= LEVEL_PEOPLE && login.token.len > 0) {
+    if (login.token.len > 0) {
         login.token_until_ms = -(int64_t)(1 + random_pick(world, 800));
         login.new_key = random_chance(world, 30);
     }
-    if (store_level(world->store) >= LEVEL_RESPONSIBLE && login.token.len > 0 && random_chance(world, 50)) {
+    if (login.token.len > 0 && random_chance(world, 50)) {
         login.responsible = slice_str("user:dev2");
         login.claims[login.n_claims++] = slice_str("ref=main");
     }
