@@ -47,13 +47,12 @@ static int cmd_account_list(struct cli *cli)
     int code = cli->n_operands == 0 ? CLI_OK : nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], person);
     if (code != CLI_OK)
         return code;
-    const struct cli_table table = {
-        7,
-        titles,
-        add_account,
-        "No accounts: nobody has logged in yet, or a new release still needs `lapse cluster upgrade`.",
-        .shows = cli->n_operands == 0 ? NULL : is_of_person,
-        .arg = person};
+    const struct cli_table table = {ARRAY_LEN(titles),
+                                    titles,
+                                    add_account,
+                                    "No accounts: no user has logged in yet.",
+                                    .shows = cli->n_operands == 0 ? NULL : is_of_person,
+                                    .arg = person};
     return cli_list_print(cli, &cli_accounts, &args, &table);
 }
 
