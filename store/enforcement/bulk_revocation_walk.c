@@ -78,14 +78,14 @@ static bool has_few_children(const struct store *store, struct grant_id parent)
     return n <= LIMIT_BULK_REVOCATION_AT_ONCE;
 }
 
-bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter, bool disallowed)
+bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter)
 {
-    uint32_t way, count, most = disallowed ? LIMIT_BULK_REVOCATION_JUDGED : LIMIT_BULK_REVOCATION_AT_ONCE;
+    uint32_t way, count;
     if (!grant_id_is_zero(filter->task_id))
         return true;
     if (!grant_id_is_zero(filter->parent))
         return has_few_children(store, filter->parent);
-    return shortest_list(store, filter, &way, &count) && count <= most;
+    return shortest_list(store, filter, &way, &count) && count <= LIMIT_BULK_REVOCATION_AT_ONCE;
 }
 
 /* Ending one */
@@ -188,8 +188,7 @@ static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry
                         struct budget *budget)
 {
     struct store *store = apply->store;
-    uint32_t most = entry->disallowed ? LIMIT_BULK_REVOCATION_JUDGED : LIMIT_BULK_REVOCATION_LOOKS;
-    for (uint32_t looks = 0; looks < most && budget->grants > 0; looks++) {
+    for (uint32_t looks = 0; looks < LIMIT_BULK_REVOCATION_LOOKS && budget->grants > 0; looks++) {
         uint32_t slot = walk->next;
         if (is_past_end(store, entry, slot))
             break;

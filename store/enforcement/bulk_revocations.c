@@ -110,7 +110,6 @@ void bulk_revocation_encode(struct wire_writer *writer, const struct store *stor
                                            .way = entry->way,
                                            .left = entry->left,
                                            .after = entry->after,
-                                           .disallowed = entry->disallowed,
                                            .since_ms = entry->since_ms,
                                        });
 }
@@ -165,13 +164,13 @@ static void work(struct apply *apply, uint32_t count)
     finish(apply, entry);
 }
 
-lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter, bool disallowed)
+lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter)
 {
     bool offboards = apply->command->type == COMMAND_OFFBOARD;
     bool shuts_out = offboards || apply->command->type == COMMAND_LOCK;
     /* One place is for a restore. */
     uint32_t most = shuts_out ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
-    if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter, disallowed))
+    if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter))
         return lapse_ok();
     return lapse_fail(&apply->outcome->error, LAPSE_RESOURCE_EXHAUSTED,
                       "%u revocations of many grants are at work, which is the limit; wait for one to end%s", most,
@@ -182,7 +181,8 @@ static void begin(struct apply *apply, const struct bulk_revocation *asked, bool
 {
     struct store *store = apply->store;
     struct bulk_revocation bulk_revocation = *asked;
-    bool at_once = bulk_revocation_is_short(store, &bulk_revocation.filter, disallowed);
+    bool at_once = bulk_revocation_is_short(store, &bulk_revocation.filter);
+    CHECK(at_once || !disallowed);
     bulk_revocation.id = store->revision + 1;
     struct bulk_revocation_entry *entry = add_entry(store, &bulk_revocation);
     entry->disallowed = disallowed;
@@ -227,20 +227,10 @@ lapse_result bulk_revocations_apply(struct apply *apply)
         .filter = command->filter, .by = command->principal, .reason = command->text};
     lapse_result result = apply_permit(apply);
     if (lapse_is_ok(result))
-        result = bulk_revocations_have_room(apply, &bulk_revocation.filter, false);
+        result = bulk_revocations_have_room(apply, &bulk_revocation.filter);
     if (apply_acts(apply, result))
         bulk_revocations_begin(apply, &bulk_revocation, false);
     return result;
-}
-
-bool bulk_revocations_disallow(const struct store *store, struct slice policy)
-{
-    for (uint32_t i = 0; i < store->bulk_revocations.n; i++) {
-        const struct bulk_revocation_entry *entry = &store->bulk_revocations.entries[i];
-        if (entry->disallowed && slice_equal(store_string(store, entry->policy), policy))
-            return true;
-    }
-    return false;
 }
 
 void bulk_revocations_advance(struct apply *apply, uint32_t count)
@@ -311,8 +301,7 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
         !lapse_is_ok(filter_validate(&bulk_revocation.filter, NULL)) ||
         !lapse_is_ok(principal_validate(bulk_revocation.by, "by", NULL)) ||
         !lapse_is_ok(text_validate(bulk_revocation.reason, LIMIT_REASON, "reason", NULL)) ||
-        !grant_id_is_zero(bulk_revocation.filter.task_id) || /* that is done in one command */
-        (bulk_revocation.disallowed && bulk_revocation.filter.policy.len == 0))
+        !grant_id_is_zero(bulk_revocation.filter.task_id)) /* that is done in one command */
         return "bad sweep";
     if (bulk_revocations->n == LIMIT_BULK_REVOCATIONS)
         return "too many sweeps";
@@ -331,7 +320,6 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
     entry->way = bulk_revocation.way;
     entry->left = bulk_revocation.left;
     entry->after = bulk_revocation.after;
-    entry->disallowed = bulk_revocation.disallowed;
     entry->since_ms = bulk_revocation.since_ms;
     seal(store, entry);
     return NULL;

@@ -28,19 +28,15 @@ lapse_result bulk_revocations_apply(struct apply *apply) LAPSE_MUST_USE;
 /* For commands that end grants among other things: to be called before anything is changed. RESOURCE_EXHAUSTED when
  * LIMIT_BULK_REVOCATIONS are at work (the last LIMIT_BULK_REVOCATIONS_KEPT places are for offboardings) and this one
  * wouldn't be done at once. */
-#define BULK_REVOCATION_DISALLOWED true
-lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter,
-                                        bool disallowed) LAPSE_MUST_USE;
+lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter) LAPSE_MUST_USE;
 /* Begins it: the filter, by whom and why are taken from `bulk_revocation`; the outcome's revision is its id. With
- * BULK_REVOCATION_DISALLOWED, which needs filter.policy, it takes only grants that policies_disallow() names; the
- * policy must not change until it is over. */
+ * `disallowed` it revokes only the grants for which policies_disallow() is true. That needs filter.policy, and
+ * the revocation must be short enough to complete in this command. */
 void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *bulk_revocation, bool disallowed);
 /* Likewise, but its barrier names each point that has gone with open sessions, as a lock's does, whatever it revokes. */
 void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *bulk_revocation);
 /* Likewise, for each point that has gone since then; 0: since the grants that it revokes began. */
 void bulk_revocations_begin_since(struct apply *apply, const struct bulk_revocation *bulk_revocation, int64_t since_ms);
-/* Whether one with BULK_REVOCATION_DISALLOWED is at work for that policy. */
-bool bulk_revocations_disallow(const struct store *store, struct slice policy);
 /* One slice of the bulk revocation at work, of about `count` grants. */
 void bulk_revocations_advance(struct apply *apply, uint32_t count);
 /* Ends the grant in `slot` now if a bulk revocation takes it or a grant above it. For an APPROVED grant that is due to
@@ -69,7 +65,7 @@ bool label_is(const struct grant_label *label, struct slice text);
 /* bulk_revocation_walk.c */
 
 /* Whether the filter's grants are found, among few candidates, by an index. */
-bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter, bool disallowed);
+bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter);
 /* Chooses how to find the grants: along an index, or through all live ones. */
 void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocation_entry *entry,
                                 struct bulk_revocation_walk *walk);

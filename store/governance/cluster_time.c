@@ -128,7 +128,7 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
     if (ahead_ms <= RIGHT_MS || command->principal.len == 0 || command->count == TIME_GRANTS_KEPT)
         return lapse_ok();
     if (command->count == TIME_GRANTS_ENDED)
-        return bulk_revocations_have_room(apply, &all_grants.filter, false);
+        return bulk_revocations_have_room(apply, &all_grants.filter);
     if (store->states[GRANT_ACTIVE] + store->states[GRANT_APPROVED] == 0)
         return lapse_ok();
     return lapse_fail(

@@ -89,7 +89,7 @@ bool policies_allow_part(const struct apply *apply, const struct grant *terms);
  * with these groups. */
 lapse_result policies_confirm(struct apply *apply, const struct grant *grant) LAPSE_MUST_USE;
 /* Whether the grant in `slot` is under an earlier version of its policy and the present one would not allow it: such
- * grants a bulk revocation with BULK_REVOCATION_DISALLOWED takes. */
+ * grants a bulk revocation with `disallowed` takes. */
 bool policies_disallow(const struct store *store, uint32_t slot);
 /* After a change set has applied this policy: revokes what `end_disallowed` takes, as APPLY_POLICY does, if that takes
  * judging at most `*judged_max` grants, which it counts down. Otherwise movers.c ends them. Returns the barrier; 0: none. */

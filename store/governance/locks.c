@@ -303,7 +303,7 @@ static lapse_result apply_lock(struct apply *apply)
         .filter = {.responsible = lock.target}, .by = apply->command->principal, .reason = lock.reason};
     bool ends_agents = lock.kind == LOCK_SUBJECT && responsible_for_any(apply->store, lock.target);
     if (lapse_is_ok(result) && ends_agents)
-        result = bulk_revocations_have_room(apply, &agents.filter, false);
+        result = bulk_revocations_have_room(apply, &agents.filter);
     if (!apply_acts(apply, result))
         return result;
     if (ends_agents) {
@@ -386,7 +386,7 @@ static lapse_result apply_offboard(struct apply *apply)
         .filter = {.person = command->member}, .by = command->principal, .reason = command->text};
     lapse_result result = check_target(apply, &lock);
     if (lapse_is_ok(result))
-        result = bulk_revocations_have_room(apply, &bulk_revocation.filter, false);
+        result = bulk_revocations_have_room(apply, &bulk_revocation.filter);
     if (!apply_acts(apply, result))
         return result;
     offboard(apply, command->member);

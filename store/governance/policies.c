@@ -231,16 +231,6 @@ static lapse_result check_room(struct apply *apply, const struct policy *was, co
     return lapse_ok();
 }
 
-/* A bulk revocation that asks what the present version allows must get the same answer until it is done. */
-static lapse_result check_rest(struct apply *apply, struct slice name)
-{
-    if (!bulk_revocations_disallow(apply->store, name))
-        return lapse_ok();
-    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                      "grants that policy %.*s no longer allows are still being ended; try again in a moment",
-                      (int)name.len, (const char *)name.data);
-}
-
 /* The policy's bytes as they would be kept. */
 static lapse_result encode(struct apply *apply, const struct policy *policy, struct buf *bytes)
 {
@@ -327,15 +317,7 @@ uint64_t policies_end_disallowed(struct apply *apply, struct slice name, uint32_
 static lapse_result check_apply(struct apply *apply, const struct policy *was, const struct policy *policy)
 {
     lapse_result result = check_version(apply, was);
-    if (lapse_is_ok(result))
-        result = check_rest(apply, policy->name);
-    if (lapse_is_ok(result))
-        result = check_room(apply, was, policy);
-    if (lapse_is_ok(result) && policy->end_disallowed) {
-        const struct store_filter filter = filter_of(policy);
-        result = bulk_revocations_have_room(apply, &filter, true);
-    }
-    return result;
+    return lapse_is_ok(result) ? check_room(apply, was, policy) : result;
 }
 
 static lapse_result put(struct apply *apply, struct policy *policy)
@@ -383,14 +365,13 @@ static lapse_result remove_policy(struct apply *apply)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no policy %.*s is applied; look at the list of policies", (int)command->name.len,
                           (const char *)command->name.data);
-    lapse_result result = check_rest(apply, command->name);
-    if (!apply_acts(apply, result))
-        return result;
+    if (!apply_acts(apply, lapse_ok()))
+        return lapse_ok();
     struct policy last = *was;
     last.removed = command->text;
     /* The reason comes on top of what was kept. */
     buf_init(&bytes, LIMIT_OBJECT_BYTES + LIMIT_REASON + 8);
-    result = policy_encode(&last, &bytes);
+    lapse_result result = policy_encode(&last, &bytes);
     CHECK(lapse_is_ok(result));
     governance_remove(apply, STORE_EVENT_POLICY_REMOVED, OBJECT_POLICY, command->name,
                       &(struct object){.kind = OBJECT_POLICY, .name = command->name, .value = buf_slice(&bytes)});
