@@ -114,7 +114,7 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
     lapse_v1_SubscribeRequest message;
     lapse_result result = proto_decode(lapse_v1_SubscribeRequest_fields, bytes, &message, error);
     if (lapse_is_ok(result) && message.which_kind == lapse_v1_SubscribeRequest_preview_registration_tag)
-        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+        result = lapse_fail(error, LAPSE_PERMISSION_DENIED,
                             "this enforcement point runs " PREVIEW_RELEASE ": upgrade it (see CHANGELOG.md)");
     if (lapse_is_ok(result) && message.which_kind != lapse_v1_SubscribeRequest_registration_tag)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the first message must be the point's registration");

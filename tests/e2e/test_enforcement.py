@@ -316,7 +316,7 @@ class Enforcement(unittest.TestCase):
 
     def test_garbage_is_refused(self):
         subscribe = self.cluster._cached("proxy1", self.cluster.nodes[0]).stream_stream("/lapse.v1.Enforcement/Subscribe")
-        for garbage in (b"\xff\xff\xff\xff", b"\x0a\x7f", os.urandom(300), b"\x0a\x02\x0a\x00" * 1000):
+        for garbage in (b"\xff\xff\xff\xff", b"\x5a\x7f", os.urandom(300), b"\x5a\x02\x0a\x00" * 1000):
             with refused(self, grpc.StatusCode.INVALID_ARGUMENT):
                 list(subscribe(iter([garbage])))
 

@@ -78,7 +78,7 @@ class PreviewReleases(unittest.TestCase):
         registration = messages("enforcement").Registration(id="web1", instance=bytes(range(16)), scope=["*"], level=4).SerializeToString()
         as_field_1 = bytes([1 << 3 | 2, len(registration)]) + registration
         subscribe = self.cluster.channel("proxy1", self.node).stream_stream("/lapse.v1.Enforcement/Subscribe")
-        with refused(self, grpc.StatusCode.FAILED_PRECONDITION, CAUSE, "upgrade it"):
+        with refused(self, grpc.StatusCode.PERMISSION_DENIED, CAUSE, "upgrade it"):
             next(subscribe(iter([as_field_1]), timeout=PATIENCE_S))
         self.assertEqual(list(self.cluster.call("operator", "Enforcement", "ListPoints").points), [])
 
