@@ -158,7 +158,8 @@ static struct store_digest entry_digest(const struct role_entry *entry)
     digest_put(&message, &entry->roles, sizeof entry->roles);
     digest_put(&message, &entry->len, sizeof entry->len);
     digest_put(&message, entry->member, entry->len);
-    digest_put(&message, entry->scope, entry->scope_len);
+    if (entry->scope_len > 0) /* An empty scope is NULL, which memcpy does not accept. */
+        digest_put(&message, entry->scope, entry->scope_len);
     digest_put(&message, &entry->certificate_ends_ms, sizeof entry->certificate_ends_ms);
     return digest_of_message(DIGEST_ROLE, &message);
 }
