@@ -1,5 +1,4 @@
-/* Batches of use against a node that doesn't answer, refuses, or goes away (guard_fixture.h). Each other test of the guard
- * has a node of an older release, which is sent none. */
+/* Batches of use against a node that doesn't answer, refuses, or goes away (guard_fixture.h). */
 #include "tests/unit/client/guard_fixture.h"
 
 static void use(struct fixture *f)
