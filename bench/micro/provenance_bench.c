@@ -143,7 +143,9 @@ static struct command request(enum way way, uint64_t i, struct texts *texts)
                    (unsigned long long)(i * 31 % 100000));
     (void)snprintf(texts->team, sizeof texts->team, "team-%llu", (unsigned long long)i);
     command.grant = id_of(i);
-    terms->subject = slice_str(marked && (way == BY_SUBJECT || way == BY_PERSON) ? "user:leaver" : texts->subject);
+    /* A policy change that affects many users would wait for an operator's confirmation. */
+    const bool has_one_subject = way == BY_SUBJECT || way == BY_PERSON || way == BY_CHANGE;
+    terms->subject = slice_str(marked && has_one_subject ? "user:leaver" : texts->subject);
     terms->resource = slice_str(texts->resource);
     terms->actions[0] = slice_str("read");
     terms->n_actions = 1;

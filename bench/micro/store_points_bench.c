@@ -219,7 +219,7 @@ static void with_few_points(void)
     measure_revocations("revoke, 15 points", store, 60000);
     measure_end("end of a point, 60,000 open barriers", store, 1);
     struct grant_id grant = activate(store);
-    for (uint64_t i = 2; i < 6; i++)
+    for (uint64_t i = 2; i < 4; i++) /* the share of one principal */
         add_sessions(store, LIMIT_SESSIONS_PER_POINT, i, grant);
     measure_freeze(store);
     measure_end("the same, and 65,536 sessions", store, 2);
