@@ -4,6 +4,8 @@ them can be cut. Nothing of it is seen outside, and it ends with the test.
 A cut is silent, as a broken network is: who is cut sends its packets to an address on the wire that nobody has. No error comes back, and connections stay open.
 """
 
+import contextlib
+import ctypes
 import os
 import subprocess
 import sys
@@ -29,6 +31,12 @@ def ip(*args, place=()):
     subprocess.run([*place, "ip", *args], check=True)
 
 
+def set_namespace(file):
+    """Moves the calling thread to the network namespace that `file` refers to."""
+    if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0) != 0:
+        raise OSError(ctypes.get_errno(), f"cannot enter the network namespace {file.name}")
+
+
 class Place:
     """One machine, so to speak."""
 
@@ -50,10 +58,24 @@ class Place:
         ip("neigh", "replace", other.address, "lladdr", NOBODY, "nud", "permanent", "dev", "eth0", place=self.command)
         self.cut_from.add(other)
 
+    def reconnect(self, other):
+        """Reverts `cut` for one destination."""
+        ip("neigh", "del", other.address, "dev", "eth0", place=self.command)
+        self.cut_from.remove(other)
+
     def heal(self):
-        for other in self.cut_from:
-            ip("neigh", "del", other.address, "dev", "eth0", place=self.command)
-        self.cut_from.clear()
+        for other in list(self.cut_from):
+            self.reconnect(other)
+
+    @contextlib.contextmanager
+    def entered(self):
+        """Sockets, threads and processes that the calling thread creates in the block belong to this namespace."""
+        with open("/proc/thread-self/ns/net") as previous, open(f"/proc/{self.holder.pid}/ns/net") as namespace:
+            set_namespace(namespace)
+            try:
+                yield
+            finally:
+                set_namespace(previous)
 
     def close(self):
         ip("link", "del", self.port)
