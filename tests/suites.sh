@@ -12,7 +12,7 @@
 #     npm    packages from npm; the tests are skipped if npm cannot fetch them
 #     bench  the systems that the benchmark compares Lapse with (scripts/setup --bench)
 #     debs   the Debian packages of Lapse in build-packages/ (scripts/package)
-#     root   root privileges; some e2e, fault and unit tests also require them
+#     root   root privileges; the chaos tests and some e2e, fault and unit tests also require them
 #
 # Two further Meson suites are labels. "once" excludes a cluster test from the run with sanitizers, and "long" restricts a test to --all.
 # shellcheck shell=bash
@@ -22,7 +22,7 @@ suite fuzz       default 'tools'       'Mutated input for every parser, with san
 suite sim        default 'build'       'Deterministic simulation with injected faults'
 suite e2e        default 'build npm'   'Real clusters with real clients, proxies and databases'
 suite fault      default 'build'       'Attacks, partitions and failing disks against real clusters'
-suite chaos      default 'build'       'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
+suite chaos      default 'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
 suite house      default 'build'       'Formatting, includes, links, documents and the test runner'
 suite peers      --all   'bench build' 'The benchmark against NATS and ZooKeeper'
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/test_threads.sh

@@ -1,0 +1,170 @@
+"""Faults, and the random choice among them. A fault is a context manager: it is in effect during the block, and is repaired afterwards."""
+
+import collections
+import contextlib
+import os
+import signal
+import threading
+import time
+
+# Some faults are shorter than a lease (3 s). The longest ones outlast a lease plus the time that a point has to terminate sessions (3 s).
+DURATIONS_S = (0.1, 0.5, 1.5, 4, 4, 7)
+PAUSE_MAX_S = 7
+
+
+@contextlib.contextmanager
+def suspended(pids):
+    def send(number):
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+    send(signal.SIGSTOP)
+    yield
+    send(signal.SIGCONT)
+
+
+class Faults:
+    def __init__(self, deployment, timeline, oracles):
+        self.deployment, self.timeline, self.oracles = deployment, timeline, oracles
+        self.cuts = collections.Counter()  # (source, destination): the number of partitions that drop these packets.
+        self.cuts_lock = threading.Lock()
+
+    @contextlib.contextmanager
+    def controlling(self, kind, members):
+        """Waits until no other fault controls the members' processes, and records the fault."""
+        with contextlib.ExitStack() as stack:
+            for member in sorted(members, key=repr):
+                stack.enter_context(member.lock)
+                self.oracles.check_running(member)
+            with self.timeline.span("fault", kind, members):
+                yield
+
+    def terminate(self, member, number):
+        self.oracles.check_exit(member, number, member.stop(number))
+
+    # --- Faults of nodes and enforcement points
+
+    @contextlib.contextmanager
+    def kill(self, *members):
+        with self.controlling("kill", members):
+            for member in members:
+                self.terminate(member, signal.SIGKILL)
+            yield
+            for member in members:
+                member.start()
+
+    @contextlib.contextmanager
+    def stop(self, member):
+        """Shuts the member down cleanly."""
+        with self.controlling("stop", [member]):
+            self.terminate(member, member.stop_signal)
+            yield
+            member.start()
+
+    @contextlib.contextmanager
+    def freeze(self, *members):
+        with self.controlling("freeze", members), suspended([member.process.pid for member in members]):
+            yield
+
+    @contextlib.contextmanager
+    def partition(self, some, others, direction="both"):
+        """Silently drops the packets between two groups of members. `direction` is "both", or "out" or "in" as seen from `some`."""
+        outgoing = [(a.place, b.place) for a in some for b in others]
+        incoming = [(b, a) for a, b in outgoing]
+        routes = {"both": outgoing + incoming, "out": outgoing, "in": incoming}[direction]
+        with self.timeline.span("fault", "partition", some, f"from {others}, direction {direction}"):
+            self.count_cuts(routes, +1)
+            yield
+            self.count_cuts(routes, -1)
+
+    def count_cuts(self, routes, change):
+        with self.cuts_lock:
+            for source, destination in routes:
+                self.cuts[source, destination] += change
+                if self.cuts[source, destination]:
+                    source.cut(destination)
+                else:
+                    source.reconnect(destination)
+
+    # --- Faults of enforcement points only
+
+    @contextlib.contextmanager
+    def restart_twice(self, point, uptime_s):
+        """Kills the point, and stops its successor after `uptime_s`, possibly before it has cleaned up."""
+        with self.controlling("restart twice", [point]):
+            self.terminate(point, signal.SIGKILL)
+            point.start()
+            time.sleep(uptime_s)
+            self.terminate(point, point.stop_signal)
+            yield
+            point.start()
+
+    @contextlib.contextmanager
+    def freeze_container(self, point):
+        """Freezes the point together with its helper processes, as `docker pause` does. The resource continues to run."""
+        with self.controlling("freeze container", [point]), suspended([point.process.pid]), suspended(point.helper_pids()):
+            yield
+
+    @contextlib.contextmanager
+    def freeze_backends(self, point):
+        """Freezes the PostgreSQL backends of the point's current sessions, so that they cannot be terminated."""
+        database = {"proxy": "postgres", "provisioner": "stock"}[point.kind]
+        with self.timeline.span("fault", "freeze backends", [point]) as entry:
+            pids = self.deployment.sql("SELECT pid FROM pg_stat_activity WHERE datname = %s AND wait_event = 'PgSleep'", database)
+            entry.detail = f"pids {pids}"
+            with suspended(pids):
+                yield
+
+    @contextlib.contextmanager
+    def change_scope(self):
+        """Restarts the provisioner with a file from which its database has been removed."""
+        point = self.deployment.provisioner
+
+        def restart_with(database):
+            self.terminate(point, point.stop_signal)
+            self.deployment.configure_provisioner(database)
+            point.start()
+
+        with self.controlling("change scope", [point]):
+            restart_with("archive")
+            yield
+            restart_with("stock")
+
+    # --- Random faults
+
+    def draw(self, random):
+        """Returns a fault. The draw depends only on `random`, never on the state of the deployment."""
+        deployment = self.deployment
+        nodes = random.sample(deployment.nodes, 3)
+        point = random.choice(deployment.points)
+        direction = random.choice(["both", "both", "out", "in"])
+        choices = [
+            (2, self.kill(nodes[0])),
+            (2, self.stop(nodes[0])),
+            (2, self.freeze(nodes[0])),
+            (3, self.partition(nodes[:1], nodes[1:], direction)),
+            (1, self.partition([nodes[0], point], nodes[1:], direction)),
+            (0.5, self.kill(*nodes[:2])),
+            (0.5, self.freeze(*nodes[:2])),
+            (0.5, self.kill(*nodes)),
+            (3, self.kill(point)),
+            (3, self.stop(point)),
+            (3, self.freeze(point)),
+            (3, self.partition([point], nodes[:random.randint(2, 3)], direction)),
+            (2, self.restart_twice(point, random.uniform(0, 1))),
+            (2, self.freeze_container(point)),
+            (3, self.freeze_backends(random.choice([deployment.proxy, deployment.provisioner]))),
+            (0.5, self.change_scope()),
+        ]
+        weights, faults = zip(*choices)
+        return random.choices(faults, weights)[0]
+
+    def inject_randomly(self, random, seconds):
+        """Injects one fault after another. Pauses and durations add up to about `seconds`, so the sequence does not depend on the machine's speed."""
+        while (pause_s := random.uniform(0, PAUSE_MAX_S)) < seconds:
+            duration_s = random.choice(DURATIONS_S)
+            time.sleep(pause_s)
+            with self.draw(random):
+                time.sleep(duration_s)
+            self.oracles.count("faults")
+            seconds -= pause_s + duration_s

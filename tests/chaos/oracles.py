@@ -1,0 +1,150 @@
+"""The properties that a run checks. A check records a violation and returns; expected.py decides later whether the violation is a known bug."""
+
+import collections
+import dataclasses
+import threading
+import time
+
+from clients import Access
+from deployment import Member
+from harness import eventually
+
+DURABILITY, ONE_HISTORY, DEADLINE, SAFETY, WATCH = "G1", "G2", "G3", "G5", "G7"
+PRECISION, AUDIT, CRASH, RECOVERY, COVERAGE = "precision", "audit", "crash", "recovery", "coverage"
+
+
+@dataclasses.dataclass
+class Violation:
+    property: str
+    detail: str
+    time: float
+    point: Member = None
+    access: Access = None
+    command: object = None  # A workload.Command.
+
+    def __str__(self):
+        return f"{self.property}: {self.detail}"
+
+
+class Oracles:
+    def __init__(self, timeline):
+        self.timeline = timeline
+        self.violations = []
+        self.counts = collections.Counter()  # What the run has exercised.
+        self.counts_lock = threading.Lock()
+
+    def report(self, name, detail, **context):
+        self.violations.append(Violation(name, detail, self.timeline.add("VIOLATION", name, detail=detail).start, **context))
+
+    def count(self, what):
+        with self.counts_lock:
+            self.counts[what] += 1
+
+    # --- Checks at the resource
+
+    def check_safety(self, command):
+        """G5: after exit code 0, no covered session is open and no new one is admitted."""
+        still_open = [access for access in command.accesses if access.is_open()]  # First, because an attempt can block.
+        for access in command.accesses:
+            if access in still_open or access.attempt():
+                what = "is still open" if access in still_open else "was admitted afterwards"
+                self.report(SAFETY, f"{command} exited 0, but a session of {access} {what}", point=access.point, access=access, command=command)
+
+    def check_precision(self, command):
+        """A failed command names only points at which it covers something.
+
+        An absent point may have admitted any grant in its scope. A point that failed to terminate a session must have had a covered one.
+        """
+        for point in command.blamed:
+            accesses = [access for access in command.accesses if access.point is point]
+            if not accesses:
+                self.report(PRECISION, f"{command} is {command.result} at {point}, but covers no grant there", point=point, command=command)
+            # The provisioner assigns a role, which counts as a session, whether or not the user logs in.
+            elif command.result == "FAILED" and point.kind != "provisioner" and not any(access.was_attempted for access in accesses):
+                self.report(PRECISION, f"{command} is FAILED at {point}, but the user never connected there", point=point, command=command)
+
+    def check_deadline(self, access):
+        """G3: an attempt that begins after the deadline is refused."""
+        time.sleep(max(0, access.expired_by - self.timeline.now()))
+        # PostgreSQL admits a provisioned user without a check, until the role is removed. `wait_closed` covers that removal.
+        if access.point.kind != "provisioner" and access.attempt():
+            self.report(DEADLINE, f"a session of {access} was admitted after its deadline", point=access.point, access=access)
+
+    def wait_closed(self, access):
+        """Recovery: once a grant is over and the faults have been repaired, its sessions are closed and no new one is admitted."""
+        eventually(f"the access of {access} is terminated", lambda: not access.is_open() and not access.attempt(), pause_s=0.1)
+
+    # --- Checks of processes
+
+    def check_running(self, member):
+        if member.process.poll() is not None:
+            self.report(CRASH, f"{member} exited {member.process.returncode} without being stopped")
+
+    def check_exit(self, member, signal_number, code):
+        """A signal can arrive before its handler is installed, and a point that cannot clean up exits with an error. Any other signal is a crash."""
+        if code < 0 and code != -signal_number:
+            self.report(CRASH, f"{member} exited {code} after {signal_number.name}")
+
+    # --- Checks of the history
+
+    def check_watch(self, what, revision, expected_revision):
+        """G7: without a resync, revisions are consecutive."""
+        if revision != expected_revision:
+            self.report(WATCH, f"the watch delivered {what} with revision {revision} instead of {expected_revision}")
+
+    def check_watched_events(self, watched, events):
+        """G7: the watch delivered the events that the audit log contains. Removes the compared events from `watched`."""
+        for event in events:
+            logged = (event["type"], event.get("grant", {}).get("id", ""))
+            if delivered := watched.pop(int(event["revision"]), None):
+                self.count("watched events")
+                if delivered != logged:
+                    self.report(WATCH, f"revision {event['revision']} is {delivered} in the watch and {logged} in the audit log")
+
+    def check_durability(self, acknowledged, events):
+        """G1: each acknowledged write, a pair of an event type and a grant id or lock target, is in the audit log."""
+        logged = {(event["type"], event.get("grant", {}).get("id") or event.get("lock", {}).get("target")) for event in events}
+        for write in acknowledged:
+            self.count("acknowledged writes")
+            if write not in logged:
+                self.report(DURABILITY, f"the acknowledged write {write} is not in the audit log")
+
+    def check_digests(self, statuses):
+        """G2: nodes at the same position in the log have the same digest."""
+        if len({status.digest for status in statuses}) != 1:
+            self.report(ONE_HISTORY, f"the digests at revision {statuses[0].revision} differ: {[status.digest for status in statuses]}")
+
+    def check_audit(self, accesses, events):
+        """The start and the end of each session are in the audit log, unless the process that admitted the session is gone."""
+        self.counts["sessions of surviving points"] += sum(map(must_be_audited, accesses))
+        for access, missing in find_audit_gaps(accesses, events):
+            self.report(AUDIT, f"the audit log lacks the {missing} of a session of {access}", point=access.point, access=access)
+
+    # --- The check of the run itself
+
+    def find_missing_coverage(self, points):
+        required = ["faults", "expiries of a used grant", "sessions of surviving points", "watched events"]
+        required += sorted({f"revocations with an open session: {point.kind}" for point in points})
+        return [what for what in required if not self.counts[what]]
+
+    def check_coverage(self, points):
+        if missing := self.find_missing_coverage(points):
+            self.report(COVERAGE, f"the run proves too little, because it had no {'; no '.join(missing)}")
+
+
+def must_be_audited(access):
+    return access.is_audited and access.admitted_by is access.point.process
+
+
+def find_audit_gaps(accesses, events):
+    """Returns a pair of the access and "start" or "end" for each access with a session that lacks that record in the audit log."""
+    session_ids = collections.defaultdict(set)
+    for event in events:
+        if "session" in event:
+            session_ids[event["type"], event["session"].get("grant_id")].add(event["session"]["id"])
+    gaps = []
+    for access in filter(must_be_audited, accesses):
+        started, ended = session_ids["EVENT_SESSION_BEGAN", access.grant], session_ids["EVENT_SESSION_ENDED", access.grant]
+        if not started or started - ended:
+            gaps.append((access, "end" if started else "start"))
+    return gaps

@@ -1,0 +1,184 @@
+"""A deployment with its faults, watcher and oracles, and the procedure that concludes each round of a test."""
+
+import datetime
+import faulthandler
+import json
+import math
+import pathlib
+import re
+import shutil
+import threading
+import time
+import traceback
+
+import expected
+from deployment import Deployment
+from faults import Faults
+from harness import PATIENCE_S, eventually
+from oracles import CRASH, RECOVERY, Oracles, find_audit_gaps
+from timeline import Timeline
+from watcher import Watcher
+from workload import Visit
+
+AUDIT_WAIT_S = 5
+JOIN_TIMEOUT_S = 3 * PATIENCE_S  # Longer than the harness's timeouts, whose errors are more specific.
+LOG_TAIL_BYTES = 1500
+
+
+class Aborted(Exception):
+    """The round cannot continue. The reason has been recorded as a violation."""
+
+
+class Run:
+    def __init__(self):
+        self.timeline = Timeline()
+        self.oracles = Oracles(self.timeline)
+        self.deployment = Deployment()
+        self.faults = Faults(self.deployment, self.timeline, self.oracles)
+        self.watcher = Watcher(self.deployment.cluster, self.oracles)
+        self.is_storm = False  # Random faults are being injected.
+        self.audited_revision = 0  # The audit log has been checked up to this revision.
+        self.instances, self.absences = {}, {}  # For each point: its newest instance, and the timeline entry of its current absence.
+        self.begin_round()
+        self.spawn(self.watcher.run)
+
+    def begin_round(self):
+        self.round_start = self.timeline.now()
+        self.accesses, self.acknowledged = [], []
+        self.oracles.violations = []
+
+    # --- Threads
+
+    def spawn(self, function, *args):
+        """Starts a thread. Every wait is bounded and every fault is repaired, so an exception means that the system did not recover."""
+        def guarded():
+            try:
+                function(*args)
+            except Exception:
+                self.oracles.report(RECOVERY, traceback.format_exc().strip())
+        thread = threading.Thread(target=guarded, daemon=True)
+        thread.start()
+        return thread
+
+    def join(self, threads):
+        """Waits for the threads. Raises Aborted as soon as a thread has failed or hangs, or a process has crashed."""
+        give_up = time.monotonic() + JOIN_TIMEOUT_S
+        while True:
+            running = [thread for thread in threads if thread.is_alive()]
+            if running and time.monotonic() > give_up:
+                faulthandler.dump_traceback()
+                self.oracles.report(RECOVERY, f"{len(running)} threads are still blocked after {JOIN_TIMEOUT_S} s; see their stacks above")
+            for member in self.deployment.members:
+                if member.lock.acquire(blocking=False):
+                    self.oracles.check_running(member)
+                    member.lock.release()
+            if any(violation.property in (CRASH, RECOVERY) for violation in self.oracles.violations):
+                raise Aborted
+            if not running:
+                return
+            running[0].join(0.2)
+
+    # --- The end of a round
+
+    def conclude_round(self):
+        """Checks recovery and the history, after all faults have been repaired and all visits have finished."""
+        with self.timeline.span("observed", "recovery"):
+            self.join([self.spawn(self.wait_recovered, point) for point in self.deployment.points])
+            self.join([self.spawn(self.check_history)])
+
+    def wait_recovered(self, point):
+        """Waits until the point admits a session, a revocation succeeds, and the audit log records the session.
+
+        A point reports sessions in order, so any earlier report that is still missing afterwards has been lost.
+        """
+        def attempt():
+            visit = Visit(self)
+            access = visit.connect(visit.grant(point))
+            command = visit.revoke(access)
+            visit.finish()
+            return command.result == "OK" and self.wait_audited([access])
+        eventually(f"{point} admits a session, terminates it and reports it", attempt)
+
+    def wait_audited(self, accesses):
+        """Returns whether the audit log contains these sessions within AUDIT_WAIT_S."""
+        give_up = time.monotonic() + AUDIT_WAIT_S
+        while find_audit_gaps(accesses, self.export_events()):
+            if time.monotonic() > give_up:
+                return False
+            time.sleep(0.2)
+        return True
+
+    def export_events(self):
+        """Returns the events in the audit log that earlier rounds have not checked."""
+        def attempt():
+            done = self.deployment.cluster.lapse("auditor", "audit", "export", "--from-revision", self.audited_revision + 1, code=None)
+            return done.returncode == 0 and done.stdout.splitlines()
+        return [line["record"]["readable"] for line in map(json.loads, eventually("the audit log is exported", attempt)) if "record" in line]
+
+    def read_statuses(self):
+        """Returns the status of each node if all have applied the same entries, and otherwise None."""
+        cluster = self.deployment.cluster
+        statuses = [cluster.try_status(node) for node in cluster.nodes]
+        for node in cluster.nodes:
+            cluster.renew("operator", node)
+        return statuses if None not in statuses and len({(status.revision, status.applied_index) for status in statuses}) == 1 else None
+
+    def check_history(self):
+        self.wait_audited(self.accesses)  # A point that retries a termination reports it later than the resource shows it.
+        statuses = eventually("all nodes reach the same revision", self.read_statuses)
+        revision = statuses[0].revision
+        eventually(f"the watch reaches revision {revision}", lambda: self.watcher.revision >= revision)
+        events = eventually(f"the audit log reaches revision {revision}",
+                            lambda: (found := self.export_events()) and int(found[-1]["revision"]) >= revision and found)
+        self.oracles.check_digests(statuses)
+        self.oracles.check_durability(self.acknowledged, events)
+        self.oracles.check_watched_events(self.watcher.events, events)
+        self.oracles.check_audit(self.accesses, events)
+        self.record_absences(events)
+        self.record_elections()
+        self.audited_revision = int(events[-1]["revision"])
+
+    def record_absences(self, events):
+        """Adds to the timeline when the cluster regarded a point as absent. An overloaded machine can cause that without any injected fault."""
+        points = {point.name: point for point in self.deployment.points}
+        for event in events:
+            if "point" not in event:
+                continue
+            point, instance = points[event["point"]["id"]], event["point"]["instance"]
+            at = self.timeline.from_unix(int(event["time_ms"]) / 1000)
+            if event["type"] == "EVENT_POINT_REGISTERED":
+                self.instances[point] = instance
+                if absence := self.absences.pop(point, None):
+                    absence.end = at
+            else:
+                entry = self.timeline.add("observed", "absent", [point], event["point"].get("ended", "FENCED"), at)
+                if instance == self.instances[point] and point not in self.absences:  # The instance has no successor yet.
+                    entry.end, self.absences[point] = math.inf, entry
+
+    def record_elections(self):
+        """Adds to the timeline when a node became the leader, which can also happen without any injected fault."""
+        for node in self.deployment.nodes:
+            for timestamp in re.findall(r'"time":"([^"]+)".*"message":"leadership","state":"leader"', node.program.log()):
+                at = self.timeline.from_unix(datetime.datetime.fromisoformat(timestamp).timestamp())
+                if at >= self.round_start:
+                    self.timeline.add("observed", "election", [node], start=at)
+
+    # --- Results
+
+    def classify_violations(self):
+        """Returns the round's violations, each with the expected failure that it matches, or with None."""
+        return [(violation, expected.match(violation, self.timeline)) for violation in self.oracles.violations]
+
+    def print_round(self):
+        for member in self.deployment.members:
+            print(f"--- end of the log of {member}\n{member.program.log()[-LOG_TAIL_BYTES:]}")
+        print(f"--- timeline, in seconds since {time.strftime('%H:%M:%S', time.gmtime(self.timeline.unix_origin))} UTC")
+        print(self.timeline.format(self.round_start))
+
+    def save_logs(self, directory):
+        directory = pathlib.Path(directory)
+        directory.mkdir(parents=True, exist_ok=True)
+        (directory / "timeline.txt").write_text(self.timeline.format(0) + "\n")
+        for path in self.deployment.dir.glob("*.log"):
+            shutil.copy(path, directory)
+        shutil.copy(self.deployment.server.log_path, directory / "postgres.log")

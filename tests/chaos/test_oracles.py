@@ -1,0 +1,155 @@
+#!/usr/bin/python3
+"""Plants a violation for each oracle in a real deployment. The oracle must report it, and no expected failure may excuse it."""
+
+import os
+import signal
+import subprocess
+import unittest
+from unittest import mock
+
+import sandbox
+
+import harness
+import oracles
+from harness import eventually, messages
+from run import Aborted, Run
+from timeline import Timeline
+from watcher import Watcher
+from workload import Visit
+
+
+def setUpModule():
+    global run, deployment
+    run = Run()
+    deployment = run.deployment
+
+
+def answering(visit, code, message=""):
+    """In the block, the visit's commands do nothing and report this result."""
+    return mock.patch.object(visit, "lapse", return_value=subprocess.CompletedProcess([], code, "", message))
+
+
+class Planted(unittest.TestCase):
+    def setUp(self):
+        run.begin_round()
+        self.visit = Visit(run)
+
+    def assert_reported(self, name, words):
+        """Classifies against an empty timeline, because an overloaded machine can add the circumstances of a known bug by itself."""
+        with mock.patch.object(run, "timeline", Timeline()):
+            found = [str(violation) for violation, failure in run.classify_violations() if failure is None]
+        self.assertTrue(any(line.startswith(f"{name}: ") and words in line for line in found), found)
+        run.oracles.violations.clear()
+
+    def plant(self, attempt):
+        """Repeats `attempt` until there is a violation. On an overloaded machine a lease can expire, which closes the planted session."""
+        def attempt_once():
+            attempt()
+            return run.oracles.violations
+        eventually("the planted violation is reported", attempt_once)
+
+
+class AtTheResource(Planted):
+    def revoke_falsely(self, point, is_connected):
+        visit = Visit(run)
+        access = visit.connect(visit.grant(point)) if is_connected else visit.grant(point)
+        with answering(visit, 0):
+            visit.revoke(access)
+        run.oracles.violations[:] = [violation for violation in run.oracles.violations if is_connected == ("still open" in violation.detail)]
+
+    def test_G5_a_session_that_is_open_after_a_success(self):
+        for point in deployment.points[1:]:
+            with self.subTest(point.kind):
+                self.plant(lambda: self.revoke_falsely(point, is_connected=True))
+                self.assert_reported(oracles.SAFETY, "is still open")
+
+    def test_G5_a_session_that_is_admitted_after_a_success(self):
+        for point in deployment.points[1:]:
+            with self.subTest(point.kind):
+                self.plant(lambda: self.revoke_falsely(point, is_connected=False))
+                self.assert_reported(oracles.SAFETY, "was admitted afterwards")
+
+    def test_G3_a_session_that_is_admitted_after_the_deadline(self):
+        access = self.visit.grant(deployment.agents[0])
+        access.expired_by = run.timeline.now()
+        self.plant(lambda: self.visit.expire(access))
+        self.assert_reported(oracles.DEADLINE, "after its deadline")
+
+    def test_a_failure_at_a_point_where_the_command_covers_no_grant(self):
+        access = self.visit.grant(deployment.agents[0])
+        with answering(self.visit, 7, "NOT ENDED: web2"):
+            self.visit.revoke(access)
+        self.assert_reported(oracles.PRECISION, "covers no grant")
+
+    def test_a_failure_to_terminate_a_session_that_never_existed(self):
+        access = self.visit.grant(deployment.agents[0])
+        with answering(self.visit, 5, "FAILED: web1"):
+            self.visit.revoke(access)
+        self.assert_reported(oracles.PRECISION, "never connected")
+
+    def test_a_point_that_does_not_recover(self):
+        point = deployment.agents[1]
+        access = self.visit.grant(point)
+        with run.faults.kill(point), mock.patch.object(harness, "PATIENCE_S", 1), self.assertRaises(Aborted):
+            run.join([run.spawn(self.visit.connect, access)])
+        self.assert_reported(oracles.RECOVERY, "never happened")
+
+    def test_a_crash(self):
+        point = deployment.agents[1]
+        os.kill(point.process.pid, signal.SIGUSR2)
+        point.process.wait()
+        with self.assertRaises(Aborted):
+            run.join([])
+        self.assert_reported(oracles.CRASH, "without being stopped")
+        run.faults.terminate(point, signal.SIGTERM)
+        point.start()
+        self.assert_reported(oracles.CRASH, "after SIGTERM")
+
+
+class InTheHistory(Planted):
+    def check_history(self, falsify_events=lambda events: events):
+        export_events = run.export_events
+        with mock.patch.object(run, "export_events", lambda: falsify_events(export_events())):
+            run.check_history()
+
+    def test_G1_an_acknowledged_write_that_is_lost(self):
+        access = self.visit.grant(deployment.agents[0])
+        self.visit.lock()
+        self.check_history(lambda events: [event for event in events if event["type"] != "EVENT_APPROVED"])
+        self.assert_reported(oracles.DURABILITY, access.grant)
+
+    def test_G2_a_node_with_another_digest(self):
+        self.visit.grant(deployment.agents[0])
+        statuses = eventually("all nodes reach the same revision", run.read_statuses)
+        statuses[2].digest = statuses[2].digest[::-1]
+        with mock.patch.object(run, "read_statuses", return_value=statuses):
+            self.check_history()
+        self.assert_reported(oracles.ONE_HISTORY, "differ")
+
+    def test_G7_a_watched_event_that_is_not_in_the_audit_log(self):
+        self.visit.grant(deployment.agents[0])
+        self.check_history(lambda events: [{**event, "type": event["type"].replace("APPROVED", "DENIED")} for event in events])
+        self.assert_reported(oracles.WATCH, "in the audit log")
+
+    def test_G7_a_gap_in_the_watch(self):
+        response = messages("grants").WatchResponse
+        for after_gap in (response(event={"revision": 3}), response(progress={"revision": 2})):
+            watcher = Watcher(deployment.cluster, run.oracles)
+            watcher.receive(response(event={"revision": 1}))
+            watcher.receive(after_gap)
+            self.assert_reported(oracles.WATCH, "instead of")
+
+    def test_a_session_whose_start_or_end_is_not_in_the_audit_log(self):
+        run.wait_recovered(deployment.proxy)
+        access, events = run.accesses[-1], run.export_events()
+        for event_type, words in (("EVENT_SESSION_BEGAN", "lacks the start"), ("EVENT_SESSION_ENDED", "lacks the end")):
+            run.oracles.check_audit([access], [event for event in events if event["type"] != event_type])
+            self.assert_reported(oracles.AUDIT, words)
+
+    def test_a_run_that_did_too_little(self):
+        run.oracles.check_coverage(deployment.points)
+        self.assert_reported(oracles.COVERAGE, "no revocations with an open session: gateway")
+
+
+if __name__ == "__main__":
+    sandbox.run(lambda: int(not unittest.main(exit=False, verbosity=2, warnings="ignore").result.wasSuccessful()))

@@ -1,0 +1,56 @@
+"""The record of a run: faults, commands, observations and violations. It is printed after a failure, and expected failures are matched against it."""
+
+import contextlib
+import dataclasses
+import math
+import time
+
+
+@dataclasses.dataclass
+class Entry:
+    category: str  # "fault", "command", "observed" or "VIOLATION".
+    kind: str
+    members: tuple  # The nodes and enforcement points that the entry concerns.
+    detail: str
+    start: float  # Seconds on the timeline's clock.
+    end: float  # Equal to `start` for an instant; infinite while in progress.
+
+    def __str__(self):
+        until = "" if self.end == self.start else "..." if self.end == math.inf else f"-{self.end:.3f}"
+        members = f" [{', '.join(member.name for member in self.members)}]" if self.members else ""
+        return f"{self.start:8.3f}{until:9} {self.category:9} {self.kind}{members} {self.detail}".rstrip()
+
+
+class Timeline:
+    """Any thread may add entries."""
+
+    def __init__(self):
+        self.entries = []
+        self.origin, self.unix_origin = time.monotonic(), time.time()
+
+    def now(self):
+        return time.monotonic() - self.origin
+
+    def from_unix(self, seconds):
+        return seconds - self.unix_origin
+
+    def add(self, category, kind, members=(), detail="", start=None, end=None):
+        start = self.now() if start is None else start
+        entry = Entry(category, kind, tuple(members), detail, start, start if end is None else end)
+        self.entries.append(entry)
+        return entry
+
+    @contextlib.contextmanager
+    def span(self, category, kind, members=(), detail=""):
+        """Adds an entry that lasts as long as the block."""
+        entry = self.add(category, kind, members, detail, end=math.inf)
+        yield entry
+        entry.end = self.now()
+
+    def find(self, start, end, kinds=None, member=None):
+        """Returns the entries that overlap the interval, optionally only those of the given kinds that concern `member`."""
+        return [entry for entry in self.entries if entry.start <= end and entry.end >= start
+                and (kinds is None or entry.kind in kinds) and (member is None or member in entry.members)]
+
+    def format(self, since):
+        return "\n".join(map(str, sorted(self.find(since, math.inf), key=lambda entry: entry.start)))
