@@ -818,26 +818,26 @@ enum lapse_event_type {
     LAPSE_EVENT_LOGIN_ENDED = 46, /* its time is over; one that is ended before is LOCKED */
     LAPSE_EVENT_ISSUER_PUT = 47,
     LAPSE_EVENT_ISSUER_REMOVED = 48,
-    LAPSE_EVENT_ACCOUNT_BOUND = 49,    /* which person an account at an issuer is */
-    LAPSE_EVENT_ACCOUNT_REMOVED = 50,  /* nobody; or it was expected, and didn't come */
-    LAPSE_EVENT_DOOR_TESTED = 51,      /* what a probe has found out since its last report */
-    LAPSE_EVENT_STANDING_SCANNED = 52, /* what has changed in the standing access at a database */
-    LAPSE_EVENT_LIFECYCLE_SET = 53,
-    LAPSE_EVENT_HOLD_OPENED = 54, /* a change would hit too many people, and waits for an operator */
-    LAPSE_EVENT_HOLD_ENDED = 55,
-    LAPSE_EVENT_USE_RECORDED = 56, /* a grant was used; it may follow the grant's end */
-    LAPSE_EVENT_SCIM_SENDER_CHANGED = 57,
-    LAPSE_EVENT_SCIM_CHANGED = 58,
-    LAPSE_EVENT_GROUP_LEFT = 59,
-    LAPSE_EVENT_DISABLED = 60,
-    LAPSE_EVENT_NOT_DISABLED = 61,
-    LAPSE_EVENT_ENABLED = 62,
-    LAPSE_EVENT_RETIRED = 63,
-    LAPSE_EVENT_TASK_BEGAN = 64,
-    LAPSE_EVENT_TASK_REFUSED = 65, /* the last one of the task's refusals */
-    LAPSE_EVENT_TASK_ENDED = 66,
-    LAPSE_EVENT_CHANGES_APPLIED = 67, /* behind the events of its items */
-    LAPSE_EVENT_LEADER_PREFERRED = 68
+    LAPSE_EVENT_ACCOUNT_BOUND = 50,    /* which person an account at an issuer is */
+    LAPSE_EVENT_ACCOUNT_REMOVED = 51,  /* nobody; or it was expected, and didn't come */
+    LAPSE_EVENT_DOOR_TESTED = 52,      /* what a probe has found out since its last report */
+    LAPSE_EVENT_STANDING_SCANNED = 53, /* what has changed in the standing access at a database */
+    LAPSE_EVENT_LIFECYCLE_SET = 54,
+    LAPSE_EVENT_HOLD_OPENED = 55, /* a change would hit too many people, and waits for an operator */
+    LAPSE_EVENT_HOLD_ENDED = 56,
+    LAPSE_EVENT_USE_RECORDED = 57, /* a grant was used; it may follow the grant's end */
+    LAPSE_EVENT_SCIM_SENDER_CHANGED = 58,
+    LAPSE_EVENT_SCIM_CHANGED = 59,
+    LAPSE_EVENT_GROUP_LEFT = 60,
+    LAPSE_EVENT_DISABLED = 61,
+    LAPSE_EVENT_NOT_DISABLED = 62,
+    LAPSE_EVENT_ENABLED = 63,
+    LAPSE_EVENT_RETIRED = 64,
+    LAPSE_EVENT_TASK_BEGAN = 65,
+    LAPSE_EVENT_TASK_REFUSED = 66, /* the last one of the task's refusals */
+    LAPSE_EVENT_TASK_ENDED = 67,
+    LAPSE_EVENT_CHANGES_APPLIED = 68, /* behind the events of its items */
+    LAPSE_EVENT_LEADER_PREFERRED = 69
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */

@@ -74,7 +74,7 @@ static lapse_result parse_console(const struct setting *setting, const char *val
 static int type_of_name(const char *name)
 {
     for (int type = 1; type <= STORE_EVENT_LAST; type++)
-        if (strcmp(name, store_event_name((enum store_event_type)type)) == 0)
+        if (type != STORE_EVENT_RESERVED && strcmp(name, store_event_name((enum store_event_type)type)) == 0)
             return type;
     return 0;
 }

@@ -32,7 +32,7 @@
     ROW(LEVEL_CLAIM_TEST, FIELD_CLAIM_TEST_HIGHEST, 2)                                                                 \
     ROW(LEVEL_WORKLOAD_RULE, FIELD_WORKLOAD_RULE_HIGHEST, 7)                                                           \
     ROW(LEVEL_LOGIN, FIELD_LOGIN_HIGHEST, 18)                                                                          \
-    ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 15)                                                                      \
+    ROW(LEVEL_ACCOUNT, FIELD_ACCOUNT_HIGHEST, 16)                                                                      \
     ROW(LEVEL_SCIM_SENDER, FIELD_SCIM_SENDER_HIGHEST, 9)                                                               \
     ROW(LEVEL_SCIM_RESOURCE, FIELD_SCIM_RESOURCE_HIGHEST, 11)                                                          \
     ROW(LEVEL_USE_BATCH, FIELD_USE_BATCH_HIGHEST, 5)                                                                   \

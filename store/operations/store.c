@@ -72,6 +72,7 @@ const char *store_event_name(enum store_event_type type)
                                         "LOGIN_ENDED",
                                         "ISSUER_PUT",
                                         "ISSUER_REMOVED",
+                                        NULL, /* reserved */
                                         "ACCOUNT_BOUND",
                                         "ACCOUNT_REMOVED",
                                         "DOOR_TESTED",
@@ -92,7 +93,7 @@ const char *store_event_name(enum store_event_type type)
                                         "TASK_ENDED",
                                         "CHANGES_APPLIED",
                                         "LEADER_PREFERRED"};
-    return type > 0 && (unsigned)type < ARRAY_LEN(names) ? names[type] : "UNKNOWN";
+    return (unsigned)type < ARRAY_LEN(names) && names[type] != NULL ? names[type] : "UNKNOWN";
 }
 
 static uint64_t hash_slot(const void *owner, uint32_t slot)
