@@ -16,8 +16,8 @@
 #define LIMIT_OWN_DOMAINS 8
 /* Maximum length of a domain name. */
 #define LIMIT_DOMAIN 253
-/* The resource in a question, which may be a file below a subtree. A file's name has up to 255 bytes, and each byte
- * that isn't ASCII takes three characters. */
+/* Maximum length of the resource in a check, which may be a file below a granted subtree. A file name has up to 255
+ * bytes, and each non-ASCII byte takes three characters. */
 #define LIMIT_PATH 2048
 /* Maximum length of an action's name. */
 #define LIMIT_ACTION 32
@@ -35,10 +35,6 @@
 #define LIMIT_POLICY 64
 /* Maximum number of labels on one grant. */
 #define LIMIT_LABELS 16
-/* Maximum length of a label's key. */
-#define LIMIT_LABEL_KEY 63
-/* Maximum length of a label's value. */
-#define LIMIT_LABEL_VALUE 255
 /* Maximum number of approvals of one request. */
 #define LIMIT_APPROVALS 8
 /* Maximum number of source networks to which a grant is bound. */
@@ -50,7 +46,7 @@
 /* Maximum length of the space-separated principal patterns of one approval step, or of the reviewers. Every grant
  * stores them. */
 #define LIMIT_STEP_PATTERNS 512
-/* A caller's idempotency key. A UUID fits twice. */
+/* Maximum length of a caller's idempotency key. */
 #define LIMIT_REQUEST_ID 64
 /* Log lines of calls that wait for the thread that writes them: a second's worth at 4,000 calls a second. More are left
  * out. */
@@ -70,11 +66,11 @@
  * three nodes share two cores. Twice as many delay others' writes twice as long and finish no sooner.
  * raft/time/throttle.h chooses the actual number. */
 #define LIMIT_ADVANCE_BATCH 1000u
-/* A cluster's name and unique id. */
+/* Maximum length of a cluster's name, including its unique id. */
 #define LIMIT_CLUSTER 128
 /* Times past this (the year 4199) are refused or clamped, so that six bytes hold every time and revision of a grant. */
 #define LIMIT_TIME_MS_MAX ((1LL << 46) - 1)
-/* Depth of grants under grants: each check of a child looks at its ancestors. */
+/* Maximum depth of derived grants. Each check of a derived grant examines its ancestors. */
 #define LIMIT_GRANT_DEPTH 8u
 /* How many descendants end in the same command as their ancestor; the others follow with the next ADVANCE. */
 #define LIMIT_CASCADE 256u
@@ -132,9 +128,6 @@
 #define LIMIT_USE_LEDGER 1048576u
 /* Time within which the first use of a grant is reported. The interval doubles with each further record. */
 #define LIMIT_USE_PAUSE_MS_MIN 1000
-/* Longest interval between two records of a grant's use. A grant in constant use has 85 records a day at each
- * enforcement point. */
-#define LIMIT_USE_PAUSE_MS_MAX (1024 * 1000)
 /* How long a guard that closes, or a node that stops, waits for its last uses to be recorded. */
 #define LIMIT_USE_CLOSE_MS 3000
 /* Maximum duration of one call. It bounds `--timeout`, liblapse and nodes. A revocation may wait this long for
@@ -157,7 +150,7 @@
 /* Items of one Preview. Each is judged as a request is, so a call gets no further one once it has looked at
  * LIMIT_POLICY_LOOKS grants. */
 #define LIMIT_PREVIEW_ITEMS 24u
-/* Maximum number of locks. */
+/* Maximum number of locks on subjects, resources and enforcement points. Locks on logins count against LIMIT_LOGINS. */
 #define LIMIT_LOCKS 4096u
 /* Maximum number of remembered logins, including those that were terminated early. An issuer gets at most half, and one
  * of its groups at most a third (store/governance/login_shares.h). */
@@ -184,7 +177,7 @@
 #define LIMIT_SCIM_ATTRIBUTES 4096u
 /* Members that join or leave a group in one command. */
 #define LIMIT_SCIM_MEMBERS_PER_COMMAND 128u
-/* The members of a campaign, and the resources of a campaign or an eligibility. A campaign compares each with each. */
+/* Maximum number of member patterns of a campaign, and of resource patterns of a campaign or an eligibility. */
 #define LIMIT_ELIGIBILITY_PATTERNS 8u
 /* Maximum time that a policy may allow for a break-glass review. */
 #define LIMIT_REVIEW_MS_MAX (7LL * 24 * 3600 * 1000)

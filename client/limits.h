@@ -2,7 +2,7 @@
 #ifndef LAPSE_CLIENT_LIMITS_H
 #define LAPSE_CLIENT_LIMITS_H
 
-/* A point with nothing to report says so this often: 33 commands a second from 10,000 points, and no records. */
+/* Interval at which an enforcement point sends an empty use report: 33 commands a second from 10,000 points. */
 #define LIMIT_USE_QUIET_MS (300 * 1000)
 /* Maximum size of the YAML file of a policy or its tests. It exceeds the stored size to allow for comments and a
  * thousand tests. */

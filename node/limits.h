@@ -52,9 +52,9 @@
 #define LIMIT_LOGIN_CONNECTIONS 256u
 /* Maximum number of connections to the login port that wait for their response (40 KiB each). */
 #define LIMIT_LOGIN_VISITS 1024u
-/* What a person or workload sends to log in: a token with many groups, and a certificate request. */
+/* Maximum size of a login request, which holds an identity token and a certificate request. */
 #define LIMIT_LOGIN_REQUEST (48u * 1024)
-/* Certificates and keys as the login port reads and makes them. */
+/* Maximum size of the certificate chain that the login port returns. */
 #define LIMIT_LOGIN_PEM (64u * 1024)
 
 #endif

@@ -9,7 +9,7 @@
 #define LIMIT_SEGMENT_BYTES (64u * 1024 * 1024)
 /* Maximum size of a frame between nodes. It holds one AppendEntries with several entries, or a snapshot chunk. */
 #define LIMIT_PEER_FRAME (8u * 1024 * 1024)
-/* The sender is unknown before its Hello, so nothing longer than a full Hello with its refusal is buffered. */
+/* Maximum size of the first frame on a connection between nodes, before which the sender is unknown. */
 #define LIMIT_PEER_HELLO 1024u
 /* Reports of refused connections on the peer port, per 10 s. */
 #define LIMIT_PEER_REFUSALS 20u

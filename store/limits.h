@@ -12,22 +12,22 @@
 #define LIMIT_LIVE_GRANTS 4000000u
 /* Maximum number of ended grants that stay readable. */
 #define LIMIT_ENDED_GRANTS 1000000u
-/* How many grants of one access may be live at a time, because each extended the previous one before it ended. One
- * command ends them all. */
+/* Maximum number of live grants that precede a grant in its chain of extensions. One command revokes the whole
+ * chain. */
 #define LIMIT_EXTENSIONS 8u
 /* Maximum number of remembered enforcement points that disappeared while something was still open. */
 #define LIMIT_POINTS_GONE LIMIT_POINTS
 /* The newest changes of points that a store remembers for its readers: those of 16 full commands. */
 #define LIMIT_POINT_CHANGES 4096u
-/* Maximum number of enforcement point ids that stay reserved for their principal while no instance is registered. */
+/* Maximum number of enforcement point ids that are reserved for a principal, with or without a registered instance. */
 #define LIMIT_POINT_OWNERS (2 * LIMIT_POINTS)
 /* Maximum number of catalogs. A catalog lists what a proxy or provisioner serves. Listing what a user may request reads
  * all catalogs, in a few milliseconds. */
 #define LIMIT_CATALOGS 1024u
-/* Barriers whose points are followed at once. Of a revocation beyond this, only the commit is known. */
+/* Maximum number of open barriers. A further revocation takes effect, but its receipts are not tracked. */
 #define LIMIT_BARRIERS_OPEN 65536u
-/* Receipts, 24 bytes each and their reasons: how many of finished barriers are kept, and how many open barriers may
- * wait for. */
+/* Maximum number of receipts (24 bytes each, plus reasons) that are kept for completed barriers. Open barriers may wait
+ * for as many, unless LIMIT_RECEIPTS_OPEN applies. */
 #define LIMIT_RECEIPTS 1000000u
 /* Maximum number of open sessions. One principal's enforcement points get at most half. Beyond the limit a new session
  * is rejected, and the access with it. */
@@ -37,14 +37,14 @@
 #define LIMIT_BULK_REVOCATION_AT_ONCE 1000u
 /* Maximum number of index members that one slice of a bulk revocation examines (1 ms). They are scattered in memory. */
 #define LIMIT_BULK_REVOCATION_LOOKS 10000u
-/* Maximum number of grants in one slice of a bulk revocation when a policy of up to LIMIT_RULES_PER_POLICY rules
- * evaluates each grant (5 ms). It must not exceed LIMIT_BULK_REVOCATION_AT_ONCE. */
+/* Maximum number of grants that one command re-evaluates after a change of a policy or of a user's groups, roles or
+ * eligibility (5 ms). It must not exceed LIMIT_BULK_REVOCATION_AT_ONCE. */
 #define LIMIT_BULK_REVOCATION_JUDGED 1000u
 /* The part of LIMIT_BULK_REVOCATIONS that is reserved for offboarding, so that other revocations cannot block it. */
 #define LIMIT_BULK_REVOCATIONS_KEPT 16u
 /* Accounts of people. Each keeps a name and the last groups. */
 #define LIMIT_ACCOUNTS 65536u
-/* Disabled accounts. Those that have never logged in get half of the places at most. */
+/* Maximum number of disabled accounts. At most half of them may be accounts that have never logged in. */
 #define LIMIT_LEAVERS 262144u
 /* Maximum number of eligibilities. */
 #define LIMIT_ELIGIBILITIES 65536u

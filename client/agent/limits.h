@@ -10,7 +10,7 @@
 #define LIMIT_AGENT_MAPS 256u
 /* Maximum number of pieces in one template of a mapping. */
 #define LIMIT_AGENT_PIECES 16u
-/* Maximum number of HTTP methods in one mapping. */
+/* Maximum number of HTTP methods, and separately of actions, in one mapping. */
 #define LIMIT_AGENT_ACTIONS 16u
 /* Maximum length of a mapping's template. It fits on one configuration line. */
 #define LIMIT_AGENT_TEMPLATE 512u

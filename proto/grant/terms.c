@@ -3,6 +3,7 @@
 #include "base/check.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"
+#include "proto/limits.h"
 
 #define CERTIFICATE_SHA256_BYTES 32
 

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/grant/hash.h"
+#include "proto/limits.h"
 #include "proto/model.h"
 
 #define QUEUES 11u

@@ -25,7 +25,7 @@
 #define LIMIT_KEPT_CLAIM 256
 /* Maximum number of helpers of one task. */
 #define LIMIT_TASK_HELPERS 256u
-/* The purposes that one resource may have; with more it may serve any. */
+/* Maximum number of purposes that are distinguished for one resource. A resource with more matches any purpose. */
 #define LIMIT_PURPOSES 8u
 
 #endif

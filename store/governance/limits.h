@@ -62,13 +62,15 @@
 #define LIMIT_STANDING_DEBT_RESERVE_MS (3600LL * 1000)
 /* Default of the lifecycle setting that limits how many movers lose access without confirmation. */
 #define LIMIT_MOVERS_DEFAULT 5u
-/* Default of the lifecycle setting that limits how many leavers are offboarded without confirmation. */
+/* Default of the lifecycle setting for how many people one SCIM client may disable within an hour without
+ * confirmation. */
 #define LIMIT_LEAVERS_DEFAULT 10u
-/* Maximum of the lifecycle setting that limits how many leavers are offboarded without confirmation. */
+/* Maximum of the lifecycle setting for how many people one SCIM client may disable within an hour without
+ * confirmation. */
 #define LIMIT_LEAVERS_MAX LIMIT_ACCOUNTS
-/* Default of the lifecycle setting for how long a leaver is remembered. */
+/* Default of the lifecycle setting for how long a disabled person keeps roles and eligibility. */
 #define LIMIT_LEAVERS_KEPT_MS_DEFAULT (30LL * 24 * 3600 * 1000)
-/* Maximum of the lifecycle setting for how long a leaver is remembered. */
+/* Maximum of the lifecycle setting for how long a disabled person keeps roles and eligibility. */
 #define LIMIT_LEAVERS_KEPT_MS_MAX (366LL * 24 * 3600 * 1000)
 /* How long a mover counts against the limit of movers. */
 #define LIMIT_MOVERS_WINDOW_MS (3600LL * 1000)

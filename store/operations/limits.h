@@ -14,14 +14,14 @@
 #define LIMIT_MEMORY_SHARE_MIN (1024ull * 1024)
 /* How long an ended grant stays readable. */
 #define LIMIT_ENDED_RETENTION_MS (3600LL * 1000)
-/* Undecided requests of one requester: more than anybody reads. */
+/* Maximum number of undecided requests of one requester. */
 #define LIMIT_PENDING_PER_REQUESTER 10000u
 /* Maximum number of idempotency keys that are remembered. A retry with a remembered request_id gets the first
  * outcome. */
 #define LIMIT_REQUEST_IDS 1000000u
 /* Pairs of resource and action that one call judges, each as a request is judged. */
 #define LIMIT_OFFERS_JUDGED 256u
-/* With more enforcers' bindings over a resource nobody looks whether all of them have said what they serve. */
+/* Maximum number of enforcer bindings that are examined to determine that no enforcement point serves a resource. */
 #define LIMIT_CATALOG_BINDINGS 16u
 /* Maximum number of requests for one person who has never logged in. The first login processes all of them. */
 #define LIMIT_WAITING_PER_PERSON 256u

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
+#include "proto/limits.h"
 #include "store/store.h"
 #include "tests/unit/client/watch_event.h"
 

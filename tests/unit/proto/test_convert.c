@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "proto/lapse/v1/enforcement.pb.h"
+#include "proto/limits.h"
 #include "store/store.h"
 #include "tests/unit/client/watch_event.h"
 #include "tests/unit/proto/convert_fixture.h"

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/limits.h"
 #include "store/operations/command_validate.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
