@@ -4,8 +4,8 @@
 #include "node/login_port/login_port.h"
 #include "node/scim_port/scim_port.h"
 #include "node/webhooks/hook_config.h"
-#include "raft/peers/peers.h"
 #include "raft/log/log.h"
+#include "raft/peers/peers.h"
 
 static lapse_result check_certificates(const struct config *config, struct lapse_error *error)
 {

@@ -23,8 +23,8 @@
  *   - An instance that ended can't register again while a barrier that is kept names it (FAILED_PRECONDITION).
  *   - An instance that ends is taken out of all open barriers with a receipt LAPSED (LEFT after a goodbye), and its
  *     sessions are forgotten.
- *   - Each receipt is in one event RECEIPTS, before the barrier's ENFORCED. Such an event comes
- *     as soon as it is full; below, all come when the barrier is done.
+ *   - Each receipt is in one event RECEIPTS, before the barrier's ENFORCED. Such an event is emitted as soon as it is
+ *     full, and the last one when the barrier is done.
  *   - Done barriers are removed with their receipts after the retention of ended grants, or earlier, oldest first, when
  *     LIMIT_RECEIPTS is passed. Past LIMIT_BARRIERS_OPEN, or when the receipts of open barriers would pass their limit, a
  *     revocation still takes effect, but its barrier is `untracked` and never done.

@@ -176,7 +176,7 @@ struct lapse_point {
     uint32_t grace_ms;   /* so much longer than its lease it is waited for */
     int64_t gone_ms;     /* not registered any more, but what it had let in may go on; 0: it is registered */
     const char *address; /* where programs reach what it guards; "": nowhere */
-    uint32_t level;      /* the highest feature level that it knows; 0: it is older than those */
+    uint32_t level;      /* the highest feature level that it supports */
     /* Each grant that was used here after `use_lost_ms` and up to `use_through_ms` has a record. Of other times nothing
      * is known, unless `use_complete`: it has sent its last batch, and nothing was used here afterwards. */
     int64_t use_through_ms, use_lost_ms;

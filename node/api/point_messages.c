@@ -11,8 +11,8 @@
 #include "node/api/service_parse.h"
 #include "node/core/core_refusals.h"
 #include "proto/api/codec.h"
-#include "store/operations/command_validate.h"
 #include "proto/preview.h"
+#include "store/operations/command_validate.h"
 
 /* "\1" and a word, so that no request_id of the principal is the same; and 16 bytes in hexadecimal. */
 #define KEY_TEXT_SIZE 80

@@ -4,9 +4,9 @@
 
 #include "base/check.h"
 #include "proto/command/levels.h"
+#include "proto/preview.h"
 #include "raft/limits.h"
 #include "raft/peers/peers_internal.h"
-#include "proto/preview.h"
 
 static void link_up(struct link *link)
 {

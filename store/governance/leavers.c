@@ -16,7 +16,6 @@
  *   # SENDER REVISION   somebody was disabled within the last hour
  *   > SENDER REVISION   a hold has ended, and its leavers are being dealt with; the value is who confirmed it, or empty */
 #include "store/governance/leavers.h"
-#include "store/governance/power.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,6 +30,7 @@
 #include "store/governance/accounts_index.h"
 #include "store/governance/holds.h"
 #include "store/governance/limits.h"
+#include "store/governance/power.h"
 #include "store/limits.h"
 
 /* Who is said to have revoked a leaver's grants; the reason names the sender. */

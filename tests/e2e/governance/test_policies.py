@@ -276,7 +276,7 @@ class Starter(unittest.TestCase):
         self.assertIn("bound", cluster.said("dev1", "token", cluster.request_active().id, code=5))
         cluster.lapse("dev1", "token", cluster.request_active(binding={"networks": ["192.0.2.0/24"]}).id)
 
-        # As a cluster of an earlier release. A restart brings no policy back.
+        # A restart does not restore a removed starter policy.
         self.assertNotIn(told, first.log())
         first.kill()
         cluster.lapse("operator", "policy", "remove", "starter", "--last")
