@@ -72,7 +72,7 @@ class Run:
                 if member.lock.acquire(blocking=False):
                     self.oracles.check_running(member)
                     member.lock.release()
-            if any(violation.property in (CRASH, RECOVERY) for violation in self.oracles.violations):
+            if self.fatal_violations():
                 raise Aborted
             if not running:
                 return
@@ -165,9 +165,15 @@ class Run:
 
     # --- Results
 
+    def fatal_violations(self):
+        return [violation for violation in self.oracles.violations if violation.property in (CRASH, RECOVERY)]
+
     def classify_violations(self):
-        """Returns the round's violations, each with the expected failure that it matches, or with None."""
-        return [(violation, expected.match(violation, self.timeline)) for violation in self.oracles.violations]
+        """Returns the round's violations, each with the expected failure that it matches, or with None.
+
+        For an aborted round it returns only the cause, because the timeline lacks the observations that are needed to classify the others.
+        """
+        return [(violation, expected.match(violation, self.timeline)) for violation in self.fatal_violations() or self.oracles.violations]
 
     def print_round(self):
         for member in self.deployment.members:
