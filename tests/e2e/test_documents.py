@@ -416,6 +416,7 @@ class DocumentsTest(unittest.TestCase):
     def test_every_document_with_commands_has_a_story(self):
         told = set(re.findall(r'Reader\(self, "([^"]+)"', pathlib.Path(__file__).read_text()))
         told |= {"docs/databases.md", "docs/login.md", "docs/as-files.md"}  # test_tutorial.py, test_login_tutorial.py, test_apply.py
+        told.add("CHANGELOG.md")  # test_migration.py
         has = {str(path.relative_to(ROOT)) for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")]
                if any(re.search(r"^lapse ", block, re.M) for block in documents.blocks(str(path.relative_to(ROOT)), "sh"))}
         self.assertEqual(has, told)
