@@ -198,8 +198,25 @@ static uint32_t run_length(const struct raft_entry *entries, uint32_t n)
     return run;
 }
 
+/* libraft: rejects entries whose predecessor was compacted. A leader that has missed our acknowledgements takes that
+ * rejection for a stale one, and repeats its request indefinitely. The snapshot holds committed entries, which every
+ * later leader has, too (Raft, section 5.4), so the request can begin at the snapshot instead. */
+static void skip_compacted_entries(const struct consensus *core, struct append *append)
+{
+    const struct tail *tail = &core->tail;
+    if (append->index >= tail->snapshot_index || tail_term(tail, append->index) != 0 || consensus_installing(core))
+        return;
+    for (; append->index < tail->snapshot_index && append->n > 0; append->index++, append->n--) {
+        append->entries++;
+        append->content++;
+    }
+    append->index = tail->snapshot_index;
+    append->index_term = tail->snapshot_term;
+}
+
 static lapse_result append_runs(struct consensus *core, int64_t now_ms, struct append append, struct lapse_error *error)
 {
+    skip_compacted_entries(core, &append);
     uint32_t left = append.n;
     lapse_result result;
     do {

@@ -286,7 +286,7 @@ static bool deliver(struct fixture *fixture)
         struct fixture_node *from = &fixture->nodes[frame->from - 1], *to = &fixture->nodes[frame->to - 1];
         last = &frame->next == end;
         struct lapse_error error;
-        if (to->replica != NULL && !to->cut_off && !from->cut_off) {
+        if (to->replica != NULL && !to->cut_off && !from->cut_off && !from->is_mute) {
             lapse_result result = replica_receive(to->replica, frame->from, buf_slice(&frame->bytes), &error);
             expect_neq(result.code, LAPSE_INVALID_ARGUMENT, "%s", error.message);
         }

@@ -27,6 +27,7 @@ struct fixture_node {
     bool wall_is_unset;               /* the kernel doesn't say that it is kept right */
     const struct clock_memory *clock; /* of an earlier life within this boot; NULL: the machine was started anew */
     bool cut_off;                     /* no frame comes or goes */
+    bool is_mute;                     /* It receives frames, but its own frames are lost. */
     bool hold_disk;
     bool hold_save;           /* a snapshot is not written, while the log is */
     struct storage_job *save; /* that is held so */

@@ -627,6 +627,28 @@ Test(replica, a_follower_that_fell_behind_gets_a_snapshot)
     fixture_free(fixture);
 }
 
+/* The leader continues after the last entry that was acknowledged, which the follower has compacted meanwhile. */
+Test(replica, a_follower_catches_up_after_it_compacted_entries_whose_acknowledgements_were_lost)
+{
+    struct fixture *fixture = with_snapshots(3, 3);
+    struct fixture_node *leader = fixture_leader(fixture), *follower = fixture_follower(fixture);
+    leader->hold_log = true;
+    fixture_fill(leader, 1, 1);
+    fixture_run(fixture, 20);
+    follower->is_mute = true;
+    for (uint32_t i = 0; i < 8; i++)
+        fixture_fill(leader, 1, 10 + i);
+    fixture_run(fixture, 1000);
+    expect_gt(fixture_status(follower).snapshots_taken, 0);
+    expect_eq(fixture_status(leader).snapshots_taken, 0);
+    fixture_fill(leader, 1, 100);
+
+    follower->is_mute = false;
+    fixture_run(fixture, 2000);
+    assert_equal_stores(fixture);
+    fixture_free(fixture);
+}
+
 /* One node that takes a snapshot every 4 KB of log, as long as its state is small. */
 static struct fixture *with_snapshots_by_length(void)
 {
