@@ -1,0 +1,342 @@
+#include "tests/sim/system/cluster.h"
+
+#include <inttypes.h>
+#include <openssl/crypto.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/random.h"
+#include "node/config/bootstrap.h"
+#include "node/core/core_internal.h"
+#include "node/lapsed.h"
+#include "node/node.h"
+#include "tests/sim/system/breaks.h"
+#include "tests/sim/system/history.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/runtime/platform.h"
+#include "tests/sim/system/runtime/wrap.h"
+#include "tests/sim/virtual_disk.h"
+
+#define CLIENT_PORT 7400
+#define PEER_PORT 7401
+#define CALL_TIMEOUT_MS 5000
+
+struct cluster cluster;
+
+static struct config shared_config; /* The settings that all nodes have in common. */
+static char endpoints[256];
+static uint64_t backup_revision;
+static struct disk *disk_copies[NODES_MAX];
+
+/* Returns a formatted string, which is never freed. */
+LAPSE_PRINTF(1, 2) static char *format(const char *pattern, ...)
+{
+    char *text;
+    va_list arguments;
+    va_start(arguments, pattern);
+    CHECK(vasprintf(&text, pattern, arguments) >= 0);
+    va_end(arguments);
+    return text;
+}
+
+/* Runs a subcommand of lapsed with space-separated arguments. */
+static void run_subcommand(int (*subcommand)(int n, char **arguments), char *line)
+{
+    char *arguments[32];
+    int n = 0;
+    while ((arguments[n] = strsep(&line, " ")) != NULL)
+        n++;
+    CHECK(subcommand(n, arguments) == 0);
+}
+
+/* --- Nodes --- */
+
+WRAP(lapse_result, core_open,
+     (uv_loop_t * loop, const struct config *config, struct tls_identity *identity, const struct core_handler *handler,
+      void *arg, struct core **core, struct lapse_error *error))
+{
+    const lapse_result result = __real_core_open(loop, config, identity, handler, arg, core, error);
+    cluster.nodes[config->node_id - 1].core = *core;
+    return result;
+}
+
+/* A leader keeps 8,192 entries behind a snapshot, which no run reaches. There is no setting for that. */
+WRAP(struct replica *, replica_new,
+     (const struct replica_options *given, const struct replica_io *io, const struct replica_observer *observer,
+      void *arg))
+{
+    struct replica_options options = *given;
+    options.trailing_entries = 1 + sim_below(16);
+    return __real_replica_new(&options, io, observer, arg);
+}
+
+static void run_node(void *arg)
+{
+    struct cluster_node *node = arg;
+    struct config config = shared_config;
+    struct lapse_error error;
+    struct node *running;
+    config.node_id = node->id;
+    strcpy(config.data_dir, node->data_dir);
+    (void)snprintf(config.certificate, sizeof config.certificate, "spiffe://" TRUST_DOMAIN "/lapse/node/%" PRIu64,
+                   node->id);
+    if (!lapse_is_ok(node_start(&config, &running, &error)))
+        oracle_abort("node_start", &error);
+    node->node = running;
+    if (!lapse_is_ok(node_wait(running, &error)))
+        oracle_abort("node_wait", &error);
+    node_free(running);
+    sim_trace("has exited");
+    process_kill(process_current());
+}
+
+void cluster_start_node(struct cluster_node *node)
+{
+    if (node->host->is_powered_off || (node->process != NULL && node->process->state != PROCESS_DEAD))
+        return;
+    sim_trace("starts %s", node->host->name);
+    node->process = process_start(node->host, node->host->name, run_node, node);
+}
+
+void cluster_kill_node(struct cluster_node *node)
+{
+    node->node = NULL;
+    process_kill(node->process);
+}
+
+void cluster_stop_node(struct cluster_node *node)
+{
+    if (node->node == NULL)
+        return;
+    struct process *previous = process_enter(node->process);
+    node_stop(node->node);
+    process_leave(previous);
+    node->node = NULL;
+}
+
+static void draw_config(void)
+{
+    struct config *config = &shared_config;
+    CHECK(lapse_is_ok(config_load(config, NULL, NULL, 0, NULL, NULL)));
+    config->client.port = CLIENT_PORT;
+    config->peer.port = PEER_PORT;
+    config->http.host[0] = '\0';
+    config->edge_threads = sim_below(2);
+    config->heartbeat_ms = (uint32_t)sim_between(10, 50);
+    config->lease_ms_max = 60000;
+    /* Virtual disks are in memory. */
+    config->segment_bytes = config->disk_reserve_bytes = 128u << 10;
+    config->audit_reserve_bytes = 0;
+    if (feature_is_enabled(WITH_SNAPSHOTS)) {
+        config->snapshot_bytes = (uint64_t)sim_spread(1000, 16000);
+        config->ring_events = (uint32_t)sim_spread(16, 256);
+    }
+    if (feature_is_enabled(WITH_FAR_REGIONS))
+        config->election_timeout_ms = 1500;
+    else if (feature_is_enabled(WITH_REGIONS))
+        config->election_timeout_ms = 500;
+}
+
+void cluster_create(void)
+{
+    char members[256] = "";
+    draw_config();
+    cluster.n_nodes = feature_is_enabled(WITH_FIVE_NODES) ? 5 : 3;
+    cluster.quorum = cluster.n_nodes / 2 + 1;
+    for (uint32_t id = 1; id <= cluster.n_nodes; id++) {
+        struct cluster_node *node = &cluster.nodes[id - 1];
+        const char *separator = id > 1 ? "," : "";
+        *node = (struct cluster_node){.id = id, .host = host_new(format("node%u", id), id % 3)};
+        strcpy(node->data_dir, node->host->name);
+        strcat(members, format("%s%u=%s:%d", separator, id, node->host->name, PEER_PORT));
+        strcat(endpoints, format("%s%s:%d", separator, node->host->name, CLIENT_PORT));
+    }
+    CHECK(lapse_is_ok(recovery_key_make("keys", NULL, NULL)));
+    for (struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
+        run_subcommand(lapsed_init,
+                       format("--cluster sim --members %s --node-id %" PRIu64 " --data-dir %s --no-policy "
+                              "--operator %s --recovery-key keys/recovery.pub",
+                              members, node->id, node->data_dir, cluster_client_options(OPERATOR).certificate));
+        cluster_start_node(node);
+    }
+}
+
+struct cluster_node *cluster_find_leader(void)
+{
+    struct cluster_node *leader = NULL;
+    uint64_t term = 0;
+    for (struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
+        struct replica_status status;
+        if (node->node == NULL)
+            continue;
+        struct process *previous = process_enter(node->process);
+        replica_get_status(node->core->replica, &status);
+        process_leave(previous);
+        if (status.state == REPLICA_LEADER && status.term > term) {
+            leader = node;
+            term = status.term;
+        }
+    }
+    return leader;
+}
+
+bool cluster_has_converged(void)
+{
+    const struct store *first = NULL;
+    for (const struct cluster_node *node = cluster.nodes; node < cluster.nodes + cluster.n_nodes; node++) {
+        const struct store *store = node->node != NULL ? replica_store(node->core->replica) : NULL;
+        first = first != NULL ? first : store;
+        /* A command without an event advances the store's time, but not its revision. */
+        if (store == NULL || store_revision(store) != history_revision() ||
+            store_time_ms(store) != store_time_ms(first))
+            return false;
+        const struct store_digest digests[] = {store_digest(first), store_digest(store)};
+        if (memcmp(&digests[0], &digests[1], sizeof digests[0]) != 0)
+            oracle_report(ONE_HISTORY, NULL, NULL, "the digests of node1 and %s differ", node->host->name);
+    }
+    return true;
+}
+
+/* --- Clients --- */
+
+struct lapse_client_options cluster_client_options(const char *name)
+{
+    const char *certificate = format("spiffe://" TRUST_DOMAIN "/user/%s", name + strlen("user:"));
+    return (struct lapse_client_options){
+        .endpoints = endpoints, .certificate = certificate, .key = certificate, .authorities = certificate};
+}
+
+struct lapse_client *cluster_connect(const char *name, const struct known_login *login)
+{
+    struct lapse_client_options options = cluster_client_options(name);
+    if (login != NULL)
+        options.key = OPENSSL_buf2hexstr(login->key, sizeof login->key);
+    struct lapse_client *client;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_client_new(&options, &client, &error)))
+        oracle_abort("lapse_client_new", &error);
+    return client;
+}
+
+static void wake_caller(struct core_call *call)
+{
+    thread_wake_all(call->owner);
+}
+
+bool cluster_commit(enum core_op op, struct command *command)
+{
+    const struct cluster_node *node = &cluster.nodes[sim_below(cluster.n_nodes)];
+    if (node->node == NULL)
+        return false;
+    struct process *previous = process_enter(node->process);
+    struct own_domains domains = {0};
+    struct core_call *call = core_call_new(op, "", CALL_TIMEOUT_MS);
+    call->owner = mem_calloc(1, sizeof(struct thread_queue));
+    call->answered = wake_caller;
+    call->method = "/simulation";
+    core_own_domains(node->core, &domains);
+    command->names = op == CORE_LOG_IN ? domains.revision : 0;
+    random_bytes(command->key.bytes, sizeof command->key.bytes);
+    CHECK(lapse_is_ok(command_encode(command, &call->command)));
+    const bool is_submitted = core_ask(node->core, call);
+    process_leave(previous);
+    if (!is_submitted || !thread_wait(call->owner, sim_now_us() + 2 * CALL_TIMEOUT_MS * MILLISECOND))
+        return false;
+    if (call->error.code != LAPSE_OK)
+        sim_trace("a command of type %d failed: %s", (int)command->type, call->error.message);
+    return call->error.code == LAPSE_OK;
+}
+
+/* --- Restore and rollback --- */
+
+static bool append_backup_chunk(void *arg, const struct lapse_backup_chunk *chunk)
+{
+    struct buf *backup = arg;
+    backup->len = chunk->offset;
+    backup_revision = chunk->revision;
+    return lapse_is_ok(buf_append(backup, chunk->data.data, chunk->data.len));
+}
+
+void cluster_take_backup(struct lapse_client *operator)
+{
+    struct buf backup;
+    struct lapse_error error;
+    buf_init(&backup, SIZE_MAX);
+    for (int attempts = 1; !lapse_is_ok(lapse_backup(operator, 10000, append_backup_chunk, &backup, &error));) {
+        if (attempts++ == 100)
+            oracle_abort("lapse_backup", &error);
+        thread_sleep(SECOND);
+    }
+    virtual_disk_put(platform_get_disk("."), "backup", buf_slice(&backup));
+    sim_trace("has a backup of revision %" PRIu64, backup_revision);
+}
+
+static void open_restored_cluster(struct lapse_client *operator, struct lapse_cluster_status * status)
+{
+    struct lapse_roles_change change;
+    uint8_t signature[EPOCH_SIGNATURE_BYTES];
+    do {
+        thread_sleep(100 * MILLISECOND);
+        MUST_SUCCEED(lapse_cluster_status, operator, NULL, status);
+    } while (status->epoch_start.epoch == 0);
+    const struct lapse_epoch_start *start = &status->epoch_start;
+    struct epoch_statement statement = {slice_str(start->cluster), start->epoch, start->revision, {0}};
+    memcpy(statement.hash, start->hash.data, sizeof statement.hash);
+    CHECK(lapse_is_ok(epoch_sign(&statement, "keys/recovery.key", NULL, signature, NULL)));
+    const struct lapse_open_args open = {.epoch = status->epoch, .signature = {signature, sizeof signature}};
+    MUST_SUCCEED(lapse_open, operator, & open, &change);
+}
+
+void cluster_restore(struct lapse_client *operator)
+{
+    struct cluster_node *first = cluster.nodes, *end = cluster.nodes + cluster.n_nodes;
+    struct lapse_cluster_status status;
+    struct lapse_node_change change;
+    sim_trace("restores the cluster");
+    for (struct cluster_node *node = first; node < end; node++) {
+        cluster_kill_node(node);
+        strcat(node->data_dir, "-restored");
+    }
+    history_begin_epoch(backup_revision);
+    cluster.quorum = 1;
+    run_subcommand(lapsed_restore, format("--from backup --node-id 1 --address node1:%d --data-dir %s%s", PEER_PORT,
+                                          first->data_dir, is_broken(BREAK_RESTORE) ? " --keep-grants" : ""));
+    cluster_start_node(first);
+    open_restored_cluster(operator, & status);
+
+    strcpy(shared_config.join, format("1=node1:%d", PEER_PORT));
+    for (struct cluster_node *node = first + 1; node < end; node++) {
+        const struct lapse_add_node_args add = {node->id, format("%s:%d", node->host->name, PEER_PORT)};
+        struct lapse_error error;
+        run_subcommand(lapsed_join, format("--cluster %s --node-id %" PRIu64 " --data-dir %s", first->core->identity,
+                                           node->id, node->data_dir));
+        cluster_start_node(node);
+        /* The leader rejects a change of members while the previous node is catching up. */
+        for (int attempts = 1; !lapse_is_ok(lapse_add_node(operator, & add, 10000, &change, &error));) {
+            if (attempts++ == 60)
+                oracle_abort("lapse_add_node", &error);
+            thread_sleep(SECOND);
+        }
+    }
+}
+
+void cluster_copy_directories(void)
+{
+    for (uint32_t i = 0; i < cluster.n_nodes; i++) {
+        const char *data_dir = cluster.nodes[i].data_dir;
+        disk_copies[i] = virtual_disk_clone(platform_get_disk(data_dir));
+        CHECK(system(format("cp -a %s %s-copy", data_dir, data_dir)) == 0);
+    }
+}
+
+void cluster_roll_back(void)
+{
+    sim_trace("rolls all data directories back");
+    history_freeze();
+    for (uint32_t i = 0; i < cluster.n_nodes; i++) {
+        cluster_kill_node(&cluster.nodes[i]);
+        platform_replace_disk(strcat(cluster.nodes[i].data_dir, "-copy"), disk_copies[i]);
+        cluster_start_node(&cluster.nodes[i]);
+    }
+}

@@ -1,0 +1,57 @@
+/* The nodes of the simulated cluster. Each runs the product's node_start, and its data directory is created by the
+ * product's `lapsed init`, `join` and `restore`. All functions must be called from a simulated thread. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_CLUSTER_H
+#define LAPSE_TESTS_SIM_SYSTEM_CLUSTER_H
+
+#include "node/core/core_call.h"
+#include "tests/sim/system/world.h"
+
+#define OPERATOR "user:operator"
+/* The principal of all enforcement points. */
+#define ENFORCER "user:enforcer"
+
+struct cluster_node {
+    uint64_t id;
+    struct host *host;
+    char data_dir[NAME_SIZE];
+    struct process *process; /* The latest process, which may be dead. */
+    struct node *node;       /* NULL unless the process has started and has not been asked to stop. */
+    struct core *core;       /* Valid while `node` is. */
+};
+
+extern struct cluster {
+    struct cluster_node nodes[NODES_MAX];
+    uint32_t n_nodes;
+    uint32_t quorum; /* A lower bound of the number of nodes that a commit needs. */
+} cluster;
+
+/* Creates the hosts and data directories, and starts all nodes. */
+void cluster_create(void);
+/* Returns options for connecting to the cluster as `name`, such as "user:dev1". The strings are never freed. */
+struct lapse_client_options cluster_client_options(const char *name);
+/* Creates a client in the current process. It presents the certificate of `login`, unless that is NULL. */
+struct lapse_client *cluster_connect(const char *name, const struct known_login *login);
+/* Returns the node that leads in the highest term, or NULL. */
+struct cluster_node *cluster_find_leader(void);
+/* Returns whether all nodes are running and have applied the whole history. Reports differing digests to the oracle. */
+bool cluster_has_converged(void);
+/* Commits a command in the way of the login and SCIM ports, whose HTTP servers are not simulated. `op` is CORE_LOG_IN
+ * or CORE_OWN_WRITE. Returns false if the command was rejected or its outcome is unknown. */
+bool cluster_commit(enum core_op op, struct command *command);
+
+/* Starts a node, unless it is running or its host is powered off. */
+void cluster_start_node(struct cluster_node *node);
+void cluster_kill_node(struct cluster_node *node);
+/* Acts like SIGTERM, and returns at once. */
+void cluster_stop_node(struct cluster_node *node);
+
+/* Stores a backup for cluster_restore. */
+void cluster_take_backup(struct lapse_client *operator);
+/* Replaces the cluster with one that is restored from the backup, as an operator would. */
+void cluster_restore(struct lapse_client *operator);
+/* Copies all data directories for cluster_roll_back. */
+void cluster_copy_directories(void);
+/* Restarts all nodes from the copies, as if their virtual machines were reverted to snapshots. */
+void cluster_roll_back(void);
+
+#endif

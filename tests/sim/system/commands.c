@@ -1,0 +1,420 @@
+/* Each function executes one command through liblapse and returns what an operator would conclude:
+ *
+ *   LAPSE_OK        access has ended (exit code 0)
+ *   LAPSE_ABORTED   access may continue at the enforcement points that the message names (exit codes 5 and 7)
+ *   anything else   no statement: the command was rejected, does not apply, or has not finished */
+#include "tests/sim/system/commands.h"
+
+#include <stdio.h>
+
+#include "base/wire.h"
+#include "proto/model.h"
+#include "proto/policy/login.h"
+#include "proto/policy/scim.h"
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/faults.h"
+#include "tests/sim/system/history.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
+#include "tests/sim/system/workload.h"
+
+#define REASON "simulated incident"
+#define TIMEOUT_MS 10000
+#define POLL_US (20 * MILLISECOND)
+/* An operator waits this long for a result. After a restore, a barrier takes about 90 seconds. */
+#define WAIT_US (150 * SECOND)
+#define FINAL_ROUND_US (5 * SECOND)
+
+struct execution {
+    struct lapse_client *client;
+    struct command_run *run;
+    char request_id[LAPSE_REQUEST_ID_SIZE];
+    char lock_name[2 * NAME_SIZE]; /* The lock that must be lifted afterwards; empty if there is none. */
+    bool *reservation;             /* The flag that must be cleared afterwards, or NULL. */
+    bool restores_policy;          /* REPLACEABLE_POLICY must be restored afterwards. */
+    struct lapse_error error;
+};
+
+static bool is_outcome_unknown(enum lapse_code code)
+{
+    return code == LAPSE_UNAVAILABLE || code == LAPSE_UNKNOWN || code == LAPSE_DEADLINE_EXCEEDED;
+}
+
+/* Returns whether to repeat a call, under the same request id, that ended with `result`. */
+static bool should_retry(const struct execution *execution, lapse_result result)
+{
+    if (!is_outcome_unknown(result.code) || sim_now_us() >= execution->run->began_us + WAIT_US)
+        return false;
+    thread_sleep(POLL_US);
+    return true;
+}
+
+/* Calls a function of liblapse until its outcome is known, and returns from the caller with that outcome. */
+#define RETURN_OUTCOME(execution, function, args, result_type)                                                         \
+    do {                                                                                                               \
+        result_type response;                                                                                          \
+        lapse_result result;                                                                                           \
+        do                                                                                                             \
+            result = function((execution)->client, args, TIMEOUT_MS, &response, &(execution)->error);                  \
+        while (should_retry(execution, result));                                                                       \
+        (execution)->run->revision = lapse_is_ok(result) ? response.revision : 0;                                      \
+        return result.code;                                                                                            \
+    } while (0)
+
+/* Two commands on one person or resource would lift each other's locks. */
+static bool reserve(struct execution *execution, bool *is_reserved)
+{
+    if (*is_reserved)
+        return false;
+    *is_reserved = true;
+    execution->reservation = is_reserved;
+    return true;
+}
+
+static bool reserve_person(struct execution *execution)
+{
+    struct person *person = execution->run->grant->person;
+    return person != NULL && reserve(execution, &person->is_reserved);
+}
+
+/* Polls a barrier as `lapse barrier` does. It is the result of commands that cannot wait themselves. */
+static enum lapse_code wait_for_barrier(struct execution *execution, const struct lapse_get_barrier_args *args)
+{
+    struct lapse_barrier_view view;
+    lapse_result result;
+    do {
+        result = lapse_get_barrier(execution->client, args, TIMEOUT_MS, &view, &execution->error);
+        if (lapse_is_ok(result) && !view.barrier.done)
+            result = lapse_failed(LAPSE_DEADLINE_EXCEEDED);
+    } while (should_retry(execution, result));
+    if (!lapse_is_ok(result))
+        return result.code;
+    execution->run->revision = view.barrier.id;
+    if (view.barrier.failed + view.barrier.not_ended == 0)
+        return LAPSE_OK;
+    const struct lapse_receipt *receipt = view.receipts;
+    while (receipt->level != LAPSE_RECEIPT_FAILED && !receipt->not_ended)
+        receipt++;
+    return lapse_fail(&execution->error, LAPSE_ABORTED, "%s: %s", receipt->point, receipt->reason).code;
+}
+
+/* --- Revocations --- */
+
+static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
+{
+    ((struct command_run *)arg)->revision = progress->barrier.id;
+}
+
+static enum lapse_code revoke_grant(struct execution *execution)
+{
+    const enum lapse_wait wait =
+        execution->run->kind == WITH_REVOKE_RECEIVED ? LAPSE_WAIT_RECEIVED : LAPSE_WAIT_ENFORCED;
+    struct lapse_follow_args args = {.revoke = {execution->request_id, execution->run->grant->id_text, REASON, wait}};
+    if (sim_chance(50))
+        RETURN_OUTCOME(execution, lapse_revoke, &args.revoke, struct lapse_mutation);
+    lapse_result result;
+    do
+        result = lapse_revoke_and_follow(execution->client, &args, TIMEOUT_MS, on_progress, execution->run,
+                                         &execution->error);
+    while (should_retry(execution, result));
+    return result.code;
+}
+
+static enum lapse_code revoke_task(struct execution *execution)
+{
+    if (execution->run->grant->task == NULL)
+        return LAPSE_CANCELLED;
+    execution->run->grant = execution->run->grant->task;
+    return revoke_grant(execution);
+}
+
+static enum lapse_code revoke_in_bulk(struct execution *execution)
+{
+    const struct lapse_revoke_matching_args args = {
+        execution->request_id, {.subject = execution->run->grant->subject}, REASON, LAPSE_WAIT_ENFORCED};
+    RETURN_OUTCOME(execution, lapse_revoke_matching, &args, struct lapse_matching_revocation);
+}
+
+static enum lapse_code end_one_session(struct execution *execution)
+{
+    const struct access *access = execution->run->access;
+    struct lapse_session_list list;
+    char description[NAME_SIZE];
+    if (access == NULL || !lapse_is_ok(lapse_list_sessions(
+                              execution->client, &(struct lapse_list_sessions_args){.point = access->point->id},
+                              TIMEOUT_MS, &list, &execution->error)))
+        return LAPSE_CANCELLED;
+    (void)snprintf(description, sizeof description, ACCESS_PREFIX "%u", access->number);
+    for (size_t i = 0; i < list.n_sessions; i++) {
+        const struct lapse_end_session_args args = {execution->request_id, list.sessions[i].id, REASON};
+        struct lapse_session_end response;
+        if (strcmp(list.sessions[i].description, description) == 0)
+            return lapse_end_session(execution->client, &args, TIMEOUT_MS, &response, &execution->error).code;
+    }
+    return LAPSE_CANCELLED;
+}
+
+/* --- Locks --- */
+
+static enum lapse_code lock_target(struct execution *execution, enum lapse_lock_kind kind, const char *target)
+{
+    const struct lapse_lock_args args = {
+        execution->request_id, {.kind = kind, .target = target, .reason = REASON}, LAPSE_WAIT_ENFORCED};
+    (void)snprintf(execution->lock_name, sizeof execution->lock_name, "%s:%s",
+                   kind == LAPSE_LOCK_SUBJECT ? "subject" : "resource", target);
+    RETURN_OUTCOME(execution, lapse_lock, &args, struct lapse_change);
+}
+
+static enum lapse_code lock_subject(struct execution *execution)
+{
+    if (!reserve_person(execution))
+        return LAPSE_CANCELLED;
+    return lock_target(execution, LAPSE_LOCK_SUBJECT, execution->run->grant->person->name);
+}
+
+static enum lapse_code lock_resource(struct execution *execution)
+{
+    struct known_grant *grant = execution->run->grant->original;
+    if (!reserve(execution, &grant->is_reserved))
+        return LAPSE_CANCELLED;
+    return lock_target(execution, LAPSE_LOCK_RESOURCE, grant->resource);
+}
+
+void commands_unlock(struct lapse_client *operator, const char * name)
+{
+    char request_id[LAPSE_REQUEST_ID_SIZE];
+    struct lapse_change change;
+    lapse_request_id_make(request_id);
+    const struct lapse_remove_args args = {request_id, name, REASON};
+    while (is_outcome_unknown(lapse_unlock(operator, & args, TIMEOUT_MS, &change, NULL).code))
+        thread_sleep(POLL_US);
+}
+
+/* --- People --- */
+
+static enum lapse_code offboard_person(struct execution *execution)
+{
+    if (!reserve_person(execution))
+        return LAPSE_CANCELLED;
+    struct person *person = execution->run->grant->person;
+    const struct lapse_offboard_args args = {execution->request_id, person->name, REASON, LAPSE_WAIT_ENFORCED};
+    (void)snprintf(execution->lock_name, sizeof execution->lock_name, "subject:%s", person->name);
+    person->login = NULL;
+    RETURN_OUTCOME(execution, lapse_offboard, &args, struct lapse_change);
+}
+
+static enum lapse_code log_out(struct execution *execution)
+{
+    const struct access *access = execution->run->access;
+    char name[LOGIN_NAME_SIZE + 1] = "";
+    if (access == NULL || access->login == NULL || !reserve_person(execution))
+        return LAPSE_CANCELLED;
+    struct person *person = execution->run->grant->person;
+    name[login_name(slice_str(person->name), slice_of(access->login->key, sizeof access->login->key), name).len] = '\0';
+    if (person->login == access->login)
+        person->login = NULL;
+    const struct lapse_log_out_args args = {execution->request_id, NULL, name, REASON, LAPSE_WAIT_ENFORCED};
+    RETURN_OUTCOME(execution, lapse_log_out, &args, struct lapse_change);
+}
+
+/* The identity provider reports the person as inactive, and then polls the receipts. The person never returns. */
+static enum lapse_code disable_by_scim(struct execution *execution)
+{
+    const struct person *person = execution->run->grant->person;
+    char name[SCIM_NAME_SIZE], account[2 * NAME_SIZE];
+    if (person == &world.people[0] || !reserve_person(execution))
+        return LAPSE_CANCELLED;
+    execution->reservation = NULL;
+    (void)snprintf(name, sizeof name, SCIM_SENDER " Users %032x", (unsigned)(person - world.people));
+    (void)snprintf(account, sizeof account, ISSUER " %s", person->name);
+    const struct scim_resource user = {slice_str(name), slice_str(person->name), slice_str(person->name), true};
+    struct buf value;
+    buf_init(&value, SIZE_MAX);
+    struct wire_writer writer = wire_writer(&value);
+    scim_resource_write(&writer, &user);
+    if (!cluster_commit(CORE_OWN_WRITE, &(struct command){.type = COMMAND_SCIM_PUT, .value = buf_slice(&value)}))
+        return LAPSE_UNKNOWN;
+
+    struct lapse_leaver_list list;
+    lapse_result result;
+    do {
+        result = lapse_list_leavers(execution->client, &(struct lapse_list_objects_args){.prefix = account}, TIMEOUT_MS,
+                                    &list, &execution->error);
+        if (lapse_is_ok(result) && (list.n_leavers == 0 || list.leavers[0].barrier == 0))
+            result = lapse_failed(LAPSE_DEADLINE_EXCEEDED);
+    } while (should_retry(execution, result));
+    if (!lapse_is_ok(result))
+        return result.code;
+    return wait_for_barrier(execution, &(struct lapse_get_barrier_args){.barrier = list.leavers[0].barrier});
+}
+
+/* --- Changes that revoke grants indirectly --- */
+
+static enum lapse_code wait_for_revocation(struct execution *execution)
+{
+    const struct known_grant *grant = execution->run->grant;
+    for (int i = 0; i < 200 && grant->ended_us == FOREVER; i++)
+        thread_sleep(POLL_US);
+    if (grant->state != GRANT_REVOKED)
+        return LAPSE_CANCELLED;
+    return wait_for_barrier(execution, &(struct lapse_get_barrier_args){.barrier = grant->barrier});
+}
+
+static bool is_live_under(const struct known_grant *grant, const char *policy)
+{
+    return grant->ended_us == FOREVER && strcmp(grant->policy, policy) == 0;
+}
+
+static enum lapse_code change_policy(struct execution *execution)
+{
+    if (!is_live_under(execution->run->grant, REPLACEABLE_POLICY))
+        return LAPSE_CANCELLED;
+    const lapse_result result = workload_replace_policy(execution->client, false, &execution->error);
+    const enum lapse_code code = lapse_is_ok(result) ? wait_for_revocation(execution) : LAPSE_UNKNOWN;
+    execution->restores_policy = true;
+    return code;
+}
+
+static enum lapse_code remove_from_group(struct execution *execution)
+{
+    if (!is_live_under(execution->run->grant, GROUP_POLICY) || !reserve_person(execution))
+        return LAPSE_CANCELLED;
+    struct person *person = execution->run->grant->person;
+    person->is_in_group = false;
+    const bool is_committed = workload_log_in(person);
+    person->is_in_group = true;
+    person->login = NULL;
+    return is_committed ? wait_for_revocation(execution) : LAPSE_UNKNOWN;
+}
+
+/* --- Operators --- */
+
+static const struct {
+    enum lapse_code (*execute)(struct execution *execution);
+    enum selector selector;
+    const char *policy; /* It applies only to grants under this policy; NULL: to all. */
+} commands[] = {
+    [WITH_REVOKE] = {revoke_grant, SELECT_GRANT},
+    [WITH_REVOKE_RECEIVED] = {revoke_grant, SELECT_GRANT},
+    [WITH_REVOKE_TASK] = {revoke_task, SELECT_GRANT, TASK_POLICY},
+    [WITH_BULK_REVOKE] = {revoke_in_bulk, SELECT_SUBJECT},
+    [WITH_LOCK_SUBJECT] = {lock_subject, SELECT_PERSON},
+    [WITH_LOCK_RESOURCE] = {lock_resource, SELECT_RESOURCE},
+    [WITH_OFFBOARD] = {offboard_person, SELECT_PERSON_GRANTS},
+    [WITH_SCIM_DISABLE] = {disable_by_scim, SELECT_PERSON_GRANTS},
+    [WITH_LOGOUT] = {log_out, SELECT_LOGIN},
+    [WITH_POLICY_CHANGE] = {change_policy, SELECT_ONE_GRANT, REPLACEABLE_POLICY},
+    [WITH_GROUP_LOSS] = {remove_from_group, SELECT_ONE_GRANT, GROUP_POLICY},
+    [WITH_END_SESSION] = {end_one_session, SELECT_ACCESS},
+};
+
+static enum lapse_code execute_command(struct lapse_client *client, enum feature kind, struct known_grant *grant,
+                                       const struct access *access)
+{
+    struct command_run *run = mem_alloc(sizeof *run);
+    struct execution execution = {.client = client, .run = run};
+    *run = (struct command_run){
+        .kind = kind, .selector = commands[kind].selector, .grant = grant, .access = access, .began_us = sim_now_us()};
+    lapse_request_id_make(execution.request_id);
+    sim_trace("%s begins for grant-%u", feature_name(kind), grant->number);
+    faults_notify_command();
+    const enum lapse_code code = commands[kind].execute(&execution);
+    sim_trace("%s of grant-%u returns %s %s", feature_name(kind), run->grant->number, lapse_code_name(code),
+              code == LAPSE_OK ? "" : execution.error.message);
+    if (code == LAPSE_OK)
+        oracle_check_success(run);
+    else if (code == LAPSE_ABORTED)
+        oracle_check_failure(run, execution.error.message);
+
+    if (execution.lock_name[0] != '\0') {
+        thread_sleep(sim_spread(10 * MILLISECOND, SECOND));
+        run->is_in_force = false;
+        commands_unlock(client, execution.lock_name);
+    }
+    if (execution.restores_policy && !lapse_is_ok(workload_replace_policy(client, true, &execution.error)))
+        sim_trace("the policy stays restricted: %s", execution.error.message);
+    if (execution.reservation != NULL)
+        *execution.reservation = false;
+    return code;
+}
+
+enum lapse_code commands_revoke(struct lapse_client *operator, struct known_grant * grant)
+{
+    return execute_command(operator, WITH_REVOKE, grant, NULL);
+}
+
+/* Operators attend to trouble: an access whose enforcement point is absent, paused or unable to close it. */
+static uint32_t weigh_access(const struct access *access)
+{
+    const bool is_unattended = access->owner->process->state != PROCESS_RUNNING;
+    return 1 + 20 * is_unattended + 5 * (access->stuck_until_us > sim_now_us()) + 5 * (access->grant->n_children > 0);
+}
+
+/* Returns a random access that is open under `policy` (NULL: under any), or NULL. */
+static const struct access *pick_access(const char *policy)
+{
+    const struct access *picked = NULL;
+    uint32_t total_weight = 0;
+    for (uint32_t i = 0; i < world.n_accesses; i++) {
+        const struct access *access = world.accesses[i];
+        if (access->closed_us <= sim_now_us() || (policy != NULL && strcmp(access->grant->policy, policy) != 0))
+            continue;
+        total_weight += weigh_access(access);
+        if (sim_below(total_weight) < weigh_access(access))
+            picked = access;
+    }
+    return picked;
+}
+
+static struct known_grant *find_latest_extension(struct known_grant *grant)
+{
+    for (uint32_t i = grant->number; i < world.n_grants; i++)
+        if (world.grants[i]->original == grant->original)
+            grant = world.grants[i];
+    return grant;
+}
+
+/* Returns the grant itself, its parent, or the latest extension of either. */
+static struct known_grant *pick_relative(struct known_grant *grant)
+{
+    if (grant->parent != NULL && sim_chance(50))
+        grant = grant->parent;
+    return grant->ended_us == FOREVER && sim_chance(50) ? grant : find_latest_extension(grant);
+}
+
+/* A wrong state of the cluster shows only in the result of a command, so each open access finally gets one. */
+static void revoke_remaining_grants(struct lapse_client *client)
+{
+    for (uint32_t i = 0; i < world.n_accesses && feature_is_enabled(WITH_REVOKE); i++) {
+        struct known_grant *grant = world.accesses[i]->grant;
+        grant = find_latest_extension(grant->parent != NULL ? grant->parent : grant);
+        if (world.accesses[i]->closed_us > sim_now_us() && grant->ended_us == FOREVER && !grant->is_reserved &&
+            sim_now_us() < world.active_until_us + FINAL_ROUND_US) {
+            grant->is_reserved = true;
+            (void)commands_revoke(client, grant);
+        }
+    }
+}
+
+void commands_run(void *unused)
+{
+    struct lapse_client *client = cluster_connect(OPERATOR, NULL);
+    const struct access *access = NULL;
+    const int64_t pause_us = sim_spread(SECOND, 8 * SECOND);
+    enum lapse_code code = LAPSE_OK;
+    world.n_operators++;
+    while (sim_now_us() < world.active_until_us && feature_pick(ALL_COMMANDS) != FEATURE_COUNT) {
+        const enum feature kind = feature_pick(ALL_COMMANDS);
+        if (code != LAPSE_ABORTED || sim_chance(40))
+            access = sim_chance(85) ? pick_access(commands[kind].policy) : NULL;
+        struct known_grant *grant = access != NULL ? access->grant : history_pick_grant("");
+        code = LAPSE_CANCELLED;
+        if (grant != NULL)
+            code = execute_command(client, kind, kind == WITH_LOGOUT ? grant : pick_relative(grant), access);
+        const bool had_effect = code == LAPSE_OK || code == LAPSE_ABORTED;
+        thread_sleep(had_effect ? sim_between(MILLISECOND, pause_us) : sim_between(MILLISECOND, 200 * MILLISECOND));
+    }
+    revoke_remaining_grants(client);
+    lapse_client_free(client);
+    world.n_operators--;
+}

@@ -1,0 +1,317 @@
+/* Each fault is a function that runs in a thread of its own: it causes the fault, sleeps, and undoes it. */
+#include "tests/sim/system/faults.h"
+
+#include <stdio.h>
+
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/commands.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
+#include "tests/sim/system/runtime/platform.h"
+#include "tests/sim/system/workload.h"
+#include "tests/sim/virtual_disk.h"
+
+static struct lapse_client *operator;
+static struct thread_queue command_began;
+
+struct fault *faults_record(enum feature kind, struct enforcement_point *point)
+{
+    CHECK(world.n_faults < FAULTS_MAX);
+    world.faults[world.n_faults] = (struct fault){kind, point, sim_now_us(), FOREVER};
+    return &world.faults[world.n_faults++];
+}
+
+bool faults_occurred(uint64_t kinds, const struct enforcement_point *point, int64_t from_us, int64_t to_us)
+{
+    for (const struct fault *fault = world.faults; fault < world.faults + world.n_faults; fault++)
+        if ((kinds & FEATURE_BIT(fault->kind)) != 0 && (fault->point == NULL || fault->point == point) &&
+            fault->began_us <= to_us && fault->ended_us >= from_us)
+            return true;
+    return false;
+}
+
+void faults_notify_command(void)
+{
+    if (sim_chance(30))
+        thread_wake_all(&command_began);
+}
+
+static void sleep_during_fault(void)
+{
+    thread_sleep(sim_chance(50) ? sim_spread(10 * MILLISECOND, 2 * SECOND) : sim_between(2 * SECOND, 8 * SECOND));
+}
+
+static void add_partition(const struct host *a, const struct host *b, int change)
+{
+    network_route(a, b)->partitions += change;
+    network_route(b, a)->partitions += change;
+}
+
+static void wait_for_exit(const struct process *process)
+{
+    while (process->state != PROCESS_DEAD)
+        thread_sleep(5 * MILLISECOND);
+}
+
+/* --- Nodes --- */
+
+static void kill_node(struct cluster_node *node)
+{
+    cluster_kill_node(node);
+    sleep_during_fault();
+    cluster_start_node(node);
+}
+
+static void stop_node(struct cluster_node *node)
+{
+    const struct process *process = node->process;
+    if (node->node == NULL)
+        return;
+    cluster_stop_node(node);
+    wait_for_exit(process);
+    sleep_during_fault();
+    cluster_start_node(node);
+}
+
+static void cut_power(struct cluster_node *node)
+{
+    struct host *host = node->host;
+    if (host->is_powered_off)
+        return;
+    host->is_powered_off = true;
+    cluster_kill_node(node);
+    virtual_disk_crash(platform_get_disk(node->data_dir), sim_prng());
+    sleep_during_fault();
+    host->boots++;
+    host->booted_us = sim_now_us() - sim_between(5 * SECOND, 20 * SECOND);
+    host->is_powered_off = false;
+    cluster_start_node(node);
+}
+
+static void pause_process(struct process *process)
+{
+    process_set_paused(process, true);
+    sleep_during_fault();
+    process_set_paused(process, false);
+}
+
+static void pause_node(struct cluster_node *node)
+{
+    pause_process(node->process);
+}
+
+/* Cuts the node off from the other nodes, or from some of them. Its clients may or may not still reach it. */
+static void partition_node(struct cluster_node *node)
+{
+    const bool cuts_all_nodes = sim_chance(80), cuts_points = sim_chance(30);
+    const struct host *others[NODES_MAX + POINTS_MAX];
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        if (&cluster.nodes[i] != node && (cuts_all_nodes || sim_chance(50)))
+            others[n++] = cluster.nodes[i].host;
+    for (uint32_t i = 0; i < world.n_points && cuts_points; i++)
+        others[n++] = world.points[i].host;
+    for (uint32_t i = 0; i < n; i++)
+        add_partition(node->host, others[i], 1);
+    sleep_during_fault();
+    for (uint32_t i = 0; i < n; i++)
+        add_partition(node->host, others[i], -1);
+}
+
+static void transfer_leadership(struct cluster_node *node)
+{
+    struct lapse_transfer result;
+    struct lapse_error error;
+    if (!lapse_is_ok(
+            lapse_transfer_leadership(operator, &(struct lapse_transfer_args){node->id}, 2000, &result, &error)))
+        sim_trace("the transfer failed: %s", error.message);
+}
+
+/* Kills all other nodes. The survivor may be restarted before they return. */
+static void lose_quorum(struct cluster_node *survivor)
+{
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        if (&cluster.nodes[i] != survivor)
+            cluster_kill_node(&cluster.nodes[i]);
+    if (feature_is_enabled(WITH_LONG_LEASES))
+        thread_sleep(sim_between(0, 15 * SECOND));
+    sleep_during_fault();
+    if (sim_chance(70))
+        cluster_kill_node(survivor);
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        cluster_start_node(&cluster.nodes[i]);
+}
+
+static void slow_down_disk(struct cluster_node *node)
+{
+    const int64_t delay_us = sim_spread(10 * MILLISECOND, SECOND);
+    node->host->sync_us += delay_us;
+    sleep_during_fault();
+    node->host->sync_us -= delay_us;
+}
+
+/* --- Enforcement points --- */
+
+static void restart_point(struct enforcement_point *point)
+{
+    wait_for_exit(point->instance->process);
+    const bool is_long = feature_is_enabled(WITH_LONG_OUTAGES) && sim_chance(70);
+    do
+        sleep_during_fault();
+    while (is_long && world.n_operators > 0);
+    point_start(point, feature_is_enabled(WITH_SCOPE_CHANGES) && sim_chance(50));
+}
+
+static void kill_point(struct enforcement_point *point)
+{
+    point_kill(point);
+    restart_point(point);
+}
+
+static void stop_point(struct enforcement_point *point)
+{
+    point_stop(point);
+    restart_point(point);
+}
+
+static void pause_point(struct enforcement_point *point)
+{
+    pause_process(point->instance->process);
+}
+
+/* Cuts the routes to all nodes, in both directions or in one. */
+static void partition_point(struct enforcement_point *point)
+{
+    const int cuts_outgoing = sim_chance(80), cuts_incoming = !cuts_outgoing || sim_chance(75);
+    for (int sign = 1; sign >= -1; sign -= 2) {
+        for (uint32_t i = 0; i < cluster.n_nodes; i++) {
+            network_route(point->host, cluster.nodes[i].host)->partitions += sign * cuts_outgoing;
+            network_route(cluster.nodes[i].host, point->host)->partitions += sign * cuts_incoming;
+        }
+        if (sign > 0)
+            sleep_during_fault();
+    }
+}
+
+static void reset_connections(struct enforcement_point *point)
+{
+    network_reset_connections(point->host);
+}
+
+static void slow_down_link(struct enforcement_point *point)
+{
+    const int64_t delay_us = sim_spread(100, 200 * MILLISECOND);
+    for (int sign = 1; sign >= -1; sign -= 2) {
+        for (uint32_t i = 0; i < cluster.n_nodes; i++) {
+            network_route(cluster.nodes[i].host, point->host)->congestions += sign;
+            network_route(cluster.nodes[i].host, point->host)->delay_us += sign * delay_us;
+        }
+        if (sign > 0)
+            sleep_during_fault();
+    }
+}
+
+/* A lock on an enforcement point fences its instance, which then exits. */
+static void lock_point(struct enforcement_point *point)
+{
+    const struct lapse_lock_args args = {.lock = {.kind = LAPSE_LOCK_POINT, .target = point->id, .reason = "suspect"}};
+    struct lapse_change change;
+    char name[2 * NAME_SIZE];
+    if (point->is_locked)
+        return;
+    point->is_locked = true;
+    if (!lapse_is_ok(lapse_lock(operator, & args, 60000, &change, NULL)))
+        sim_trace("%s may not be locked", point->id);
+    sleep_during_fault();
+    (void)snprintf(name, sizeof name, "point:%s", point->id);
+    commands_unlock(operator, name);
+    point->is_locked = false;
+    point_start(point, false);
+}
+
+/* --- Scheduling --- */
+
+static const struct {
+    void (*at_node)(struct cluster_node *node);
+    void (*at_point)(struct enforcement_point *point);
+} injectors[] = {
+    [WITH_NODE_KILL] = {.at_node = kill_node},
+    [WITH_NODE_STOP] = {.at_node = stop_node},
+    [WITH_NODE_POWER_LOSS] = {.at_node = cut_power},
+    [WITH_NODE_PAUSE] = {.at_node = pause_node},
+    [WITH_NODE_PARTITION] = {.at_node = partition_node},
+    [WITH_LEADER_TRANSFER] = {.at_node = transfer_leadership},
+    [WITH_QUORUM_LOSS] = {.at_node = lose_quorum},
+    [WITH_SLOW_DISK] = {.at_node = slow_down_disk},
+    [WITH_POINT_KILL] = {.at_point = kill_point},
+    [WITH_POINT_STOP] = {.at_point = stop_point},
+    [WITH_POINT_PAUSE] = {.at_point = pause_point},
+    [WITH_POINT_PARTITION] = {.at_point = partition_point},
+    [WITH_POINT_RESET] = {.at_point = reset_connections},
+    [WITH_POINT_SLOW_LINK] = {.at_point = slow_down_link},
+    [WITH_POINT_LOCK] = {.at_point = lock_point},
+};
+
+/* `arg` is a struct fault whose kind and point are set. */
+static void inject_fault(void *arg)
+{
+    const enum feature kind = ((struct fault *)arg)->kind;
+    struct enforcement_point *point = ((struct fault *)arg)->point;
+    struct cluster_node *node = sim_chance(35) ? cluster_find_leader() : NULL;
+    if (node == NULL)
+        node = &cluster.nodes[sim_below(cluster.n_nodes)];
+    const char *target = point != NULL ? point->id : node->host->name;
+    for (bool repeats = true; repeats;) {
+        struct fault *fault = faults_record(kind, point);
+        oracle_count(COUNT_FAULTS);
+        sim_trace("fault %s begins at %s", feature_name(kind), target);
+        if (point != NULL)
+            injectors[kind].at_point(point);
+        else
+            injectors[kind].at_node(node);
+        fault->ended_us = sim_now_us();
+        sim_trace("fault %s is over at %s", feature_name(kind), target);
+        /* The same fault often strikes again while its target is recovering. */
+        repeats = sim_chance(40);
+        thread_sleep(repeats ? sim_spread(10 * MILLISECOND, SECOND) : 0);
+        repeats = repeats && sim_now_us() < world.active_until_us;
+    }
+}
+
+static void inject_transient_points(void *unused)
+{
+    thread_sleep((world.active_until_us - sim_now_us()) * sim_between(50, 95) / 100);
+    struct known_grant *grant =
+        workload_request_plain_grant(cluster_connect(BYSTANDER, NULL), BYSTANDER, TRANSIENT_AREA);
+    (void)faults_record(WITH_TRANSIENT_POINTS, NULL);
+    if (grant != NULL)
+        points_run_transient(grant);
+}
+
+void faults_run(void *unused)
+{
+    struct thread *threads[FAULTS_MAX / 8];
+    struct fault plans[ARRAY_LEN(threads)];
+    uint32_t n = 0;
+    const int64_t gap_us = sim_spread(700 * MILLISECOND, 5 * SECOND);
+    operator= cluster_connect(OPERATOR, NULL);
+    if (feature_is_enabled(WITH_TRANSIENT_POINTS) && host_find("pods") == NULL)
+        threads[n++] = thread_spawn(inject_transient_points, NULL);
+    for (;;) {
+        if (thread_wait(&command_began, sim_now_us() + sim_between(0, 2 * gap_us)))
+            thread_sleep(sim_spread(100, SECOND));
+        const enum feature kind = feature_pick(ALL_FAULTS);
+        if (sim_now_us() >= world.active_until_us || kind == FEATURE_COUNT || n + POINTS_MAX > ARRAY_LEN(threads))
+            break;
+        /* A fault of enforcement points may hit all of them at once, as a rollout does. */
+        const bool is_at_point = injectors[kind].at_point != NULL;
+        const uint32_t first = sim_below(world.n_points), count = is_at_point && sim_chance(30) ? world.n_points : 1;
+        for (uint32_t i = 0; i < count; i++, n++) {
+            plans[n] = (struct fault){kind, is_at_point ? &world.points[(first + i) % world.n_points] : NULL};
+            threads[n] = thread_spawn(inject_fault, &plans[n]);
+        }
+    }
+    while (n > 0)
+        thread_join(threads[--n]);
+    lapse_client_free(operator);
+}

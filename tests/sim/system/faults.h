@@ -1,0 +1,21 @@
+/* Injects the faults that are enabled in features.h. Faults overlap, and each one is undone after a random time. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_FAULTS_H
+#define LAPSE_TESTS_SIM_SYSTEM_FAULTS_H
+
+#include "tests/sim/system/world.h"
+
+#define NODE_FAULTS                                                                                                    \
+    (FEATURE_BIT(WITH_NODE_KILL) | FEATURE_BIT(WITH_NODE_STOP) | FEATURE_BIT(WITH_NODE_POWER_LOSS) |                   \
+     FEATURE_BIT(WITH_NODE_PAUSE) | FEATURE_BIT(WITH_NODE_PARTITION) | FEATURE_BIT(WITH_LEADER_TRANSFER) |             \
+     FEATURE_BIT(WITH_QUORUM_LOSS) | FEATURE_BIT(WITH_SLOW_DISK))
+
+/* A thread's function: injects faults until world.active_until_us, and returns when all of them are undone. */
+void faults_run(void *unused);
+/* Announces that a command begins. The next fault may then strike while that command is in progress. */
+void faults_notify_command(void);
+/* Records a fault that the caller brings about itself. The caller sets `ended_us`. */
+struct fault *faults_record(enum feature kind, struct enforcement_point *point);
+/* Returns whether a fault of the set `kinds` was active between the two times, at the cluster or at `point`. */
+bool faults_occurred(uint64_t kinds, const struct enforcement_point *point, int64_t from_us, int64_t to_us);
+
+#endif

@@ -1,0 +1,85 @@
+/* The ingredients of a run. Each seed enables a random subset, because a combination of a few features reaches states
+ * that a mix of all of them rarely does (Groce et al., "Swarm Testing", ISSTA 2012). --with enables one in all seeds. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_FEATURES_H
+#define LAPSE_TESTS_SIM_SYSTEM_FEATURES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* X(identifier, name, percentage of seeds that enable it) */
+#define COMMAND_FEATURES(X)                                                                                            \
+    X(WITH_REVOKE, "revoke", 100)                                                                                      \
+    X(WITH_REVOKE_RECEIVED, "revoke-received", 15)                                                                     \
+    X(WITH_REVOKE_TASK, "revoke-task", 30)                                                                             \
+    X(WITH_BULK_REVOKE, "bulk-revoke", 30)                                                                             \
+    X(WITH_LOCK_SUBJECT, "lock-subject", 40)                                                                           \
+    X(WITH_LOCK_RESOURCE, "lock-resource", 25)                                                                         \
+    X(WITH_OFFBOARD, "offboard", 30)                                                                                   \
+    X(WITH_SCIM_DISABLE, "scim-disable", 15)                                                                           \
+    X(WITH_LOGOUT, "logout", 20)                                                                                       \
+    X(WITH_POLICY_CHANGE, "policy-change", 15)                                                                         \
+    X(WITH_GROUP_LOSS, "group-loss", 15)                                                                               \
+    X(WITH_END_SESSION, "end-session", 20)
+
+#define FAULT_FEATURES(X)                                                                                              \
+    X(WITH_NODE_KILL, "node-kill", 35)                                                                                 \
+    X(WITH_NODE_STOP, "node-stop", 15)                                                                                 \
+    X(WITH_NODE_POWER_LOSS, "node-power-loss", 15)                                                                     \
+    X(WITH_NODE_PAUSE, "node-pause", 25)                                                                               \
+    X(WITH_NODE_PARTITION, "node-partition", 35)                                                                       \
+    X(WITH_LEADER_TRANSFER, "leader-transfer", 15)                                                                     \
+    X(WITH_QUORUM_LOSS, "quorum-loss", 25)                                                                             \
+    X(WITH_SLOW_DISK, "slow-disk", 10)                                                                                 \
+    X(WITH_POINT_KILL, "point-kill", 40)                                                                               \
+    X(WITH_POINT_STOP, "point-stop", 45)                                                                               \
+    X(WITH_POINT_PAUSE, "point-pause", 30)                                                                             \
+    X(WITH_POINT_PARTITION, "point-partition", 30)                                                                     \
+    X(WITH_POINT_RESET, "point-reset", 20)                                                                             \
+    X(WITH_POINT_SLOW_LINK, "point-slow-link", 30)                                                                     \
+    X(WITH_POINT_LOCK, "point-lock", 10)
+
+#define FEATURES(X)                                                                                                    \
+    COMMAND_FEATURES(X)                                                                                                \
+    FAULT_FEATURES(X)                                                                                                  \
+    /* Grants */                                                                                                       \
+    X(WITH_SHORT_GRANTS, "short-grants", 70)                                                                           \
+    X(WITH_EXTENSIONS, "extensions", 45)                                                                               \
+    X(WITH_DERIVED_GRANTS, "derived-grants", 40)                                                                       \
+    X(WITH_MANY_DERIVED_GRANTS, "many-derived-grants", 25)                                                             \
+    X(WITH_SECOND_NAME, "second-name", 15)                                                                             \
+    X(WITH_COUNTED_USES, "counted-uses", 15)                                                                           \
+    /* Resources and enforcement points */                                                                             \
+    X(WITH_STUCK_SESSIONS, "stuck-sessions", 55)                                                                       \
+    X(WITH_REPORTED_FAILURES, "reported-failures", 15)                                                                 \
+    X(WITH_SCOPE_CHANGES, "scope-changes", 25)                                                                         \
+    X(WITH_LONG_OUTAGES, "long-outages", 35)                                                                           \
+    X(WITH_CHECKER, "checker", 8)                                                                                      \
+    X(WITH_LONG_LEASES, "long-leases", 15)                                                                             \
+    X(WITH_TRANSIENT_POINTS, "transient-points", 10)                                                                   \
+    /* The cluster */                                                                                                  \
+    X(WITH_FIVE_NODES, "five-nodes", 8)                                                                                \
+    X(WITH_REGIONS, "regions", 10)                                                                                     \
+    X(WITH_FAR_REGIONS, "far-regions", 3)                                                                              \
+    X(WITH_SNAPSHOTS, "snapshots", 30)                                                                                 \
+    X(WITH_CLOCK_DRIFT, "clock-drift", 50)                                                                             \
+    X(WITH_PREEMPTION, "preemption", 40)                                                                               \
+    X(WITH_RESTORE, "restore", 4)                                                                                      \
+    X(WITH_ROLLBACK, "rollback", 5)
+
+#define FEATURE_IDENTIFIER(identifier, name, percent) identifier,
+enum feature { FEATURES(FEATURE_IDENTIFIER) FEATURE_COUNT };
+_Static_assert(FEATURE_COUNT <= 64, "a set of features is a 64-bit mask");
+
+#define FEATURE_BIT(feature) (UINT64_C(1) << (feature))
+#define FEATURE_OR(identifier, name, percent) | FEATURE_BIT(identifier)
+#define ALL_COMMANDS (0 COMMAND_FEATURES(FEATURE_OR))
+#define ALL_FAULTS (0 FAULT_FEATURES(FEATURE_OR))
+
+/* Draws the features of this run. Those in `with` are enabled and those in `without` are disabled in any case. */
+void features_draw(uint64_t with, uint64_t without);
+bool feature_is_enabled(enum feature feature);
+/* Returns a random enabled feature of `set`, or FEATURE_COUNT if there is none. */
+enum feature feature_pick(uint64_t set);
+const char *feature_name(enum feature feature);
+
+#endif

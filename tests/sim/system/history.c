@@ -1,0 +1,299 @@
+#include "tests/sim/system/history.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/minmax.h"
+#include "node/core/core_audit.h"
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/runtime/wrap.h"
+
+#define REVISIONS_MAX 65536u
+#define RECENT_GRANTS 80u
+
+static struct {
+    struct recorded_event {
+        struct chain_head head;
+        enum store_event_type type;
+        int64_t time_ms;
+        const struct known_grant *grant; /* NULL unless the event changes a grant. */
+        enum grant_state state;
+        int bulk_revocations; /* Number of bulk revocations in progress after it. */
+    } events[REVISIONS_MAX];
+    uint64_t epoch, revision;
+    int64_t time_ms, elected_us;
+    struct random_id expired_leases[1024];
+    uint32_t n_expired_leases;
+    bool is_frozen;
+} history;
+
+static struct {
+    uint64_t epoch, revision;                  /* Of the latest event or snapshot. */
+    enum lapse_grant_state states[GRANTS_MAX]; /* According to the snapshot; 0 if the grant is not in it. */
+} subscriber;
+
+uint64_t history_revision(void)
+{
+    return history.revision;
+}
+
+uint64_t history_epoch(void)
+{
+    return history.epoch;
+}
+
+int64_t history_time_ms(void)
+{
+    return history.time_ms;
+}
+
+/* --- Grants --- */
+
+static struct known_grant *find_grant(struct grant_id id)
+{
+    for (uint32_t i = world.n_grants; i-- > 0;)
+        if (grant_id_compare(world.grants[i]->id, id) == 0)
+            return world.grants[i];
+    return NULL;
+}
+
+struct known_grant *history_find_grant(const char *text)
+{
+    struct grant_id id;
+    return lapse_is_ok(grant_id_parse(slice_str(text), &id)) ? find_grant(id) : NULL;
+}
+
+struct known_grant *history_pick_grant(const char *prefix)
+{
+    struct known_grant *picked = NULL;
+    uint32_t total_weight = 0;
+    for (uint32_t i = world.n_grants, seen = 0; i-- > 0 && seen < RECENT_GRANTS;) {
+        struct known_grant *grant = world.grants[i];
+        if (strncmp(grant->resource, prefix, strlen(prefix)) != 0)
+            continue;
+        const bool has_many_siblings = grant->parent != NULL && grant->parent->n_children > 1;
+        const uint32_t weight = (grant->ended_us == FOREVER ? 20 : 1) * (has_many_siblings ? 1 : 50);
+        seen += !has_many_siblings;
+        total_weight += weight;
+        if (sim_below(total_weight) < weight)
+            picked = grant;
+    }
+    return picked;
+}
+
+static struct known_grant *add_grant(const struct grant *grant)
+{
+    struct known_grant *known = mem_calloc(1, sizeof *known);
+    CHECK(world.n_grants < GRANTS_MAX);
+    known->number = world.n_grants++;
+    world.grants[known->number] = known;
+    known->id = grant->id;
+    grant_id_format(grant->id, known->id_text);
+    CHECK(slice_to_cstr(grant->subject, known->subject, NAME_SIZE) &&
+          slice_to_cstr(grant->policy, known->policy, NAME_SIZE) &&
+          slice_to_cstr(grant->resource, known->resource, NAME_SIZE));
+    char *wildcard = strchr(known->resource, '*');
+    if (wildcard != NULL)
+        *wildcard = 'x';
+    for (struct person *person = world.people; person < world.people + PEOPLE; person++)
+        if (strcmp(person->name, known->subject) == 0 || strcmp(person->second_name, known->subject) == 0)
+            known->person = person;
+    const struct known_grant *extended = find_grant(grant->extends);
+    known->original = extended != NULL ? extended->original : known;
+    known->parent = find_grant(grant->parent);
+    if (known->parent != NULL)
+        known->parent->n_children++;
+    known->task = find_grant(grant->task_id);
+    known->is_task_root = grant->task_root;
+    known->max_uses = grant->max_uses;
+    known->requested_revision = grant->requested_revision;
+    known->requested_us = sim_now_us();
+    known->ended_us = FOREVER;
+    return known;
+}
+
+static void update_grant(const struct store_event *event)
+{
+    struct known_grant *known = find_grant(event->grant->id);
+    if (known == NULL)
+        known = add_grant(event->grant);
+    if (event->grant->state != known->state)
+        sim_trace("revision %" PRIu64 ": grant-%u is %s (%s, %s, original grant-%u, parent grant-%d, task grant-%d)",
+                  event->revision, known->number, grant_state_name(event->grant->state), known->subject,
+                  known->resource, known->original->number, known->parent != NULL ? (int)known->parent->number : -1,
+                  known->task != NULL ? (int)known->task->number : -1);
+    history.events[event->revision].grant = known;
+    history.events[event->revision].state = known->state = event->grant->state;
+    if (known->deadline_ms != event->grant->deadline_ms) {
+        known->deadline_ms = event->grant->deadline_ms;
+        known->deadline_us = sim_now_us() + (known->deadline_ms - event->time_ms + 1) * MILLISECOND * 101 / 100;
+    }
+    if (grant_state_is_ended(known->state) && known->ended_us == FOREVER) {
+        known->ended_revision = event->revision;
+        known->ended_us = sim_now_us();
+        known->barrier = event->barrier_id;
+    }
+}
+
+/* --- Events --- */
+
+static void record_event(const struct store_event *event)
+{
+    CHECK(event->revision == history.revision + 1 && event->revision < REVISIONS_MAX);
+    const int change = (event->type == STORE_EVENT_SWEEP_BEGAN) - (event->type == STORE_EVENT_SWEEP_ENDED);
+    const int bulk_revocations = history.events[history.revision++].bulk_revocations + change;
+    history.events[event->revision] = (struct recorded_event){
+        .head = *event->head, .type = event->type, .time_ms = event->time_ms, .bulk_revocations = bulk_revocations};
+    history.time_ms = max_i64(history.time_ms, event->time_ms);
+    if (event->grant != NULL && event->type != STORE_EVENT_ENFORCED) {
+        update_grant(event);
+        return;
+    }
+    const struct slice about = event->session != NULL ? event->session->description
+                               : event->point != NULL ? event->point->id
+                                                      : slice_str("");
+    sim_trace("revision %" PRIu64 ": %s %.*s", event->revision, store_event_name(event->type), (int)about.len,
+              (const char *)about.data);
+    if (event->type == STORE_EVENT_POINT_ENDED && event->point->ended != POINT_END_LEFT) {
+        CHECK(history.n_expired_leases < ARRAY_LEN(history.expired_leases));
+        history.expired_leases[history.n_expired_leases++] = event->point->instance;
+        for (struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
+            point->has_lease_expired |= slice_equal(event->point->id, slice_str(point->id));
+        oracle_check_leases();
+    }
+}
+
+WRAP(void, core_audit_event, (struct core * core, const struct store_event *event, struct blob *watched))
+{
+    __real_core_audit_event(core, event, watched);
+    if (history.is_frozen)
+        return;
+    history.epoch = store_epoch(replica_store(core->replica));
+    if (event->revision > history.revision)
+        record_event(event);
+    else if (!chain_head_equal(event->head, &history.events[event->revision].head))
+        oracle_report(ONE_HISTORY, NULL, NULL, "revision %" PRIu64 " differs from another node's", event->revision);
+}
+
+WRAP(void, core_lease_on_leadership, (struct core * core, enum replica_state state, uint64_t leader, uint64_t term))
+{
+    if (state == REPLICA_LEADER)
+        history.elected_us = sim_now_us();
+    __real_core_lease_on_leadership(core, state, leader, term);
+}
+
+int64_t history_elected_us(void)
+{
+    return history.elected_us;
+}
+
+WRAP(void, core_audit_replaced, (struct core * core))
+{
+    oracle_count(COUNT_SNAPSHOTS);
+    __real_core_audit_replaced(core);
+}
+
+bool history_has_lease_expiry(const uint8_t *instance)
+{
+    for (uint32_t i = 0; i < history.n_expired_leases; i++)
+        if (memcmp(history.expired_leases[i].bytes, instance, sizeof history.expired_leases[i].bytes) == 0)
+            return true;
+    return false;
+}
+
+void history_begin_epoch(uint64_t revision)
+{
+    history.revision = revision;
+    history.epoch = 0;
+    history.time_ms = 0;
+    for (uint32_t i = 0; i < world.n_grants; i++) {
+        world.grants[i]->is_from_old_epoch = true;
+        world.grants[i]->ended_us = min_i64(world.grants[i]->ended_us, sim_now_us());
+    }
+}
+
+void history_freeze(void)
+{
+    history.is_frozen = true;
+}
+
+bool history_is_frozen(void)
+{
+    return history.is_frozen;
+}
+
+/* --- The subscriber --- */
+
+static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+{
+    const struct recorded_event *committed = &history.events[event->revision];
+    if (history.is_frozen)
+        return;
+    if (event->revision != subscriber.revision + 1)
+        oracle_report(GAPLESS_WATCH, NULL, NULL, "the subscriber received revision %" PRIu64 " after %" PRIu64,
+                      event->revision, subscriber.revision);
+    else if ((int)event->type != (int)committed->type || event->time_ms != committed->time_ms ||
+             (committed->grant != NULL && (strcmp(event->grant.id, committed->grant->id_text) != 0 ||
+                                           (int)event->grant.state != (int)committed->state)))
+        oracle_report(GAPLESS_WATCH, NULL, NULL, "the subscriber's event %" PRIu64 " is not the committed one",
+                      event->revision);
+    subscriber.revision = event->revision;
+}
+
+static void on_resync(void *arg, const char *reason)
+{
+    sim_trace("resynchronizes: %s", reason);
+    oracle_count(COUNT_RESYNCS);
+    memset(subscriber.states, 0, sizeof subscriber.states);
+}
+
+static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
+{
+    if (!history.is_frozen)
+        subscriber.states[history_find_grant(grant->id)->number] = grant->state;
+}
+
+/* A snapshot is sent in slices, so each grant may be in any state between `revision` and now. The grants of a bulk
+ * revocation count as ended before their events. */
+static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
+{
+    const bool may_lack_grants = history.events[history.revision].bulk_revocations > 0;
+    if (epoch == subscriber.epoch && revision < subscriber.revision && !history.is_frozen)
+        oracle_report(GAPLESS_WATCH, NULL, NULL, "a snapshot of revision %" PRIu64 " follows revision %" PRIu64,
+                      revision, subscriber.revision);
+    subscriber.epoch = epoch;
+    subscriber.revision = revision;
+    for (uint32_t i = 0; i < world.n_grants && !history.is_frozen; i++) {
+        const struct known_grant *grant = world.grants[i];
+        const bool is_listed = subscriber.states[i] != 0 && !lapse_grant_state_is_ended(subscriber.states[i]);
+        const bool had_ended = grant->ended_revision != 0 && grant->ended_revision <= revision;
+        const bool was_live_throughout = grant->requested_revision <= revision && grant->ended_revision == 0;
+        if (!grant->is_from_old_epoch && (is_listed ? had_ended : was_live_throughout && !may_lack_grants))
+            oracle_report(GAPLESS_WATCH, NULL, NULL, "the snapshot of revision %" PRIu64 " %s grant-%u", revision,
+                          is_listed ? "has the ended" : "lacks", grant->number);
+    }
+}
+
+static void run_subscriber(void *arg)
+{
+    static const struct lapse_watch_callbacks callbacks = {.on_event = on_event,
+                                                           .on_resync = on_resync,
+                                                           .on_snapshot_grant = on_snapshot_grant,
+                                                           .on_snapshot_end = on_snapshot_end};
+    const struct lapse_watch_options options = {.snapshot = true, .progress_ms = 1000};
+    struct lapse_watch *watch;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_watch_start(cluster_connect(OPERATOR, NULL), &options, &callbacks, NULL, &watch, &error)))
+        oracle_abort("lapse_watch_start", &error);
+}
+
+void history_start_subscriber(struct host *host)
+{
+    (void)process_start(host, "subscriber", run_subscriber, NULL);
+}
+
+bool history_subscriber_has_caught_up(void)
+{
+    return subscriber.epoch == history.epoch && subscriber.revision == history.revision;
+}

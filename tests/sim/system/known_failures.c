@@ -1,0 +1,219 @@
+#include "tests/sim/system/known_failures.h"
+
+#include "base/minmax.h"
+#include "tests/sim/system/faults.h"
+#include "tests/sim/system/points.h"
+
+/* --- Circumstances --- */
+
+static bool is_orphaned(const struct access *access)
+{
+    return access->owner->ended_us != FOREVER;
+}
+
+static bool is_stuck(const struct access *access)
+{
+    return access->stuck_until_us > sim_now_us();
+}
+
+/* Returns whether a guard has reported, or has to report, that the access may still be open. */
+static bool is_failed(const struct access *access)
+{
+    return is_stuck(access) || access->released_us < access->closed_us;
+}
+
+static bool had_grant_ended(const struct command_run *command, const struct known_grant *grant)
+{
+    return grant->is_from_old_epoch ? command->began_us > grant->ended_us
+                                    : grant->ended_revision != 0 && grant->ended_revision < command->revision;
+}
+
+static bool selects_live_grants(const struct command_run *command)
+{
+    return command->selector == SELECT_SUBJECT || command->selector == SELECT_PERSON_GRANTS;
+}
+
+/* --- A command selects too little --- */
+
+/* Bulk revocation, offboarding and SCIM wait only for grants that are live at their commit. */
+static bool is_expired_grant_skipped(const struct command_run *command, const struct access *access)
+{
+    return selects_live_grants(command) && access->grant->state == GRANT_EXPIRED;
+}
+
+static bool is_revoked_grant_skipped(const struct command_run *command, const struct access *access)
+{
+    return selects_live_grants(command) && had_grant_ended(command, access->grant);
+}
+
+/* A guard does not apply a lock to the other names of a person, and offboarding does not revoke their grants. */
+static bool is_second_name_ignored(const struct command_run *command, const struct access *access)
+{
+    const struct known_grant *grant = access->grant->parent != NULL ? access->grant->parent : access->grant;
+    return (command->selector == SELECT_PERSON || command->selector == SELECT_PERSON_GRANTS) &&
+           strcmp(grant->subject, command->grant->person->second_name) == 0;
+}
+
+/* Returns whether the access runs under an ended grant that the command's grant extends, or below such a grant. */
+static bool is_under_extended_grant(const struct command_run *command, const struct access *access)
+{
+    const struct known_grant *grant = access->grant;
+    while (grant != NULL && grant->original != command->grant->original)
+        grant = grant->parent;
+    return command->selector == SELECT_GRANT && grant != NULL && grant != command->grant &&
+           had_grant_ended(command, access->grant);
+}
+
+/* An absent enforcement point counts only for grants that were active when it left, and not for their extensions. */
+static bool is_extended_while_absent(const struct command_run *command, const struct access *access)
+{
+    return is_under_extended_grant(command, access) && is_orphaned(access);
+}
+
+/* --- The cluster forgets an absent enforcement point --- */
+
+/* A new instance clears the record of its predecessor, although it has another scope. */
+static bool has_successor_with_other_scope(const struct command_run *command, const struct access *access)
+{
+    for (const struct instance *later = access->point->instance; later != access->owner; later = later->previous)
+        if (strcmp(later->area, access->owner->area) != 0)
+            return true;
+    return false;
+}
+
+/* A new instance clears the record, and then exits with "nothing is open" before it has settled. */
+static bool has_successor_left_unsettled(const struct command_run *command, const struct access *access)
+{
+    for (const struct instance *later = access->point->instance; later != access->owner; later = later->previous)
+        if (!later->is_settled && later->is_stopping)
+            return true;
+    return false;
+}
+
+/* The cluster keeps only the latest 256 departed enforcement points of one principal. */
+static bool is_departure_evicted(const struct command_run *command, const struct access *access)
+{
+    const bool is_absent = access->owner->process->state != PROCESS_RUNNING || access->lease_lost_us != 0;
+    return is_absent && access->point->kind != POINT_PROXY && host_find("pods") != NULL;
+}
+
+/* --- An expired lease is taken as proof that work has stopped --- */
+
+static bool is_statement_behind_paused_proxy(const struct command_run *command, const struct access *access)
+{
+    return access->has_statement &&
+           faults_occurred(FEATURE_BIT(WITH_POINT_PAUSE), access->point, access->opened_us, FOREVER);
+}
+
+static bool is_stuck_statement_behind_absent_proxy(const struct command_run *command, const struct access *access)
+{
+    return access->has_statement && is_stuck(access) && (is_orphaned(access) || access->lease_lost_us != 0);
+}
+
+/* --- A report of a failure is lost or misses the command --- */
+
+/* The guard forgets a session as soon as the application has reported that it cannot be terminated. */
+static bool is_failure_forgotten(const struct command_run *command, const struct access *access)
+{
+    return access->was_given_up;
+}
+
+/* A failure covers the revisions that the guard has received so far. The barrier of a cascade has a later revision. */
+static bool is_failure_outside_cascade(const struct command_run *command, const struct access *access)
+{
+    uint32_t n_ended = 0;
+    for (uint32_t i = 0; i < world.n_grants; i++)
+        n_ended += world.grants[i]->barrier == command->revision;
+    return is_failed(access) && n_ended > 1;
+}
+
+/* The guard repeats a failure for ten seconds only, although no node may have been able to commit it. */
+static bool is_failure_lost_without_quorum(const struct command_run *command, const struct access *access)
+{
+    return is_failed(access) && sim_now_us() - command->began_us > 10 * SECOND &&
+           faults_occurred(NODE_FAULTS, NULL, command->began_us, FOREVER);
+}
+
+/* --- Deadlines --- */
+
+/* A follower's upper bound of cluster time allows for 1 % of drift during two seconds. Two clocks may differ by 2 %, and
+ * after a restart or a partition the bound is older than that. */
+static bool is_follower_clock_behind(const struct command_run *command, const struct access *access)
+{
+    const int64_t late_us = sim_now_us() - min_i64(access->grant->deadline_us, access->grant->ended_us);
+    const int64_t bound_age_us = faults_occurred(NODE_FAULTS, NULL, 0, FOREVER) ? sim_now_us() : 2 * SECOND;
+    return feature_is_enabled(WITH_CLOCK_DRIFT) && late_us < bound_age_us / 48;
+}
+
+/* --- Precision --- */
+
+/* A failure names a range of revisions, not a session, so it fails all commands in that range. */
+static bool is_blamed_for_other_session(const struct command_run *command, const struct access *access)
+{
+    return access->released_us < access->closed_us || access->released_us >= command->began_us;
+}
+
+/* --- The audit log --- */
+
+/* A node acknowledges the report of a session before it is committed. */
+static bool is_report_lost_by_node(const struct command_run *command, const struct access *access)
+{
+    return access->lease_lost_us == 0 && faults_occurred(NODE_FAULTS, NULL, access->opened_us - SECOND, FOREVER);
+}
+
+/* A guard drops its reports when it must register again, and the cluster drops the sessions of the old instance. */
+static bool is_report_lost_with_lease(const struct command_run *command, const struct access *access)
+{
+    return access->lease_lost_us != 0;
+}
+
+/* The cluster rejects the start of a session if the end of its grant, or a lock, is committed first. */
+static bool is_start_rejected(const struct command_run *command, const struct access *access)
+{
+    const struct person *person = access->grant->person;
+    const bool may_ignore_lock = person != NULL && strcmp(access->grant->subject, person->second_name) == 0;
+    const int64_t delay_us =
+        feature_is_enabled(WITH_FAR_REGIONS) || feature_is_enabled(WITH_REGIONS) ? 30 * SECOND : SECOND;
+    return may_ignore_lock || access->end_requested_us - access->opened_us < delay_us ||
+           access->grant->ended_us - access->opened_us < delay_us ||
+           faults_occurred(ALL_FAULTS & ~NODE_FAULTS, access->point, access->opened_us, access->opened_us + delay_us);
+}
+
+const struct known_failure known_failures[] = {
+    {"expired-grant-skipped", NO_ACCESS_AFTER_SUCCESS, is_expired_grant_skipped,
+     "offboard,short-grants,stuck-sessions"},
+    {"revoked-grant-skipped", NO_ACCESS_AFTER_SUCCESS, is_revoked_grant_skipped, "offboard,stuck-sessions"},
+    {"second-name-stays-connected", NO_ACCESS_AFTER_SUCCESS, is_second_name_ignored, "second-name,lock-subject"},
+    {"second-name-permitted", NO_PERMIT_AFTER_SUCCESS, is_second_name_ignored, "second-name,lock-subject"},
+    {"failure-forgotten", NO_ACCESS_AFTER_SUCCESS, is_failure_forgotten, "stuck-sessions,reported-failures"},
+    {"paused-proxy", NO_ACCESS_AFTER_SUCCESS, is_statement_behind_paused_proxy, "point-pause"},
+    {"absent-proxy", NO_ACCESS_AFTER_SUCCESS, is_stuck_statement_behind_absent_proxy, "stuck-sessions,point-kill"},
+    {"successor-has-other-scope", NO_ACCESS_AFTER_SUCCESS, has_successor_with_other_scope, "point-stop,scope-changes"},
+    {"successor-left-unsettled", NO_ACCESS_AFTER_SUCCESS, has_successor_left_unsettled, "point-stop,stuck-sessions"},
+    {"extended-while-absent", NO_ACCESS_AFTER_SUCCESS, is_extended_while_absent,
+     "extensions,short-grants,point-stop,long-outages"},
+    {"extended-grant-skipped", NO_ACCESS_AFTER_SUCCESS, is_under_extended_grant,
+     "extensions,short-grants,stuck-sessions"},
+    {"departure-evicted", NO_ACCESS_AFTER_SUCCESS, is_departure_evicted, "transient-points,point-stop,long-outages"},
+    {"failure-lost-without-quorum", NO_ACCESS_AFTER_SUCCESS, is_failure_lost_without_quorum,
+     "long-leases,quorum-loss,stuck-sessions"},
+    {"failure-outside-cascade", NO_ACCESS_AFTER_SUCCESS, is_failure_outside_cascade,
+     "many-derived-grants,point-slow-link"},
+    {"follower-clock-behind", NEVER_LATE, is_follower_clock_behind,
+     "clock-drift,short-grants,node-kill,node-partition"},
+    {"blamed-for-other-session", PRECISION, is_blamed_for_other_session, "stuck-sessions"},
+    {"report-lost-by-node", COMPLETE_AUDIT, is_report_lost_by_node, "node-partition"},
+    {"report-lost-with-lease", COMPLETE_AUDIT, is_report_lost_with_lease, "point-partition"},
+    {"start-rejected", COMPLETE_AUDIT, is_start_rejected, "point-slow-link"},
+    {NULL},
+};
+_Static_assert(ARRAY_LEN(known_failures) <= KNOWN_FAILURES_MAX, "struct outcome has a counter for each entry");
+
+const struct known_failure *known_failures_match(const struct violation *violation)
+{
+    for (const struct known_failure *known = known_failures; known->name != NULL; known++)
+        if (known->property == violation->property && violation->access != NULL &&
+            known->matches(violation->command, violation->access))
+            return known;
+    return NULL;
+}

@@ -1,0 +1,326 @@
+/* lapse-system-sim: runs each seed in a child process, and prints the command that replays a failure. */
+#include <fcntl.h>
+#include <ftw.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/sim/commit.h"
+#include "tests/sim/system/breaks.h"
+#include "tests/sim/system/known_failures.h"
+#include "tests/sim/system/runtime/platform.h"
+#include "tests/sim/system/runtime/wrap.h"
+#include "tests/sim/system/scenario.h"
+
+#define EXIT_USAGE 2
+#define SEARCH_SEEDS_MAX 1000u
+
+#define BREAK_ROW(identifier, name, description) {name, description},
+static const struct {
+    const char *name, *description;
+} breaks[] = {BREAKS(BREAK_ROW)};
+
+#define LIST_NAME(identifier, name) name,
+static const char *const counter_names[] = {COUNTERS(LIST_NAME)};
+
+static struct {
+    uint64_t first, count;
+    uint64_t with, without;
+    enum planted_break planted;
+    bool traces, runs_twice, expects_caught, expects_known_failures;
+    const char *program;
+} settings = {.first = 1, .count = 100, .planted = BREAK_NOTHING};
+
+/* What a child returns in shared memory. */
+struct result {
+    struct outcome outcome;
+    uint64_t fingerprint;
+    int64_t simulated_us;
+};
+
+/* Killed processes leak by design. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
+{
+    return "detect_leaks=0";
+}
+int __lsan_is_turned_off(void);
+int __lsan_is_turned_off(void)
+{
+    return 1;
+}
+
+/* --- Options --- */
+
+static void print_usage(void)
+{
+    puts("Usage: lapse-system-sim [OPTION]...\n"
+         "Simulates nodes, clients and enforcement points under faults. Exits with 1 if a guarantee is violated.\n\n"
+         "  --seeds N                run N seeds (default 100)\n"
+         "  --first N                begin with this seed (default 1)\n"
+         "  --seed N                 run only this seed\n"
+         "  --trace                  print the timeline and the product's log\n"
+         "  --twice                  run each seed twice, and require the same bytes on the network\n"
+         "  --with FEATURE,...       enable these features in every seed\n"
+         "  --without FEATURE,...    disable these features in every seed\n"
+         "  --expect-known-failures  require every known failure; search further seeds for the missing ones\n"
+         "  --break NAME             plant a defect\n"
+         "  --expect-caught          require that a seed shows an unexpected violation, and stop there\n\n"
+         "Example: lapse-system-sim --seeds 20 --with stuck-sessions,node-partition\n\nFeatures:");
+    for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
+        printf("  %-22s%s", feature_name(feature), feature % 5 == 4 || feature + 1 == FEATURE_COUNT ? "\n" : "");
+    puts("\nDefects:");
+    for (size_t i = 0; i < ARRAY_LEN(breaks); i++)
+        printf("  %-14s%s\n", breaks[i].name, breaks[i].description);
+}
+
+static _Noreturn void reject_argument(const char *problem, const char *argument)
+{
+    fprintf(stderr, "lapse-system-sim: %s \"%s\"; see --help\n", problem, argument);
+    exit(EXIT_USAGE);
+}
+
+static uint64_t parse_number(const char *text)
+{
+    char *end;
+    const uint64_t number = strtoull(text, &end, 10);
+    if (*text < '1' || *text > '9' || *end != '\0')
+        reject_argument("expected a positive number, but got", text);
+    return number;
+}
+
+static uint64_t parse_features(const char *text)
+{
+    char *list = strdupa(text);
+    uint64_t set = 0;
+    for (const char *name; (name = strsep(&list, ",")) != NULL;) {
+        enum feature feature = 0;
+        while (strcmp(feature_name(feature), name) != 0)
+            if (++feature == FEATURE_COUNT)
+                reject_argument("unknown feature", name);
+        set |= FEATURE_BIT(feature);
+    }
+    return set;
+}
+
+static enum planted_break parse_break(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_LEN(breaks); i++)
+        if (strcmp(breaks[i].name, name) == 0)
+            return (enum planted_break)i;
+    reject_argument("unknown defect", name);
+}
+
+static void parse_options(int argc, char **argv)
+{
+    static const struct option options[] = {{"seeds", required_argument, NULL, 'n'},
+                                            {"first", required_argument, NULL, 'f'},
+                                            {"seed", required_argument, NULL, 's'},
+                                            {"with", required_argument, NULL, 'w'},
+                                            {"without", required_argument, NULL, 'o'},
+                                            {"break", required_argument, NULL, 'b'},
+                                            {"trace", no_argument, NULL, 't'},
+                                            {"twice", no_argument, NULL, '2'},
+                                            {"expect-caught", no_argument, NULL, 'c'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {"expect-known-failures", no_argument, NULL, 'k'},
+                                            {NULL, 0, NULL, 0}};
+    settings.program = argv[0];
+    for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
+        switch (option) { /* clang-format off */
+        case 'n': settings.count = parse_number(optarg); break;
+        case 'f': settings.first = parse_number(optarg); break;
+        case 's': settings.first = parse_number(optarg); settings.count = 1; break;
+        case 'w': settings.with |= parse_features(optarg); break;
+        case 'o': settings.without |= parse_features(optarg); break;
+        case 'b': settings.planted = parse_break(optarg); break;
+        case 't': settings.traces = true; break;
+        case '2': settings.runs_twice = true; break;
+        case 'c': settings.expects_caught = true; break;
+        case 'k': settings.expects_known_failures = true; break;
+        case 'h': print_usage(); exit(EXIT_SUCCESS);
+        default: exit(EXIT_USAGE); /* clang-format on */
+        }
+    }
+    if (optind < argc)
+        reject_argument("unexpected argument", argv[optind]);
+}
+
+/* --- One seed --- */
+
+static _Noreturn void run_child(uint64_t seed, const char *directory, struct result *result)
+{
+    const int trace_fd = settings.traces ? dup(STDOUT_FILENO) : -1;
+    /* The subcommands of lapsed print advice for the operator. */
+    CHECK(freopen("/dev/null", "w", stdout) != NULL && chdir(directory) == 0);
+    CHECK(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0);
+    sim_init(seed, trace_fd);
+    platform_init();
+    features_draw(settings.with, settings.without);
+    breaks_plant(settings.planted);
+    oracle_init(&result->outcome);
+    scenario_run();
+    result->fingerprint = sim_fingerprint();
+    result->simulated_us = sim_now_us();
+    exit(EXIT_SUCCESS);
+}
+
+static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position)
+{
+    return remove(path);
+}
+
+/* Returns false if the child has crashed. */
+static bool run_seed(uint64_t seed, struct result *out)
+{
+    /* A file system in memory makes SQLite's syncs free. */
+    char in_memory[] = "/dev/shm/lapse-sim-XXXXXX", on_disk[] = "/tmp/lapse-sim-XXXXXX";
+    const char *directory = mkdtemp(in_memory) != NULL ? in_memory : mkdtemp(on_disk);
+    struct result *shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    CHECK(directory != NULL && shared != MAP_FAILED && fflush(stdout) == 0);
+    const pid_t child = fork();
+    if (child == 0)
+        run_child(seed, directory, shared);
+    int status;
+    CHECK(child > 0 && waitpid(child, &status, 0) == child);
+    *out = *shared;
+    CHECK(munmap(shared, sizeof *shared) == 0 && nftw(directory, remove_entry, 8, FTW_DEPTH | FTW_PHYS) == 0);
+    if (status != 0)
+        (void)snprintf(out->outcome.failure, sizeof out->outcome.failure, "the run crashed (wait status %d)", status);
+    return status == 0;
+}
+
+static void print_features(const char *option, uint64_t set)
+{
+    for (enum feature feature = 0; feature < FEATURE_COUNT; feature++) {
+        if ((set & FEATURE_BIT(feature)) != 0) {
+            printf("%s%s", option, feature_name(feature));
+            option = ",";
+        }
+    }
+}
+
+static void print_replay(const char *heading, uint64_t seed, const char *message)
+{
+    printf("%s seed %" PRIu64 " commit %s\n  %s\n  replay: %s --trace --seed %" PRIu64, heading, seed, SIM_COMMIT,
+           message, settings.program, seed);
+    print_features(" --with ", settings.with);
+    print_features(" --without ", settings.without);
+    printf("%s%s\n", settings.planted != BREAK_NOTHING ? " --break " : "",
+           settings.planted != BREAK_NOTHING ? breaks[settings.planted].name : "");
+}
+
+/* --- All seeds --- */
+
+static struct {
+    uint64_t runs, failures;
+    int64_t simulated_us;
+    uint64_t counts[COUNTER_COUNT], successes[FEATURE_COUNT];
+    struct {
+        uint64_t seeds, first_seed;
+        double first_cpu_s;
+    } known[KNOWN_FAILURES_MAX];
+} totals;
+
+static double get_cpu_seconds(void)
+{
+    struct rusage usage;
+    CHECK(getrusage(RUSAGE_CHILDREN, &usage) == 0);
+    return (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
+           (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
+}
+
+static void add_to_totals(uint64_t seed, const struct result *result)
+{
+    totals.runs++;
+    totals.failures += result->outcome.failure[0] != '\0';
+    totals.simulated_us += result->simulated_us;
+    for (size_t i = 0; i < COUNTER_COUNT; i++)
+        totals.counts[i] += result->outcome.counts[i];
+    for (size_t i = 0; i < FEATURE_COUNT; i++)
+        totals.successes[i] += result->outcome.successes[i];
+    for (size_t i = 0; i < KNOWN_FAILURES_MAX; i++) {
+        if (result->outcome.known_failures[i] > 0 && totals.known[i].seeds++ == 0) {
+            totals.known[i].first_seed = seed;
+            totals.known[i].first_cpu_s = get_cpu_seconds();
+        }
+    }
+}
+
+static void print_totals(void)
+{
+    const double simulated_s = (double)totals.simulated_us / SECOND;
+    printf("%" PRIu64 " seeds, %" PRIu64 " with unexpected violations; %.0f simulated seconds, %.0f per CPU second\n ",
+           totals.runs, totals.failures, simulated_s, simulated_s / get_cpu_seconds());
+    for (size_t i = 0; i < COUNTER_COUNT; i++)
+        printf(" %" PRIu64 " %s%s", totals.counts[i], counter_names[i], i + 1 < COUNTER_COUNT ? "," : "\n  successes:");
+    for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
+        if ((ALL_COMMANDS & FEATURE_BIT(feature)) != 0)
+            printf(" %s %" PRIu64, feature_name(feature), totals.successes[feature]);
+    printf("\n\n%-34s %6s %11s %12s  %s\n", "known failure", "seeds", "first seed", "after CPU s", "property");
+    for (size_t i = 0; known_failures[i].name != NULL; i++) {
+        printf("%-34s %6" PRIu64 " %11" PRIu64 " %12.1f  %s\n", known_failures[i].name, totals.known[i].seeds,
+               totals.known[i].first_seed, totals.known[i].first_cpu_s,
+               oracle_property_name(known_failures[i].property));
+    }
+}
+
+/* Runs a seed and adds it to the totals. Returns whether it ended with an unexpected violation other than a crash. */
+static bool test_seed(uint64_t seed)
+{
+    struct result result, again;
+    const bool has_finished = run_seed(seed, &result);
+    if (settings.runs_twice && has_finished && (!run_seed(seed, &again) || memcmp(&result, &again, sizeof again) != 0))
+        strcpy(result.outcome.failure, "two runs of the seed differ");
+    add_to_totals(seed, &result);
+    if (result.outcome.failure[0] == '\0')
+        return false;
+    print_replay(settings.expects_caught && has_finished ? "caught by" : "FAILED", seed, result.outcome.failure);
+    return has_finished;
+}
+
+/* Searches for each known failure that has not occurred yet, under the features that favour it. */
+static bool find_known_failures(void)
+{
+    const uint64_t with = settings.with;
+    bool has_all = true;
+    for (size_t i = 0; known_failures[i].name != NULL; i++) {
+        uint64_t seed = settings.first;
+        settings.with = with | parse_features(known_failures[i].features);
+        if (totals.known[i].seeds > 0)
+            continue;
+        while (totals.known[i].seeds == 0 && seed < settings.first + SEARCH_SEEDS_MAX)
+            (void)test_seed(seed++);
+        if (totals.known[i].seeds > 0) {
+            print_replay("expected failure in", seed - 1, known_failures[i].name);
+        } else {
+            printf("FAILED: %s no longer occurs. If it is fixed, remove it from known_failures.c\n",
+                   known_failures[i].name);
+            has_all = false;
+        }
+    }
+    return has_all;
+}
+
+/* The program contains all of lapsed, including its main function. */
+WRAP(int, main, (int argc, char **argv))
+{
+    parse_options(argc, argv);
+    for (uint64_t seed = settings.first; seed < settings.first + settings.count; seed++)
+        if (test_seed(seed) && settings.expects_caught)
+            return EXIT_SUCCESS;
+    print_totals();
+    if (settings.expects_caught) {
+        puts("FAILED: no seed caught the defect");
+        return EXIT_FAILURE;
+    }
+    const bool has_known_failures = !settings.expects_known_failures || find_known_failures();
+    return has_known_failures && totals.failures == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

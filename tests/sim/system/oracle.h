@@ -1,0 +1,77 @@
+/* Checks the results of commands against the simulated resources, and the decisions of guards against the history.
+ *
+ * A violation that known_failures.c lists is counted, and the run continues. Any other violation ends the run. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_ORACLE_H
+#define LAPSE_TESTS_SIM_SYSTEM_ORACLE_H
+
+#include "tests/sim/system/world.h"
+
+#define KNOWN_FAILURES_MAX 32u
+
+#define PROPERTIES(X)                                                                                                  \
+    X(ONE_HISTORY, "G2 one history")                                                                                   \
+    X(NEVER_LATE, "G3 never late")                                                                                     \
+    X(NO_PERMIT_AFTER_SUCCESS, "G5 no permit after success")                                                           \
+    X(NO_ACCESS_AFTER_SUCCESS, "G5 no open access after success")                                                      \
+    X(NO_DECISION_AFTER_EXPIRY, "G5 no decision after the lease's expiry is committed")                                \
+    X(PRECISION, "G5 precision")                                                                                       \
+    X(FAIL_CLOSED, "G6 fail closed")                                                                                   \
+    X(GAPLESS_WATCH, "G7 gapless")                                                                                     \
+    X(BOUNDED_USES, "G8 no more uses than granted")                                                                    \
+    X(COMPLETE_AUDIT, "G9 every session is in the audit log")                                                          \
+    X(NO_RETURN_OF_ACCESS, "G10 ended access does not return")                                                         \
+    X(RECOVERY, "recovery after all faults")
+
+#define COUNTERS(X)                                                                                                    \
+    X(COUNT_FAULTS, "faults")                                                                                          \
+    X(COUNT_ACCESSES, "accesses")                                                                                      \
+    X(COUNT_SUCCESSES, "successful commands")                                                                          \
+    X(COUNT_FAILURES, "failed commands")                                                                               \
+    X(COUNT_PERMITS, "permits")                                                                                        \
+    X(COUNT_AUDITED, "audited sessions")                                                                               \
+    X(COUNT_SNAPSHOTS, "installed snapshots")                                                                          \
+    X(COUNT_RESYNCS, "watch resyncs")
+
+#define LIST_IDENTIFIER(identifier, name) identifier,
+enum property { PROPERTIES(LIST_IDENTIFIER) };
+enum counter { COUNTERS(LIST_IDENTIFIER) COUNTER_COUNT };
+
+struct violation {
+    enum property property;
+    const struct command_run *command; /* The command whose result is wrong, or NULL. */
+    const struct access *access;       /* The access that proves it, or NULL. */
+};
+
+/* The result of one seed. It has no pointers, so that a child process can return it in shared memory. */
+struct outcome {
+    char failure[1024]; /* The unexpected violation; empty if there was none. */
+    uint64_t known_failures[KNOWN_FAILURES_MAX];
+    uint64_t counts[COUNTER_COUNT];
+    uint64_t successes[FEATURE_COUNT]; /* By command. */
+};
+
+/* Directs all results to `outcome`, which must be zeroed. */
+void oracle_init(struct outcome *outcome);
+const char *oracle_property_name(enum property property);
+void oracle_count(enum counter counter);
+void oracle_report(enum property property, const struct command_run *command, const struct access *access,
+                   const char *format, ...) LAPSE_PRINTF(4, 5);
+/* Ends the run because an operation that must succeed has failed. */
+_Noreturn void oracle_abort(const char *operation, const struct lapse_error *error);
+
+/* Safety: nothing that the command covers may be usable now, or be permitted while the command is in force. */
+void oracle_check_success(struct command_run *command);
+/* Precision: the command must cover an access that was open, or an enforcement point must have been out of reach. */
+void oracle_check_failure(const struct command_run *command, const char *message);
+/* Forgets the commands that are in force, because a restore may undo them. */
+void oracle_forget_locks(void);
+/* Records that an enforcement point has permitted one use of a grant. */
+void oracle_count_use(struct known_grant *grant);
+/* No guard may decide under an instance whose lease has expired according to the history, or without a quorum. */
+void oracle_check_leases(void);
+/* A thread's function: checks the leases and a sample of each guard's decisions, until the run ends. */
+void oracle_monitor(void *unused);
+/* Each session of an instance that is still running must be in the audit log with its end. */
+void oracle_check_audit(struct lapse_client *auditor);
+
+#endif

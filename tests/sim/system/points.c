@@ -1,0 +1,509 @@
+/* An instance has a main thread, which admits users, and a thread for each access that it is responsible for:
+ *
+ *   admitted --the user disconnects------------------------------------------------> session ended
+ *      |------the guard ends the session--> terminating (slowly, or stuck for long)--^
+ *      '------the instance dies or stops--> orphaned --a successor settles--> adopted, or terminated */
+#include "tests/sim/system/points.h"
+
+#include <stdio.h>
+
+#include "base/minmax.h"
+#include "tests/sim/system/breaks.h"
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/history.h"
+#include "tests/sim/system/oracle.h"
+
+#define TRANSIENT_POINTS 300
+
+static const struct {
+    const char *name, *area;
+    enum lapse_point_ends ends;
+} kinds[POINT_KINDS] = {
+    [POINT_PROXY] = {"proxy", "db/", LAPSE_POINT_ENDS_ALWAYS},
+    [POINT_AGENT] = {"agent", "tcp/", LAPSE_POINT_ENDS_SESSIONS},
+    [POINT_PROVISIONER] = {"provisioner", "roles/", LAPSE_POINT_ENDS_SESSIONS},
+    [POINT_GATEWAY] = {"gateway", "mcp/", LAPSE_POINT_ENDS_ASKS},
+    [POINT_CHECKER] = {"checker", "web/", LAPSE_POINT_ENDS_NOTHING},
+};
+
+const char *point_get_area(const struct enforcement_point *point)
+{
+    return kinds[point->kind].area;
+}
+
+static struct lapse_guard_query build_query(const struct known_grant *grant, const struct known_login *login)
+{
+    return (struct lapse_guard_query){.subject = grant->subject,
+                                      .resource = grant->resource,
+                                      .action = ACTION,
+                                      .key_sha256 = {login != NULL ? login->key : NULL, login != NULL ? 32 : 0}};
+}
+
+/* --- What the oracle inspects --- */
+
+bool instance_has_guard(const struct instance *instance)
+{
+    return instance->guard != NULL && instance->process->state != PROCESS_DEAD;
+}
+
+bool instance_is_deciding(const struct instance *instance)
+{
+    struct lapse_guard_status status;
+    if (!instance_has_guard(instance))
+        return false;
+    struct process *previous = process_enter(instance->process);
+    lapse_guard_get_status(instance->guard, &status);
+    process_leave(previous);
+    return status.state == LAPSE_GUARD_DECIDING;
+}
+
+bool instance_guards(const struct instance *instance, const struct known_grant *grant)
+{
+    return strncmp(grant->resource, instance->area, strlen(instance->area)) == 0;
+}
+
+struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
+                                   const struct known_login *login)
+{
+    struct lapse_guard_query query = build_query(grant, login);
+    struct lapse_guard_decision decision;
+    if (!instance_has_guard(instance) || !instance_guards(instance, grant))
+        return NULL;
+    query.only_asks = true;
+    struct process *previous = process_enter(instance->process);
+    const bool is_permitted = lapse_guard_check(instance->guard, &query, &decision);
+    process_leave(previous);
+    return is_permitted ? history_find_grant(decision.grant) : NULL;
+}
+
+bool access_is_usable(const struct access *access)
+{
+    if (access->closed_us <= sim_now_us())
+        return false;
+    if (access->point->kind != POINT_PROXY || access->has_statement)
+        return true;
+    if (access->session == NULL || !instance_has_guard(access->owner))
+        return false;
+    /* A proxy asks its guard before it forwards anything, also when it resumes after a pause. */
+    struct process *previous = process_enter(access->owner->process);
+    const bool may_pass = lapse_guard_session_may_pass(access->session);
+    process_leave(previous);
+    return may_pass;
+}
+
+void accesses_release_all(void)
+{
+    for (uint32_t i = 0; i < world.n_accesses; i++) {
+        struct access *access = world.accesses[i];
+        access->closed_us = min_i64(access->closed_us, sim_now_us());
+        thread_wake_all(&access->changed);
+    }
+}
+
+/* --- The life of an access --- */
+
+/* Blocks until `deadline_us` or until the access has closed by itself. */
+static void wait_while_open(struct access *access, int64_t deadline_us)
+{
+    while (sim_now_us() < min_i64(deadline_us, access->closed_us))
+        (void)thread_wait(&access->changed, min_i64(deadline_us, access->closed_us));
+}
+
+/* Blocks until the access is closed. Unless it is stuck, that takes less than the point's session_end_ms. */
+static void terminate_access(struct access *access)
+{
+    const int64_t duration_us = sim_spread(100, access->point->session_end_ms * MILLISECOND * 9 / 10);
+    wait_while_open(access, max_i64(sim_now_us() + duration_us, access->stuck_until_us));
+    if (access->closed_us > sim_now_us())
+        sim_trace("has terminated " ACCESS_PREFIX "%u", access->number);
+    access->closed_us = min_i64(access->closed_us, sim_now_us());
+}
+
+static void end_session(struct access *access, const struct lapse_guard_session_end *end)
+{
+    struct instance *owner = access->owner;
+    struct lapse_guard_session *session = access->session;
+    if (owner->guard == NULL)
+        return;
+    sim_trace("ends the session of " ACCESS_PREFIX "%u%s", access->number,
+              access->closed_us > sim_now_us() ? ", which is still open" : "");
+    access->session = NULL;
+    access->released_us = sim_now_us();
+    owner->guard_calls++;
+    lapse_guard_session_ended(session, end);
+    owner->guard_calls--;
+}
+
+static void run_session(void *arg)
+{
+    struct access *access = arg;
+    const enum point_kind kind = access->point->kind;
+    struct lapse_guard_session_end end = {0};
+    /* An AI agent may abandon a tool call, which then continues at the server. */
+    const int64_t abandoned_us =
+        kind == POINT_GATEWAY && sim_chance(40) ? sim_now_us() + sim_spread(MILLISECOND, SECOND) : FOREVER;
+    while (!access->must_end && sim_now_us() < min_i64(abandoned_us, access->closed_us))
+        (void)thread_wait(&access->changed, min_i64(abandoned_us, access->closed_us));
+
+    if (kind == POINT_GATEWAY) {
+        wait_while_open(access, sim_now_us() + sim_spread(100, 50 * MILLISECOND));
+        end.call_end = access->closed_us <= sim_now_us() ? LAPSE_CALL_ANSWERED : LAPSE_CALL_ASKED;
+    } else if (min_i64(access->stuck_until_us, access->closed_us) > sim_now_us() &&
+               feature_is_enabled(WITH_REPORTED_FAILURES) && sim_chance(50)) {
+        char failure[NAME_SIZE];
+        (void)snprintf(failure, sizeof failure, "cannot terminate " ACCESS_PREFIX "%u", access->number);
+        access->was_given_up = true;
+        end_session(access, &(struct lapse_guard_session_end){.failure = failure});
+        return;
+    } else {
+        terminate_access(access);
+    }
+    end_session(access, &end);
+}
+
+/* Asks the guard for a session. On success the instance owns the access, and a new thread watches it. */
+static bool begin_session(struct instance *instance, struct access *access, bool requires_grant)
+{
+    char description[NAME_SIZE];
+    const struct lapse_guard_session_options options = {.query = build_query(access->grant, access->login),
+                                                        .grant = requires_grant ? access->grant->id_text : NULL,
+                                                        .description = description,
+                                                        .data = access,
+                                                        .stays = instance->point->kind == POINT_PROVISIONER};
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    (void)snprintf(description, sizeof description, ACCESS_PREFIX "%u", access->number);
+    access->must_end = false;
+    if (!lapse_is_ok(lapse_guard_session_begin(instance->guard, &options, &decision, &session, NULL)) ||
+        !decision.permit)
+        return false;
+    access->owner = instance;
+    access->session = session;
+    access->released_us = FOREVER;
+    access->grant = history_find_grant(decision.grant);
+    (void)thread_spawn(run_session, access);
+    return true;
+}
+
+static void admit_user(struct instance *instance, struct known_grant *grant)
+{
+    struct enforcement_point *point = instance->point;
+    const bool is_role = point->kind == POINT_PROVISIONER;
+    const struct known_login *login = grant->person != NULL && !is_role && sim_chance(70) ? grant->person->login : NULL;
+    if (grant->max_uses > 0 || point->kind == POINT_CHECKER) {
+        const struct lapse_guard_query query = build_query(grant, login);
+        struct lapse_guard_decision decision;
+        if (lapse_is_ok(lapse_guard_use(instance->guard, &query, 1000, &decision, NULL)) && decision.permit)
+            oracle_count_use(history_find_grant(decision.grant));
+        return;
+    }
+    CHECK(world.n_accesses < ACCESSES_MAX);
+    struct access *access = mem_alloc(sizeof *access);
+    *access = (struct access){.number = world.n_accesses++,
+                              .point = point,
+                              .grant = grant,
+                              .login = login,
+                              .has_statement = point->kind == POINT_PROXY && sim_chance(50),
+                              .end_requested_us = FOREVER,
+                              .released_us = FOREVER};
+    world.accesses[access->number] = access;
+    if (!begin_session(instance, access, is_role))
+        return; /* It stays in the list as an access that was never open. */
+    access->admitted_by = instance;
+    access->opened_us = sim_now_us();
+    access->closed_us = is_role ? FOREVER : sim_now_us() + sim_spread(100 * MILLISECOND, 100 * SECOND);
+    const bool can_be_stuck = point->kind != POINT_PROXY || access->has_statement;
+    if (can_be_stuck && feature_is_enabled(WITH_STUCK_SESSIONS) && sim_chance(30))
+        access->stuck_until_us = sim_now_us() + sim_spread(3 * SECOND, 100 * SECOND);
+    oracle_count(COUNT_ACCESSES);
+    sim_trace("admits " ACCESS_PREFIX "%u under grant-%u%s%s", access->number, access->grant->number,
+              access->has_statement ? ", with a statement" : "", access->stuck_until_us != 0 ? ", stuck" : "");
+}
+
+/* --- The guard's callbacks --- */
+
+static void on_end_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    struct access *access = lapse_guard_session_data(session);
+    sim_trace("must end " ACCESS_PREFIX "%u: %s", access->number, ending->reason);
+    access->must_end = true;
+    access->end_requested_us = min_i64(access->end_requested_us, sim_now_us());
+    thread_wake_all(&access->changed);
+}
+
+static void on_move_session(void *arg, struct lapse_guard_session *session, const char *grant)
+{
+    struct access *access = lapse_guard_session_data(session);
+    access->grant = history_find_grant(grant);
+    sim_trace("moves " ACCESS_PREFIX "%u to grant-%u", access->number, access->grant->number);
+}
+
+static void on_warn_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    sim_trace("warns " ACCESS_PREFIX "%u", ((struct access *)lapse_guard_session_data(session))->number);
+}
+
+static void on_state(void *arg, enum lapse_guard_state state, const char *message)
+{
+    struct instance *instance = arg;
+    sim_trace("is %s %s", lapse_guard_state_name(state), message);
+    for (uint32_t i = 0; i < world.n_accesses && state != LAPSE_GUARD_DECIDING; i++) {
+        struct access *access = world.accesses[i];
+        if (access->owner == instance && access->released_us >= sim_now_us() - instance->point->lease_ms * MILLISECOND)
+            access->lease_lost_us = sim_now_us();
+    }
+    instance->is_stopping |= state == LAPSE_GUARD_FENCED;
+    thread_wake_all(&instance->changed);
+}
+
+static void on_grant(void *arg, const struct lapse_grant *grant)
+{
+    thread_wake_all(&((struct instance *)arg)->changed);
+}
+
+static void on_grant_gone(void *arg, const char *grant)
+{
+    thread_wake_all(&((struct instance *)arg)->changed);
+}
+
+static void on_head(void *arg, struct lapse_bytes head)
+{
+    struct buf *stored = &((struct instance *)arg)->point->audit_head;
+    buf_clear(stored);
+    CHECK(lapse_is_ok(buf_append(stored, head.data, head.len)));
+}
+
+static void on_history(void *arg, const struct lapse_guard_history *history)
+{
+    ((struct instance *)arg)->point->history = *history;
+}
+
+/* --- An instance --- */
+
+static void open_guard(struct instance *instance)
+{
+    const struct enforcement_point *point = instance->point;
+    const bool keeps_history = point->history.epoch != 0 && !is_broken(BREAK_PUT_BACK);
+    char scope[NAME_SIZE];
+    (void)snprintf(scope, sizeof scope, "%s*", instance->area);
+    struct lapse_guard_options options = {.client = cluster_client_options(ENFORCER),
+                                          .id = point->id,
+                                          .scope = (const char *const[]){scope},
+                                          .n_scope = 1,
+                                          .lease_ms = point->lease_ms,
+                                          .use_share = 1 + sim_below(2),
+                                          .ends = kinds[point->kind].ends,
+                                          .unsettled = !instance->is_settled,
+                                          .session_end_ms = point->session_end_ms,
+                                          .head = {point->audit_head.data, keeps_history ? point->audit_head.len : 0},
+                                          .history = keeps_history ? &point->history : NULL,
+                                          .misses_use = point->kind == POINT_PROVISIONER,
+                                          .calls = point->kind == POINT_GATEWAY};
+    if (is_broken(BREAK_ENDS) && point->kind == POINT_AGENT)
+        options.ends = LAPSE_POINT_ENDS_ALWAYS;
+    struct lapse_guard_callbacks callbacks = {.on_state = on_state,
+                                              .on_end_session = point->kind != POINT_CHECKER ? on_end_session : NULL,
+                                              .on_move_session = on_move_session,
+                                              .on_warn_session = on_warn_session,
+                                              .on_head = on_head,
+                                              .on_history = on_history};
+    if (point->kind == POINT_PROVISIONER) {
+        callbacks.on_grant = on_grant;
+        callbacks.on_grant_gone = on_grant_gone;
+    }
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_guard_open(&options, &callbacks, instance, &instance->guard, &error)))
+        oracle_abort("lapse_guard_open", &error);
+}
+
+static bool is_orphan_of(const struct access *access, const struct instance *instance)
+{
+    return access->point == instance->point && access->owner != instance && access->closed_us > sim_now_us() &&
+           strcmp(instance->area, point_get_area(access->point)) == 0;
+}
+
+static void terminate_orphan(void *arg)
+{
+    terminate_access(arg);
+}
+
+/* Adopts each orphaned access that its grant still allows, and terminates the others. An instance with another scope
+ * does not find them, like a provisioner whose file no longer names the database. */
+static void settle_orphans(void *arg)
+{
+    struct instance *instance = arg;
+    struct thread **terminators = mem_calloc(world.n_accesses + 1, sizeof *terminators), **end = terminators;
+    const uint32_t n_accesses = world.n_accesses;
+    while (!instance->is_stopping && !instance_is_deciding(instance))
+        (void)thread_wait(&instance->changed, FOREVER);
+    thread_sleep(sim_spread(MILLISECOND, 2 * SECOND));
+    for (uint32_t i = 0; i < n_accesses && instance->guard != NULL; i++) {
+        instance->guard_calls++;
+        if (is_orphan_of(world.accesses[i], instance) && !begin_session(instance, world.accesses[i], true))
+            *end++ = thread_spawn(terminate_orphan, world.accesses[i]);
+        instance->guard_calls--;
+    }
+    while (end > terminators)
+        thread_join(*--end);
+    if (instance->guard == NULL)
+        return;
+    sim_trace("has settled");
+    instance->is_settled = true;
+    instance->guard_calls++;
+    lapse_guard_settled(instance->guard);
+    instance->guard_calls--;
+}
+
+static bool has_open_access(const struct enforcement_point *point, const struct known_grant *grant)
+{
+    for (uint32_t i = 0; i < world.n_accesses; i++) {
+        const struct access *access = world.accesses[i];
+        if (access->point == point && access->grant == grant && access->closed_us > sim_now_us())
+            return true;
+    }
+    return false;
+}
+
+/* A proxy or a gateway ends its sessions before it exits. The others leave them to their successor. */
+static void close_guard(struct instance *instance)
+{
+    const struct enforcement_point *point = instance->point;
+    const int64_t deadline_us = sim_now_us() + point->session_end_ms * MILLISECOND;
+    for (uint32_t i = 0; i < world.n_accesses && (point->kind == POINT_PROXY || point->kind == POINT_GATEWAY); i++) {
+        world.accesses[i]->must_end |= world.accesses[i]->owner == instance;
+        thread_wake_all(&world.accesses[i]->changed);
+    }
+    for (uint32_t i = 0; i < world.n_accesses; i++) {
+        const struct access *access = world.accesses[i];
+        while (access->owner == instance && access->must_end && access->session != NULL && sim_now_us() < deadline_us &&
+               (point->kind == POINT_PROXY || point->kind == POINT_GATEWAY))
+            thread_sleep(MILLISECOND);
+    }
+    struct lapse_guard *guard = instance->guard;
+    instance->guard = NULL;
+    while (instance->guard_calls > 0)
+        thread_sleep(MILLISECOND);
+    sim_trace("closes its guard");
+    lapse_guard_close(guard);
+}
+
+/* The watchdog of a proxy cancels its statements when the proxy dies. */
+static void finish_instance(void *arg)
+{
+    struct instance *instance = arg;
+    instance->ended_us = sim_now_us();
+    for (uint32_t i = 0; i < world.n_accesses && instance->point->kind == POINT_PROXY; i++) {
+        struct access *access = world.accesses[i];
+        if (access->owner == instance)
+            access->closed_us = min_i64(access->closed_us, max_i64(sim_now_us(), access->stuck_until_us));
+    }
+}
+
+static void run_instance(void *arg)
+{
+    struct instance *instance = arg;
+    const struct enforcement_point *point = instance->point;
+    open_guard(instance);
+    if (!instance->is_settled)
+        (void)thread_spawn(settle_orphans, instance);
+    while (!instance->is_stopping) {
+        struct known_grant *grant = history_pick_grant(instance->area);
+        if (grant != NULL && sim_now_us() < world.active_until_us && !history_is_frozen() &&
+            (point->kind != POINT_PROVISIONER || (instance->is_settled && !has_open_access(point, grant))))
+            admit_user(instance, grant);
+        if (!instance->is_stopping)
+            (void)thread_wait(&instance->changed, sim_now_us() + sim_spread(20 * MILLISECOND, SECOND));
+    }
+    close_guard(instance);
+    sim_trace("has exited");
+    process_kill(process_current());
+}
+
+void point_start(struct enforcement_point *point, bool changes_scope)
+{
+    if (point->is_locked || (point->instance != NULL && point->instance->ended_us == FOREVER))
+        return;
+    struct instance *instance = mem_alloc(sizeof *instance);
+    *instance =
+        (struct instance){.point = point,
+                          .previous = point->instance,
+                          .area = changes_scope ? "other/" : point_get_area(point),
+                          .is_settled = point->instance == NULL || kinds[point->kind].ends != LAPSE_POINT_ENDS_SESSIONS,
+                          .ended_us = FOREVER,
+                          .quorum_seen_us = sim_now_us()};
+    point->instance = instance;
+    sim_trace("starts %s for %s", point->id, instance->area);
+    instance->process = process_start(point->host, point->id, run_instance, instance);
+    struct process *previous = process_enter(instance->process);
+    process_on_exit(finish_instance, instance);
+    process_leave(previous);
+}
+
+void point_kill(struct enforcement_point *point)
+{
+    point->instance->was_killed |= point->instance->ended_us == FOREVER;
+    process_kill(point->instance->process);
+}
+
+void point_stop(struct enforcement_point *point)
+{
+    point->instance->is_stopping = true;
+    thread_wake_all(&point->instance->changed);
+}
+
+void points_create(void)
+{
+    const bool has_regions = feature_is_enabled(WITH_REGIONS) || feature_is_enabled(WITH_FAR_REGIONS);
+    world.n_points = 1 + sim_below(4) + feature_is_enabled(WITH_CHECKER);
+    for (uint32_t i = 0; i < world.n_points; i++) {
+        struct enforcement_point *point = &world.points[i];
+        point->kind = i == 0 && feature_is_enabled(WITH_CHECKER) ? POINT_CHECKER : sim_below(POINT_CHECKER);
+        (void)snprintf(point->id, sizeof point->id, "%s%u", kinds[point->kind].name, i + 1);
+        point->host = host_new(point->id, sim_below(3));
+        point->lease_ms = (uint32_t)(feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
+                                     : has_regions                        ? sim_between(3000, 5000)
+                                                                          : sim_between(1000, 3000));
+        point->session_end_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
+        buf_init(&point->audit_head, LAPSE_GUARD_HEAD_MAX);
+        point_start(point, false);
+    }
+}
+
+/* --- Transient enforcement points --- */
+
+static void keep_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+}
+
+static void run_transient_point(void *arg)
+{
+    static const struct lapse_guard_callbacks callbacks = {.on_end_session = keep_session};
+    const struct lapse_guard_options options = {.client = cluster_client_options(ENFORCER),
+                                                .id = process_current()->name,
+                                                .scope = (const char *const[]){TRANSIENT_AREA "*"},
+                                                .n_scope = 1,
+                                                .lease_ms = 1000,
+                                                .ends = LAPSE_POINT_ENDS_SESSIONS};
+    struct lapse_guard *guard;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_guard_open(&options, &callbacks, NULL, &guard, &error)))
+        oracle_abort("lapse_guard_open", &error);
+    const struct lapse_guard_session_options admission = {.query = build_query(arg, NULL), .unrecorded = true};
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    if (lapse_is_ok(lapse_guard_wait_ready(guard, 2000, &error)) &&
+        lapse_is_ok(lapse_guard_session_begin(guard, &admission, &decision, &session, &error)) && sim_chance(95))
+        lapse_guard_close(guard);
+    process_kill(process_current());
+}
+
+void points_run_transient(struct known_grant *grant)
+{
+    struct host *host = host_new("pods", 0);
+    for (int i = 0; i < TRANSIENT_POINTS; i++) {
+        char id[NAME_SIZE];
+        (void)snprintf(id, sizeof id, "pod%d", i);
+        (void)process_start(host, id, run_transient_point, grant);
+        thread_sleep(sim_between(0, 4 * MILLISECOND));
+    }
+}

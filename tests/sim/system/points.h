@@ -1,0 +1,37 @@
+/* Enforcement points: a small application around the product's guard, and the resource behind it (struct access). The
+ * application follows the contract of lapse_guard.h in the way of the product's program of that kind. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_POINTS_H
+#define LAPSE_TESTS_SIM_SYSTEM_POINTS_H
+
+#include "tests/sim/system/world.h"
+
+#define TRANSIENT_AREA "pods/"
+
+/* Draws world.points and starts each of them. */
+void points_create(void);
+/* Returns the path below which the resources of this kind of enforcement point are, such as "db/". */
+const char *point_get_area(const struct enforcement_point *point);
+/* Starts a new instance unless one is running. With `changes_scope`, it guards other resources than usual. */
+void point_start(struct enforcement_point *point, bool changes_scope);
+void point_kill(struct enforcement_point *point);
+/* Acts like SIGTERM, and returns at once. */
+void point_stop(struct enforcement_point *point);
+/* Starts 300 short-lived enforcement points for TRANSIENT_AREA, and blocks meanwhile. Each admits the subject of `grant`,
+ * and then exits or is killed. */
+void points_run_transient(struct known_grant *grant);
+
+/* Returns whether the instance is neither dead nor closing its guard. It may be paused. */
+bool instance_has_guard(const struct instance *instance);
+/* Returns whether the instance's guard would decide now, even if it is paused. */
+bool instance_is_deciding(const struct instance *instance);
+/* Returns whether the resource of `grant` is in the instance's scope. */
+bool instance_guards(const struct instance *instance, const struct known_grant *grant);
+/* Returns the grant by which the guard would now admit the subject of `grant` to its resource, or NULL. */
+struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
+                                   const struct known_login *login);
+/* Returns whether the user can still work through this access, or the server still works for it. */
+bool access_is_usable(const struct access *access);
+/* Makes all accesses closable, and lets users disconnect. */
+void accesses_release_all(void);
+
+#endif

@@ -1,0 +1,205 @@
+#include "tests/sim/system/scenario.h"
+
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/commands.h"
+#include "tests/sim/system/faults.h"
+#include "tests/sim/system/history.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
+#include "tests/sim/system/workload.h"
+
+#define OPERATORS 3u
+#define RECOVERY_US (60 * SECOND)
+/* No run needs this long, not even with a restore. */
+#define RUN_TIMEOUT_US (1200 * SECOND)
+
+struct world world;
+
+/* Runs people, operators and faults for `duration_us`, and then waits until all of them have finished. */
+static void run_activity(int64_t duration_us, struct lapse_client *operator, bool saves_state)
+{
+    struct thread *threads[PEOPLE + OPERATORS + 1], **end = threads;
+    world.active_until_us = sim_now_us() + duration_us;
+    for (uint32_t i = 0; i < PEOPLE; i++)
+        *end++ = thread_spawn(workload_run, &world.people[i]);
+    for (uint32_t i = 0; i < OPERATORS; i++)
+        *end++ = thread_spawn(commands_run, NULL);
+    *end++ = thread_spawn(faults_run, NULL);
+    thread_sleep(sim_between(0, duration_us / 2));
+    if (saves_state && feature_is_enabled(WITH_ROLLBACK))
+        cluster_copy_directories();
+    else if (saves_state && feature_is_enabled(WITH_RESTORE))
+        cluster_take_backup(operator);
+    while (end > threads)
+        thread_join(*--end);
+}
+
+/* Waits until `is_met` has returned true throughout `stable_us`. */
+static void wait_until(bool (*is_met)(void), int64_t stable_us, const char *condition)
+{
+    const int64_t deadline_us = sim_now_us() + RECOVERY_US;
+    for (int64_t unmet_us = sim_now_us();; thread_sleep(20 * MILLISECOND)) {
+        if (!is_met())
+            unmet_us = sim_now_us();
+        else if (sim_now_us() - unmet_us >= stable_us)
+            return;
+        if (unmet_us > deadline_us)
+            oracle_report(RECOVERY, NULL, NULL, "timed out waiting until %s", condition);
+    }
+}
+
+/* Restarts an enforcement point that has exited, as a service manager would. */
+static bool are_all_points_deciding(void)
+{
+    bool are_deciding = true;
+    for (struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
+        point_start(point, false);
+        are_deciding = are_deciding && instance_is_deciding(point->instance) && point->instance->is_settled;
+    }
+    return are_deciding;
+}
+
+/* A guard denies a grant shortly before its deadline, and does not decide about counted uses by itself. */
+static bool are_active_grants_permitted(void)
+{
+    for (uint32_t i = 0; i < world.n_grants; i++) {
+        const struct known_grant *grant = world.grants[i];
+        if (grant->state != GRANT_ACTIVE || grant->ended_us != FOREVER || grant->max_uses > 0 ||
+            grant->deadline_us < sim_now_us() + 10 * SECOND || (grant->person != NULL && grant->person->is_reserved))
+            continue;
+        for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
+            if (instance_guards(point->instance, grant) && instance_check(point->instance, grant, NULL) == NULL)
+                return false;
+    }
+    return true;
+}
+
+static void lift_all_locks(struct lapse_client *operator)
+{
+    struct lapse_lock_list list;
+    MUST_SUCCEED(lapse_list_locks, operator, &(struct lapse_list_objects_args){0}, &list);
+    for (size_t i = 0; i < list.n_locks; i++)
+        if (list.locks[i].kind != LAPSE_LOCK_LOGIN)
+            commands_unlock(operator, list.locks[i].name);
+}
+
+/* A new grant must reach the enforcement point, and its revocation must get an answer. */
+static void check_point_recovered(struct lapse_client *operator, struct lapse_client * requester,
+                                  const struct enforcement_point *point)
+{
+    if (strcmp(point->instance->area, point_get_area(point)) != 0)
+        return;
+    struct known_grant *grant = workload_request_plain_grant(requester, BYSTANDER, point_get_area(point));
+    const int64_t deadline_us = sim_now_us() + RECOVERY_US;
+    while (grant != NULL && instance_check(point->instance, grant, NULL) == NULL && sim_now_us() < deadline_us)
+        thread_sleep(20 * MILLISECOND);
+    if (grant == NULL || instance_check(point->instance, grant, NULL) == NULL) {
+        oracle_report(RECOVERY, NULL, NULL, "%s does not permit a new grant", point->id);
+        return;
+    }
+    const enum lapse_code code = commands_revoke(operator, grant);
+    if (code != LAPSE_OK && code != LAPSE_ABORTED)
+        oracle_report(RECOVERY, NULL, NULL, "a revocation at %s returned %s", point->id, lapse_code_name(code));
+}
+
+static void check_recovery(struct lapse_client *operator)
+{
+    sim_trace("all faults are over");
+    accesses_release_all();
+    lift_all_locks(operator);
+    /* Between distant regions, leases that are too short would make the points alternate between deciding and stale. */
+    const int64_t stable_us = feature_is_enabled(WITH_FAR_REGIONS) ? 20 * SECOND : SECOND;
+    wait_until(are_all_points_deciding, stable_us, "all enforcement points decide");
+    wait_until(are_active_grants_permitted, 0, "all enforcement points permit all active grants");
+    struct lapse_client *requester = cluster_connect(BYSTANDER, NULL);
+    for (uint32_t i = 0; i < world.n_points; i++)
+        check_point_recovered(operator, requester, &world.points[i]);
+    wait_until(cluster_has_converged, 0, "all nodes have applied the history");
+    wait_until(history_subscriber_has_caught_up, 0, "the subscriber has received the history");
+    oracle_check_audit(operator);
+}
+
+static bool have_all_points_exited(void)
+{
+    for (uint32_t i = 0; i < world.n_points; i++)
+        if (world.points[i].instance->process->state != PROCESS_DEAD)
+            return false;
+    return true;
+}
+
+static bool have_all_nodes_exited(void)
+{
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        if (cluster.nodes[i].process->state != PROCESS_DEAD)
+            return false;
+    return true;
+}
+
+static void shut_down(void)
+{
+    for (uint32_t i = 0; i < world.n_points; i++)
+        point_stop(&world.points[i]);
+    wait_until(have_all_points_exited, 0, "all enforcement points have exited");
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        cluster_stop_node(&cluster.nodes[i]);
+    wait_until(have_all_nodes_exited, 0, "all nodes have exited");
+}
+
+/* The monitor checks that no enforcement point permits a grant whose end it has stored. */
+static void observe_rollback(void)
+{
+    cluster_roll_back();
+    for (struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
+        point->revision_before_rollback = point->history.revision;
+        if (sim_chance(50))
+            point_kill(point);
+        point_start(point, false);
+    }
+    thread_sleep(8 * SECOND);
+}
+
+static void run_scenario(void *unused)
+{
+    cluster_create();
+    struct lapse_client *operator= cluster_connect(OPERATOR, NULL);
+    workload_configure(operator);
+    history_start_subscriber(process_current()->host);
+    points_create();
+    (void)thread_spawn(oracle_monitor, NULL);
+    run_activity(sim_between(8 * SECOND, 20 * SECOND), operator, true);
+    if (feature_is_enabled(WITH_ROLLBACK)) {
+        observe_rollback();
+        sim_stop();
+        return;
+    }
+    if (feature_is_enabled(WITH_RESTORE)) {
+        struct fault *restore = faults_record(WITH_RESTORE, NULL);
+        oracle_forget_locks();
+        cluster_restore(operator);
+        lift_all_locks(operator);
+        restore->ended_us = sim_now_us();
+        run_activity(sim_between(3 * SECOND, 6 * SECOND), operator, false);
+    }
+    check_recovery(operator);
+    shut_down();
+    sim_stop();
+}
+
+static void report_hang(void *arg, uint64_t tag)
+{
+    oracle_report(RECOVERY, NULL, NULL, "the run has not finished");
+}
+
+void scenario_run(void)
+{
+    if (feature_is_enabled(WITH_FAR_REGIONS))
+        network_set_distance(sim_between(140 * MILLISECOND, 220 * MILLISECOND));
+    else if (feature_is_enabled(WITH_REGIONS))
+        network_set_distance(sim_spread(MILLISECOND, 60 * MILLISECOND));
+    host_set_drift(feature_is_enabled(WITH_CLOCK_DRIFT) ? 9000 : 50); /* Lapse assumes at most 1 %. */
+    network_set_segment_size(sim_spread(1400, 65536));
+    sim_set_preemption(feature_is_enabled(WITH_PREEMPTION) ? (uint32_t)sim_spread(100, 5000) : 0);
+    sim_after(RUN_TIMEOUT_US, report_hang, NULL, 0);
+    (void)process_start(host_new("clients", 0), "clients", run_scenario, NULL);
+    sim_run();
+}

@@ -1,0 +1,253 @@
+#include "tests/sim/system/workload.h"
+
+#include <stdio.h>
+
+#include "base/random.h"
+#include "proto/policy/account.h"
+#include "proto/policy/login.h"
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/history.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
+
+#define GROUP "group:dba"
+#define PLAIN_POLICY "plain"
+#define MANY_DERIVED_GRANTS 50
+#define CALL_TIMEOUT_MS 3000
+#define HOUR_MS 3600000
+
+/* A list of strings and its length, as consecutive members of liblapse's structs. */
+#define STRINGS(...) (const char *const[]){__VA_ARGS__}, sizeof((const char *[]){__VA_ARGS__}) / sizeof(char *)
+
+/* --- Configuration --- */
+
+static lapse_result apply_policy(struct lapse_client *operator, const char * name, const char *requesters,
+                                 const char *action, struct lapse_error *error)
+{
+    const struct lapse_policy_rule rule = {
+        .name = "all",
+        .requesters = STRINGS(requesters),
+        .subjects = STRINGS("user:*"),
+        .resources = STRINGS("db/*", "tcp/*", "roles/*", "mcp/*", "web/*", TRANSIENT_AREA "*"),
+        .actions = STRINGS(action),
+        .automatic = true,
+        .delegation_depth = 2,
+        .delegates = STRINGS("user:*"),
+        .budget = {.time_ms = strcmp(name, TASK_POLICY) == 0 ? 2 * HOUR_MS : 0,
+                   .helpers = strcmp(name, TASK_POLICY) == 0 ? 4 : 0}};
+    const struct lapse_apply_policy_args args = {
+        .policy = {.name = name, .end_disallowed = true, .rules = &rule, .n_rules = 1}};
+    struct lapse_change change;
+    return lapse_apply_policy(operator, & args, 60000, &change, error);
+}
+
+lapse_result workload_replace_policy(struct lapse_client *operator, bool allows, struct lapse_error *error)
+{
+    return apply_policy(operator, REPLACEABLE_POLICY, "user:*", allows ? ACTION : "other", error);
+}
+
+static void assign_role(struct lapse_client *operator, const char * member, const char *role)
+{
+    const struct lapse_set_roles_args args = {.binding = {.member = member, .roles = STRINGS(role)}};
+    struct lapse_roles_change change;
+    MUST_SUCCEED(lapse_set_roles, operator, & args, &change);
+}
+
+static bool has_logins(void)
+{
+    return feature_is_enabled(WITH_LOGOUT) || feature_is_enabled(WITH_GROUP_LOSS) ||
+           feature_is_enabled(WITH_SCIM_DISABLE);
+}
+
+static void configure_identity_provider(struct lapse_client *operator)
+{
+    static const uint8_t token_sha256[32] = {1};
+    const struct lapse_put_issuer_args issuer = {.issuer = {.name = ISSUER,
+                                                            .url = "https://login.example.org",
+                                                            .client_id = "lapse",
+                                                            .person = {.name = "email", .groups = "groups"}}};
+    const struct lapse_put_scim_sender_args sender = {
+        .sender = {.name = SCIM_SENDER, .issuer = ISSUER, .token_sha256 = {token_sha256, sizeof token_sha256}}};
+    struct lapse_change change;
+    MUST_SUCCEED(lapse_put_issuer, operator, & issuer, &change);
+    MUST_SUCCEED(lapse_put_scim_sender, operator, & sender, &change);
+    for (const struct person *person = world.people; person < world.people + PEOPLE; person++) {
+        const struct lapse_add_account_args account = {
+            .account = {.issuer = ISSUER, .id = person->name, .person = person->name}};
+        MUST_SUCCEED(lapse_add_account, operator, & account, &change);
+    }
+}
+
+void workload_configure(struct lapse_client *operator)
+{
+    struct lapse_change change;
+    struct lapse_error error;
+    for (uint32_t i = 0; i < PEOPLE; i++) {
+        (void)snprintf(world.people[i].name, NAME_SIZE, "user:dev%u", i + 1);
+        world.people[i].is_in_group = true;
+    }
+    assign_role(operator, "user:dev*", "requester");
+    assign_role(operator, ENFORCER, "enforcer");
+    if (has_logins())
+        configure_identity_provider(operator);
+    if (feature_is_enabled(WITH_SECOND_NAME)) {
+        const struct lapse_add_account_args account = {
+            .account = {.issuer = CERTIFICATE_ISSUER, .id = "user:dev1-laptop", .person = world.people[0].name}};
+        strcpy(world.people[0].second_name, account.account.id);
+        MUST_SUCCEED(lapse_add_account, operator, & account, &change);
+    }
+    if (!lapse_is_ok(apply_policy(operator, PLAIN_POLICY, "user:*", ACTION, &error)) ||
+        !lapse_is_ok(apply_policy(operator, TASK_POLICY, world.people[PEOPLE - 1].name, ACTION, &error)) ||
+        !lapse_is_ok(apply_policy(operator, GROUP_POLICY, GROUP, ACTION, &error)) ||
+        !lapse_is_ok(workload_replace_policy(operator, true, &error)))
+        oracle_abort("lapse_apply_policy", &error);
+}
+
+/* --- Logins --- */
+
+bool workload_log_in(struct person *person)
+{
+    struct known_login *known = person->login;
+    struct command command = {.type = known != NULL ? COMMAND_RENEW_LOGIN : COMMAND_LOG_IN};
+    if (known == NULL) {
+        known = mem_alloc(sizeof *known);
+        random_bytes(known->key, sizeof known->key);
+    }
+    const struct login login = {.key = slice_of(known->key, sizeof known->key),
+                                .subject = slice_str(person->name),
+                                .groups = {slice_str(GROUP)},
+                                .n_groups = person->is_in_group,
+                                .issuer = slice_str(ISSUER),
+                                .issuer_subject = slice_str(person->name),
+                                .until_ms = -HOUR_MS};
+    struct buf value;
+    buf_init(&value, SIZE_MAX);
+    CHECK(lapse_is_ok(login_encode(&login, &value)));
+    command.value = buf_slice(&value);
+    const bool is_committed = cluster_commit(CORE_LOG_IN, &command);
+    if (is_committed && command.type == COMMAND_LOG_IN)
+        person->login = known;
+    return is_committed;
+}
+
+/* --- Grants --- */
+
+/* Returns NULL if the request was rejected or its outcome is unknown. */
+static struct known_grant *request_grant(struct lapse_client *client, struct lapse_request_args *args)
+{
+    static const char *const actions[] = {ACTION};
+    struct lapse_mutation result;
+    struct lapse_error error;
+    args->justification = "simulated work";
+    args->actions = args->extends == NULL ? actions : NULL;
+    args->n_actions = args->extends == NULL;
+    if (!lapse_is_ok(lapse_request(client, args, CALL_TIMEOUT_MS, &result, &error))) {
+        sim_trace("a request failed: %s", error.message);
+        return NULL;
+    }
+    struct known_grant *grant = history_find_grant(result.grant.id);
+    lapse_mutation_free(&result);
+    return grant;
+}
+
+/* Each grant gets a subtree of its own, so that no unrelated grant allows the same access. */
+static void name_resource(char resource[NAME_SIZE], const char *area)
+{
+    static uint32_t counter;
+    (void)snprintf(resource, NAME_SIZE, "%s%u/*", area, counter++);
+}
+
+struct known_grant *workload_request_plain_grant(struct lapse_client *client, const char *subject, const char *area)
+{
+    char resource[NAME_SIZE];
+    name_resource(resource, area);
+    return request_grant(client,
+                         &(struct lapse_request_args){
+                             .subject = subject, .resource = resource, .duration_ms = HOUR_MS, .policy = PLAIN_POLICY});
+}
+
+/* The longer durations bring about the guard's warning one minute before the deadline. */
+static int64_t draw_duration_ms(void)
+{
+    return feature_is_enabled(WITH_SHORT_GRANTS) && sim_chance(50) ? sim_between(1000, 8000)
+                                                                   : sim_between(61000, 200000);
+}
+
+static const char *draw_policy(const struct person *person)
+{
+    if (feature_is_enabled(WITH_REVOKE_TASK) && person == &world.people[PEOPLE - 1])
+        return TASK_POLICY;
+    if (feature_is_enabled(WITH_POLICY_CHANGE) && sim_chance(30))
+        return REPLACEABLE_POLICY;
+    return feature_is_enabled(WITH_GROUP_LOSS) && sim_chance(30) ? GROUP_POLICY : PLAIN_POLICY;
+}
+
+static void derive_grants(struct lapse_client *client, const struct known_grant *parent, uint32_t count)
+{
+    char resource[NAME_SIZE + 16];
+    struct lapse_request_args args = {.subject = "user:helper", .resource = resource, .parent = parent->id_text};
+    for (uint32_t i = 0; i < count; i++) {
+        (void)snprintf(resource, sizeof resource, "%s%u", parent->resource, i);
+        args.policy = parent->policy;
+        args.deadline_ms = parent->deadline_ms;
+        if (sim_chance(50) && parent->deadline_ms > history_time_ms() + 3000)
+            args.deadline_ms = history_time_ms() + sim_between(1000, 3000);
+        if (request_grant(client, &args) == NULL)
+            return;
+    }
+}
+
+static void request_new_grant(struct lapse_client *client, const struct person *person, const char *subject)
+{
+    char resource[NAME_SIZE];
+    name_resource(resource, point_get_area(&world.points[sim_below(world.n_points)]));
+    struct lapse_request_args args = {
+        .subject = subject, .resource = resource, .duration_ms = draw_duration_ms(), .policy = draw_policy(person)};
+    if (feature_is_enabled(WITH_COUNTED_USES) && sim_chance(30))
+        args.max_uses = 1 + sim_below(4);
+    const struct known_grant *grant = request_grant(client, &args);
+    if (grant == NULL || args.max_uses > 0)
+        return;
+    if (feature_is_enabled(WITH_MANY_DERIVED_GRANTS) && sim_chance(40) && world.n_grants < 300)
+        derive_grants(client, grant, MANY_DERIVED_GRANTS);
+    else if (feature_is_enabled(WITH_DERIVED_GRANTS) && sim_chance(50))
+        derive_grants(client, grant, 1);
+}
+
+/* Extends the subject's active grant that expires next. */
+static void extend_grant(struct lapse_client *client, const char *subject)
+{
+    const struct known_grant *next = NULL;
+    for (uint32_t i = 0; i < world.n_grants; i++) {
+        const struct known_grant *grant = world.grants[i];
+        if (grant->state == GRANT_ACTIVE && strcmp(grant->subject, subject) == 0 &&
+            (next == NULL || grant->deadline_ms < next->deadline_ms))
+            next = grant;
+    }
+    if (next != NULL)
+        (void)request_grant(client,
+                            &(struct lapse_request_args){.extends = next->id_text, .duration_ms = draw_duration_ms()});
+}
+
+void workload_run(void *arg)
+{
+    struct person *person = arg;
+    const char *subject = person->second_name[0] != '\0' ? person->second_name : person->name;
+    struct lapse_client *client = cluster_connect(subject, NULL);
+    const struct known_login *login = NULL;
+    while (sim_now_us() < world.active_until_us) {
+        if (has_logins() && person->login == NULL && !person->is_reserved)
+            (void)workload_log_in(person);
+        if (login != person->login && subject == person->name) {
+            lapse_client_free(client);
+            login = person->login;
+            client = cluster_connect(subject, login);
+        }
+        if (feature_is_enabled(WITH_EXTENSIONS) && sim_chance(40))
+            extend_grant(client, subject);
+        else
+            request_new_grant(client, person, subject);
+        thread_sleep(sim_between(100 * MILLISECOND, 2500 * MILLISECOND));
+    }
+    lapse_client_free(client);
+}

@@ -1,0 +1,193 @@
+/* The whole-system simulation: the product's nodes, clients and guards on the runtime of runtime/, and a model of the
+ * resources that they protect. docs/testing.md describes what is real and what is modelled.
+ *
+ *   workload.c ---requests grants---> +-----------+ <---revokes, locks--- commands.c
+ *                                     | cluster.c |                           | result
+ *   points.c: guards <----------------+-----------+---events--> history.c     v
+ *      | admit, terminate                   ^                       '----> oracle.c --> known_failures.c
+ *      v                                faults.c                              |
+ *   struct access: who is really connected <-------------inspects-------------'
+ *
+ * This header defines the model that these files share. Objects are never freed. Times are true time in microseconds
+ * (runtime/scheduler.h), except for names that end in _ms, which are cluster time or durations. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_WORLD_H
+#define LAPSE_TESTS_SIM_SYSTEM_WORLD_H
+
+#include "base/check.h"
+#include "client/include/lapse_governance.h"
+#include "client/include/lapse_guard.h"
+#include "client/include/lapse_login.h"
+#include "proto/grant/grant.h"
+#include "tests/sim/system/features.h"
+#include "tests/sim/system/runtime/network.h"
+
+#define NODES_MAX 5u
+#define POINTS_MAX 6u
+#define PEOPLE 4u
+#define GRANTS_MAX 4096u
+#define ACCESSES_MAX 8192u
+#define FAULTS_MAX 1024u
+#define NAME_SIZE 64
+
+/* The only action of all grants. */
+#define ACTION "use"
+/* A session's description is this prefix and the number of its access. */
+#define ACCESS_PREFIX "access-"
+
+/* --- People and grants --- */
+
+struct known_login {
+    uint8_t key[32];
+};
+
+struct person {
+    char name[NAME_SIZE];        /* "user:dev1" */
+    char second_name[NAME_SIZE]; /* The name of another certificate of this person; empty if there is none. */
+    struct known_login *login;   /* The latest login; NULL before the first and after a logout. */
+    bool is_in_group;            /* What the identity provider says at the next login or renewal. */
+    bool is_reserved;            /* A command is changing this person's status; other such commands must wait. */
+};
+
+/* A grant according to the committed history. */
+struct known_grant {
+    uint32_t number; /* Its index in world.grants. */
+    struct grant_id id;
+    char id_text[GRANT_ID_TEXT_SIZE];
+    char subject[NAME_SIZE], policy[NAME_SIZE];
+    char resource[NAME_SIZE];     /* A path that only this grant, its ancestors and their extensions allow. */
+    struct person *person;        /* Whom the subject names; NULL for a helper. */
+    struct known_grant *parent;   /* NULL unless it is derived. */
+    struct known_grant *original; /* The first grant of its chain of extensions, possibly itself. */
+    struct known_grant *task;     /* The first grant of its task; NULL outside of a task. */
+    bool is_task_root;            /* Revoking it revokes the task. */
+    enum grant_state state;
+    int64_t deadline_ms;
+    uint32_t max_uses, uses_permitted;
+    uint32_t n_children;
+    int64_t deadline_us; /* The latest true time to which `deadline_ms` can correspond. */
+    uint64_t requested_revision, ended_revision;
+    uint64_t barrier;                     /* The id of the barrier of its end; 0 if there is none. */
+    int64_t requested_us, ended_us;       /* `ended_us` is FOREVER while it is live. */
+    bool is_reserved;                     /* A command is working on it; another one must not lock it. */
+    bool is_from_old_epoch;               /* The cluster was restored after it was requested. */
+    const struct command_run *revoked_by; /* The first successful command that covers it permanently. */
+};
+
+/* --- Enforcement points and resources --- */
+
+enum point_kind {
+    POINT_PROXY,       /* Connections die with its process, but a statement at the server runs until it is cancelled. */
+    POINT_AGENT,       /* Connections belong to another program and outlive it; its successor finds them. */
+    POINT_PROVISIONER, /* Creates a role for each active grant. Roles outlive it and never expire by themselves. */
+    POINT_GATEWAY,     /* Forwards tool calls to a server, which it can only ask to stop. */
+    POINT_CHECKER,     /* Only answers checks. */
+    POINT_KINDS
+};
+
+/* A place at which an enforcement point runs, with the files that survive its restarts. */
+struct enforcement_point {
+    char id[NAME_SIZE];
+    enum point_kind kind;
+    struct host *host;
+    uint32_t lease_ms, session_end_ms;
+    struct instance *instance; /* The latest process, which may be dead. */
+    struct lapse_guard_history history;
+    struct buf audit_head;
+    uint64_t revision_before_rollback; /* The revision in `history` when the cluster was rolled back. */
+    bool is_locked;
+    bool has_lease_expired; /* The cluster has ended one of its instances without its consent. */
+};
+
+/* One process of an enforcement point. */
+struct instance {
+    struct enforcement_point *point;
+    struct instance *previous;
+    struct process *process;
+    struct lapse_guard *guard; /* NULL before it is open, and from the start of lapse_guard_close. */
+    const char *area;          /* Its scope is all resources below this path. */
+    bool is_settled;           /* It has adopted or terminated the accesses that its predecessors left in its scope. */
+    bool is_stopping, was_killed;
+    int64_t ended_us;       /* FOREVER while it runs. */
+    int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
+    uint32_t guard_calls;   /* Threads inside of a function of the guard, which must not be closed meanwhile. */
+    struct thread_queue changed;
+};
+
+/* A connection, a database role or a tool call: what really exists at a resource. The oracle judges by this alone. */
+struct access {
+    uint32_t number; /* Its index in world.accesses. */
+    struct enforcement_point *point;
+    struct instance *admitted_by;
+    struct instance *owner;              /* The latest instance that has been responsible for it. */
+    struct lapse_guard_session *session; /* The owner's session; NULL if it has none. */
+    struct known_grant *grant;           /* The grant under which it runs; changes when the session moves. */
+    const struct known_login *login;     /* The login that was presented, or NULL. */
+    bool has_statement;                  /* Behind a proxy, the server works for it without further traffic. */
+    int64_t opened_us;
+    int64_t closed_us;        /* When it ceases to exist, unless it is terminated earlier. */
+    int64_t stuck_until_us;   /* It cannot be terminated before this time. */
+    int64_t end_requested_us; /* When a guard first asked for its termination; FOREVER until then. */
+    int64_t released_us;      /* When the owner reported the end of its session; FOREVER until then. */
+    int64_t lease_lost_us;    /* When its owner last lost the lease before the session's end was recorded, or 0. */
+    bool must_end;            /* The owner's guard has asked for its termination. */
+    bool was_given_up;        /* The owner reported that it could not terminate it. */
+    struct thread_queue changed;
+};
+
+/* --- Commands that end access --- */
+
+enum selector {
+    SELECT_GRANT,         /* A grant with its extensions and descendants, and its task if it is the task's root. */
+    SELECT_ONE_GRANT,     /* A grant with its descendants. Another policy may still allow its extensions. */
+    SELECT_SUBJECT,       /* The existing grants of one subject name. */
+    SELECT_PERSON,        /* Everything of a person, under all names. */
+    SELECT_PERSON_GRANTS, /* The same, and all grants that derive from the person's grants or belong to their tasks. */
+    SELECT_RESOURCE,
+    SELECT_LOGIN,
+    SELECT_ACCESS
+};
+
+/* One execution of a command. */
+struct command_run {
+    enum feature kind;
+    enum selector selector;
+    struct known_grant *grant;   /* The selector's argument is this grant, its subject, its person or its resource, */
+    const struct access *access; /* or this access, or its login. */
+    int64_t began_us;
+    uint64_t revision; /* At which it was committed; set if it succeeds. */
+    bool is_in_force;  /* It succeeded, and its lock (if any) has not been lifted. */
+    SLIST_ENTRY(command_run) entry;
+};
+
+/* --- Faults --- */
+
+struct fault {
+    enum feature kind;
+    struct enforcement_point *point; /* NULL for a fault of the cluster. */
+    int64_t began_us, ended_us;      /* `ended_us` is FOREVER while it lasts. */
+};
+
+extern struct world {
+    struct person people[PEOPLE];
+    struct enforcement_point points[POINTS_MAX];
+    uint32_t n_points;
+    struct known_grant *grants[GRANTS_MAX];
+    uint32_t n_grants;
+    struct access *accesses[ACCESSES_MAX];
+    uint32_t n_accesses;
+    struct fault faults[FAULTS_MAX];
+    uint32_t n_faults;
+    uint32_t n_operators;    /* Threads that are in commands_run. */
+    int64_t active_until_us; /* Users, operators and faults begin nothing new after this time. */
+} world;
+
+/* Calls a function of liblapse that takes arguments, a timeout, a result and an error, and aborts unless it succeeds.
+ * It is for steps that run while no fault is active. */
+#define MUST_SUCCEED(function, client, args, result)                                                                   \
+    do {                                                                                                               \
+        struct lapse_error error_;                                                                                     \
+        if (!lapse_is_ok(function(client, args, 60000, result, &error_)))                                              \
+            oracle_abort(#function, &error_);                                                                          \
+    } while (0)
+
+#endif
