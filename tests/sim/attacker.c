@@ -324,7 +324,7 @@ static void steal(void *arg, uint64_t tag)
     attacker->stolen->lost = true;
     sim_trace(sim, attacker->stolen->id, "stolen", 0, 0, 0);
     node_end(attacker->stolen, NODE_KILLED);
-    sim->put_back = attacker->role == ATTACK_USURPER;
+    sim->has_diverged = attacker->role == ATTACK_USURPER;
     turn(attacker, tag);
 }
 

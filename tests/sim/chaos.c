@@ -6,7 +6,6 @@
 
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
-#include "tests/sim/points/point.h"
 #include "tests/sim/regions.h"
 #include "tests/sim/virtual_disk.h"
 
@@ -115,7 +114,7 @@ static void pause_all(struct sim *sim)
 {
     int64_t length_us = draw_length(sim);
     if (sim_chance(sim, 400000)) {
-        length_us += (1 + (int64_t)sim_below(sim, 2)) * sim->profile->point_lease_ms * SIM_MILLISECOND;
+        length_us += sim_between(sim, 2 * SIM_SECOND, 6 * SIM_SECOND);
     }
     for (uint32_t i = 0; i < sim->n_nodes; i++) {
         int64_t own_us = length_us + sim_between(sim, 0, 500) * SIM_MILLISECOND;
@@ -492,15 +491,6 @@ static void strike(struct sim *sim, enum fault fault)
     case FAULT_MEMBERS:
         change_members(sim);
         break;
-    case FAULT_POINT_PAUSE:
-    case FAULT_POINT_CRASH:
-    case FAULT_POINT_GOODBYE:
-    case FAULT_POINT_CUT:
-    case FAULT_POINT_MOVE:
-    case FAULT_POINT_SLOW:
-    case FAULT_POINT_TWIN:
-        sim_points_strike(sim->points, fault);
-        break;
     default:
         strike_network(sim, fault);
         break;
@@ -560,5 +550,4 @@ void chaos_heal(struct chaos *chaos)
         undo_end(sim->nodes[i], 0);
         press(sim->nodes[i], 0);
     }
-    sim_points_heal(sim->points);
 }

@@ -1,8 +1,8 @@
 /* A client is one operation at a time:
  *
  *   thinking --> asking --> waiting --(OK, refused)--> thinking
- *                  ^           |   \--(a revocation that waits)--> following --(enforced)--> thinking
- *                  |           v                                       v
+ *                  ^           |
+ *                  |           v
  *                  '------- backing off: not known, not available, connection lost, or no answer in time
  *
  * After backing off it sends the same command with the same key, to any node. */
@@ -14,9 +14,8 @@
 #include "base/check.h"
 #include "proto/command/levels.h"
 #include "proto/policy/names.h"
-#include "tests/sim/node_lease.h"
+#include "tests/sim/node.h"
 #include "tests/sim/oracle/oracle.h"
-#include "tests/sim/oracle/oracle_points.h"
 #include "tests/sim/workload/workload.h"
 
 #define CLIENTS_MAX (8u + SIM_NODES_MAX)
@@ -35,11 +34,10 @@ struct client {
     struct sim_node *node;
     uint64_t incarnation;
     int64_t asked_us;
-    bool waiting, inside, following;
+    bool waiting, inside;
     int64_t known_until_ms; /* of the command, when it was sent */
     struct replica_write write;
     struct replica_read read;
-    struct node_wait wait;
     struct oracle_read seen;
 };
 
@@ -63,7 +61,7 @@ static void think(struct client *client)
 
 static void finish(struct client *client)
 {
-    client->waiting = client->following = false;
+    client->waiting = false;
     if (client->pinned != NULL) {
         client->probe_steps--;
     }
@@ -73,10 +71,9 @@ static void finish(struct client *client)
 static void back_off(struct client *client)
 {
     struct sim *sim = client->clients->sim;
-    bool slow = client->following; /* a barrier may take as long as a lease */
-    client->waiting = client->following = false;
+    client->waiting = false;
     client->attempt++;
-    if (client->asked_us > sim->quiet_at_us && !slow && !client->node->ending && node_votes(client->node)) {
+    if (client->asked_us > sim->quiet_at_us && !client->node->ending && node_votes(client->node)) {
         sim_fail(sim, "liveness", "node %" PRIu64 " did not serve client %u although nothing is wrong",
                  client->node->id, client->number);
     }
@@ -127,29 +124,6 @@ static bool lacks_space(const struct lapse_error *error)
     return error->code == LAPSE_RESOURCE_EXHAUSTED && strstr(error->message, "low on disk space") != NULL;
 }
 
-static void on_enforced(struct node_wait *wait, bool ok)
-{
-    struct client *client = wait->owner;
-    struct sim *sim = client->clients->sim;
-    if (!answered(client)) {
-        return;
-    }
-    sim_trace(sim, client->node->id, "enforced", client->number, wait->barrier, ok);
-    if (ok) {
-        points_model_told(sim->points_oracle, wait->barrier, wait->level);
-    }
-    finish(client);
-}
-
-/* The revocation is committed; its caller wants to know more. */
-static void follow(struct client *client, uint64_t barrier)
-{
-    client->following = true;
-    client->wait =
-        (struct node_wait){.done = on_enforced, .owner = client, .barrier = barrier, .level = client->op.wait};
-    node_lease_wait(client->node->lease, &client->wait);
-}
-
 static int64_t now_ms(const struct sim_node *node)
 {
     struct replica_status status;
@@ -181,8 +155,6 @@ static void on_written(struct replica_write *write, const struct store_outcome *
         back_off(client);
     } else if (outcome->error.code == LAPSE_ABORTED) {
         finish(client); /* only leaders do this, and this node no longer leads */
-    } else if (outcome->error.code == LAPSE_OK && client->op.wait != 0) {
-        follow(client, outcome->revision);
     } else {
         if (outcome->error.code != LAPSE_OK) {
             oracle_refused(sim->oracle, &client->seen, replica_store(client->node->replica), now_ms(client->node),
@@ -232,9 +204,7 @@ static void give_up(void *arg, uint64_t tag)
         return;
     }
     if (client->waiting && client->node->up && client->node->incarnation == client->incarnation) {
-        if (client->following) {
-            node_lease_cancel(client->node->lease, &client->wait);
-        } else if (client->op.is_read) {
+        if (client->op.is_read) {
             replica_cancel_read(client->node->replica, &client->read);
         } else {
             replica_cancel_write(client->node->replica, &client->write);

@@ -20,7 +20,7 @@ struct settings {
     uint64_t first, count;
     const struct profile *profile; /* NULL: all, in turn */
     const char *guarantee;         /* only the profiles that serve it; NULL: all */
-    int64_t virtual_us, distance_us;
+    int64_t virtual_us;
     enum sim_break broken;
     bool trace, twice, verbose, expect_caught;
     uint32_t jobs;
@@ -30,32 +30,29 @@ struct settings {
 struct totals {
     uint64_t runs, failures, unequal, first_caught;
     uint64_t events, commands, acknowledged, reads, elections, early_elections, wrong_hints, snapshots, backups,
-        resyncs;
-    uint64_t promises, permits, barriers, told, lapsed, failed_receipts;
+        barriers;
     struct governance_counts governance;
     int64_t virtual_us;
 };
 
 static const char usage[] =
     "usage: lapse-sim [options]\n"
+    "Simulates the replicas, logs and stores of a cluster. For enforcement points, use lapse-system-sim.\n"
     "  --seeds N            run N seeds (default 100)\n"
     "  --first N            from this seed on (default 1)\n"
     "  --seed N             run this seed only\n"
-    "  --profile NAME       calm, crashy, partitions, splits, elections, disks, clocks, reboots, failover, "
-    "snapshots, datagrams, members, everything, points, lone-point, points-chaos,\n"
-    "                       governance, upgrades, logins, outsider, stolen, usurper, regions, tasks\n"
-    "  --guarantee NAME     the profiles that serve G1, G2, G3, G4, G5, G6, G7 or G9 first\n"
+    "  --profile NAME       calm, crashy, partitions, preferred, splits, elections, upgrades, disks, clocks,\n"
+    "                       reboots, failover, snapshots, datagrams, members, outsider, stolen, usurper,\n"
+    "                       everything, pauses, mixed, governance, logins, regions or tasks\n"
+    "  --guarantee NAME     the profiles that serve G1, G2, G3, G4 or G9 first\n"
     "  --virtual-seconds N  length of the eventful part (default: 5 to 15, by the seed)\n"
-    "  --distance-ms N      between regions, one way (default: up to 150, by the seed)\n"
     "  --jobs N             processes (default 1)\n"
     "  --trace              print what happens\n"
     "  --verbose            print a line for each seed\n"
     "  --twice              run each seed twice: both runs must be equal\n"
-    "  --break NAME         durable, vote, order, ring, expiry, read, lease-point, lease-node,\n"
-    "                       lease-term, lease-life, admission, ack, cache-back, chain, lock, level, unset-clock, "
-    "put-back, restore, ...: "
-    "break that on "
-    "purpose\n"
+    "  --break NAME         plant a defect: durable, vote, order, expiry, read, read-vote, chain, refusal,\n"
+    "                       level, unset-clock, logout, groups, epoch, account, strangers, claims, unread,\n"
+    "                       budget, task-end or held\n"
     "  --expect-caught      succeed when a violation is found, and fail when none is\n";
 
 /* --- A crash inside of a run is a finding, too --- */
@@ -78,10 +75,6 @@ static void replay_command(const struct settings *settings, uint64_t seed, const
     size_t n = 0;
     if (settings->virtual_us != 0) {
         n += (size_t)snprintf(extra, sizeof(extra), " --virtual-seconds %" PRId64, settings->virtual_us / SIM_SECOND);
-    }
-    if (settings->distance_us != 0) {
-        n += (size_t)snprintf(extra + n, sizeof(extra) - n, " --distance-ms %" PRId64,
-                              settings->distance_us / SIM_MILLISECOND);
     }
     if (settings->broken != BREAK_NOTHING) {
         snprintf(extra + n, sizeof(extra) - n, " --break %s", sim_break_name(settings->broken));
@@ -141,13 +134,7 @@ static void add_up(struct totals *totals, const struct sim_result *result)
     totals->wrong_hints += result->wrong_hints;
     totals->snapshots += result->snapshots;
     totals->backups += result->backups;
-    totals->resyncs += result->resyncs;
-    totals->promises += result->promises;
-    totals->permits += result->permits;
     totals->barriers += result->barriers;
-    totals->told += result->told;
-    totals->lapsed += result->lapsed;
-    totals->failed_receipts += result->failed_receipts;
     totals->virtual_us += result->virtual_us;
     add_governance(&totals->governance, &result->governance);
 }
@@ -165,7 +152,6 @@ static void run_seed(const struct settings *settings, uint64_t seed, struct tota
     struct sim_options options = {.seed = seed,
                                   .profile = choose_profile(settings, seed),
                                   .virtual_us = settings->virtual_us,
-                                  .distance_us = settings->distance_us,
                                   .broken = settings->broken,
                                   .trace = settings->trace};
     struct sim_result result, again;
@@ -232,13 +218,7 @@ static void merge(struct totals *into, const struct totals *from)
     into->wrong_hints += from->wrong_hints;
     into->snapshots += from->snapshots;
     into->backups += from->backups;
-    into->resyncs += from->resyncs;
-    into->promises += from->promises;
-    into->permits += from->permits;
     into->barriers += from->barriers;
-    into->told += from->told;
-    into->lapsed += from->lapsed;
-    into->failed_receipts += from->failed_receipts;
     into->virtual_us += from->virtual_us;
     add_governance(&into->governance, &from->governance);
     if (from->first_caught != 0 && (into->first_caught == 0 || from->first_caught < into->first_caught)) {
@@ -294,7 +274,6 @@ static bool parse(int argc, char **argv, struct settings *settings)
                                             {"profile", required_argument, NULL, 'p'},
                                             {"guarantee", required_argument, NULL, 'g'},
                                             {"virtual-seconds", required_argument, NULL, 'l'},
-                                            {"distance-ms", required_argument, NULL, 'd'},
                                             {"jobs", required_argument, NULL, 'j'},
                                             {"trace", no_argument, NULL, 't'},
                                             {"verbose", no_argument, NULL, 'v'},
@@ -326,9 +305,6 @@ static bool parse(int argc, char **argv, struct settings *settings)
             break;
         case 'l':
             settings->virtual_us = (int64_t)strtoul(optarg, NULL, 10) * SIM_SECOND;
-            break;
-        case 'd':
-            settings->distance_us = (int64_t)strtoul(optarg, NULL, 10) * SIM_MILLISECOND;
             break;
         case 'j':
             settings->jobs = (uint32_t)strtoul(optarg, NULL, 10);
@@ -369,12 +345,10 @@ static void print_totals(const struct totals *totals, double seconds)
     printf("%" PRIu64 " runs, %" PRIu64 " failed, in %.1f s: %" PRId64 " virtual s, %" PRIu64 " events, %" PRIu64
            " commands, %" PRIu64 " acknowledged, %" PRIu64 " reads, %" PRIu64 " terms (%" PRIu64
            " early elections, %" PRIu64 " wrong hints), %" PRIu64 " snapshots installed, %" PRIu64
-           " backups restored, %" PRIu64 " resyncs\n  points: %" PRIu64 " promises, %" PRIu64 " permits, %" PRIu64
-           " barriers done, %" PRIu64 " callers told, receipts: %" PRIu64 " lapsed, %" PRIu64 " failed\n",
+           " backups restored, %" PRIu64 " barriers done\n",
            totals->runs, totals->failures, seconds, totals->virtual_us / SIM_SECOND, totals->events, totals->commands,
            totals->acknowledged, totals->reads, totals->elections, totals->early_elections, totals->wrong_hints,
-           totals->snapshots, totals->backups, totals->resyncs, totals->promises, totals->permits, totals->barriers,
-           totals->told, totals->lapsed, totals->failed_receipts);
+           totals->snapshots, totals->backups, totals->barriers);
     const struct governance_counts *counts = &totals->governance;
     printf("  governance: %" PRIu64 " requests, %" PRIu64 " approvals (%" PRIu64 " after others, %" PRIu64
            " automatic), %" PRIu64 " extensions, %" PRIu64 " break-glass, %" PRIu64 " reviews (%" PRIu64

@@ -1,12 +1,17 @@
-# The simulator: whole nodes on virtual time, a disk and a network that do their worst, and an oracle for the guarantees.
+# The replica simulator: replicas, logs and stores on virtual time, with faults and an oracle (sim.h).
 sim_commit = vcs_tag(input: 'commit.h.in', output: 'commit.h', command: ['git', 'rev-parse', '--short=12', 'HEAD'], fallback: 'unknown')
-# The leases and the ring are node's, a point's state is client's: the same sources, without the rest of these rooms.
 sim_exe = executable('lapse-sim',
-  files('main.c', 'sim.c', 'events.c', 'profile.c', 'chaos.c', 'network.c', 'node.c', 'node_disk_queue.c', 'node_lease.c', 'node_stream.c',
-    'attacker.c', 'attacker_frames.c', 'backup.c', 'client.c', 'workload/workload.c', 'workload/workload_governance.c', 'workload/workload_logins.c', 'break_logins.c', 'break_peers.c', 'put_back.c', 'regions.c', 'subscriber.c', 'timekeeper.c', 'points/point.c', 'points/point_cache.c', 'points/point_chaos.c', 'points/point_link.c', 'points/point_locks.c', 'points/point_session.c',
-    'workload/workload_tasks.c', 'break_tasks.c', 'oracle/oracle_tasks.c',
-    'oracle/oracle.c', 'oracle/oracle_grants.c', 'oracle/oracle_clock.c', 'oracle/oracle_points.c', 'oracle/oracle_barriers.c', 'oracle/oracle_chain.c', 'oracle/oracle_governance.c', 'oracle/oracle_access.c', 'oracle/oracle_accounts.c', 'oracle/oracle_locks.c', 'oracle/oracle_logins.c', 'virtual_disk.c'),
-  files('../../client/guard/guard_state.c', '../../node/shared/ring.c'), lease_sources, sim_commit, next_command, link_args: next_command_args + ['-Wl,--wrap=level_admits', '-Wl,--wrap=locks_of_login', '-Wl,--wrap=store_epoch_start', '-Wl,--wrap=login_encode', '-Wl,--wrap=accounts_identify',
+  files('main.c', 'sim.c', 'events.c', 'profile.c', 'chaos.c', 'network.c', 'node.c', 'node_disk_queue.c', 'virtual_disk.c',
+    'attacker.c', 'attacker_frames.c', 'backup.c', 'client.c', 'regions.c', 'restore.c', 'timekeeper.c',
+    'break_logins.c', 'break_peers.c', 'break_tasks.c',
+    'workload/workload.c', 'workload/workload_enforcement.c', 'workload/workload_governance.c', 'workload/workload_logins.c',
+    'workload/workload_tasks.c',
+    'oracle/oracle.c', 'oracle/oracle_access.c', 'oracle/oracle_accounts.c', 'oracle/oracle_barriers.c', 'oracle/oracle_chain.c',
+    'oracle/oracle_clock.c', 'oracle/oracle_enforcement.c', 'oracle/oracle_governance.c', 'oracle/oracle_grants.c',
+    'oracle/oracle_logins.c', 'oracle/oracle_tasks.c'),
+  sim_commit, next_command,
+  link_args: next_command_args + ['-Wl,--wrap=level_admits', '-Wl,--wrap=locks_of_login', '-Wl,--wrap=store_epoch_start',
+    '-Wl,--wrap=login_encode', '-Wl,--wrap=accounts_identify',
     '-Wl,--wrap=tasks_spend', '-Wl,--wrap=tasks_named', '-Wl,--wrap=policies_purposes_differ',
     '-Wl,--wrap=replica_is_welcome', '-Wl,--wrap=consensus_check_terms', '-Wl,--wrap=replica_can_apply', '-Wl,--wrap=evidence_since_asked'],
   override_options: busy_options, dependencies: [raft_room_dep, store_dep, base_dep, threads_dep])
@@ -15,19 +20,16 @@ checked += sim_exe
 
 # More than 600 seeds in all, always the same; scripts/test --all takes more, and new ones. Each failure prints its seed and the command that replays it.
 sim_tests = {
-  'sim G1 durable': ['G1', '78'],
-  'sim G2 one history': ['G2', '108'],
-  'sim G3 never late': ['G3', '60'],
+  'sim G1 durable': ['G1', '160'],
+  'sim G2 one history': ['G2', '198'],
+  'sim G3 never late': ['G3', '124'],
   'sim G4 once': ['G4', '48'],
-  'sim G5 the barrier': ['G5', '132'],
-  'sim G6 fail closed': ['G6', '90'],
-  'sim G7 gapless': ['G7', '48'],
-  'sim G9 governance': ['G9', '72'],
+  'sim G9 governance': ['G9', '144'],
 }
 foreach name, what : sim_tests
   test(name, sim_exe, args: ['--guarantee', what[0], '--seeds', what[1]], suite: 'sim', timeout: 0)
 endforeach
-test('sim G6 between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: 0)
+test('sim elections between regions', sim_exe, args: ['--profile', 'regions', '--seeds', '40'], suite: 'sim', timeout: 0)
 test('sim reads of a minority', sim_exe, args: ['--profile', 'splits', '--seeds', '2'], suite: 'sim', timeout: 0)
 test('sim tasks', sim_exe, args: ['--profile', 'tasks', '--seeds', '10'], suite: 'sim', timeout: 0)
 test('sim the preferred node leads', sim_exe, args: ['--profile', 'preferred', '--seeds', '2'], suite: 'sim', timeout: 0)
@@ -38,30 +40,13 @@ sim_breaks = {
   'durable': 'crashy',
   'vote': 'elections',
   'order': 'crashy',
-  'ring': 'calm',
   'expiry': 'clocks',
   'read': 'partitions',
   'read-vote': 'splits',
-  'lease-point': 'points',
-  'lease-node': 'points',
-  'lease-term': 'points-chaos',
-  'lease-life': 'points',
-  'admission': 'points-chaos',
-  'gate': 'points',
-  'ack': 'points',
-  'cache-back': 'points',
   'chain': 'calm',
-  'lock': 'points',
   'refusal': 'partitions',
   'level': 'upgrades',
-  'ends': 'points',
-  'grace': 'lone-point',
-  'goodbye': 'lone-point',
   'unset-clock': 'reboots',
-  'put-back': 'points',
-  'restore': 'points',
-  'key': 'logins',
-  'key-session': 'logins',
   'logout': 'logins',
   'groups': 'logins',
   'epoch': 'logins',
@@ -77,6 +62,3 @@ foreach broken, profile : sim_breaks
   test('sim oracle catches broken ' + broken, sim_exe, suite: 'sim', timeout: 0,
     args: ['--break', broken, '--profile', profile, '--seeds', '400', '--expect-caught'])
 endforeach
-# It shows only where all regions are far from each other, which one seed in hundreds draws.
-test('sim oracle catches broken far', sim_exe, suite: 'sim', timeout: 0,
-  args: ['--break', 'far', '--profile', 'regions', '--distance-ms', '150', '--seeds', '400', '--expect-caught'])

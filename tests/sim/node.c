@@ -5,14 +5,10 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/minmax.h"
 #include "tests/next/next.h"
 #include "tests/sim/attacker.h"
 #include "tests/sim/network.h"
-#include "tests/sim/node_lease.h"
 #include "tests/sim/oracle/oracle.h"
-#include "tests/sim/put_back.h"
-#include "tests/sim/subscriber.h"
 #include "tests/sim/virtual_disk.h"
 
 /* Small, so that logs rotate often. */
@@ -99,8 +95,6 @@ static void wake_soon(struct sim_node *node)
 static void wake_when_due(struct sim_node *node)
 {
     int64_t due_us = replica_next_due_us(node->replica);
-    int64_t lease_us = node_lease_next_due_us(node->lease);
-    due_us = min_i64(lease_us, due_us);
     if (due_us == INT64_MAX) {
         return;
     }
@@ -212,17 +206,6 @@ static void stop_failed(struct sim_node *node)
               node->incarnation);
 }
 
-/* The leases learn what the replica has applied, and their messages leave in the same iteration. */
-static void flush(struct sim_node *node)
-{
-    node_lease_tick(node->lease);
-    replica_flush(node->replica);
-    if (!node->fatal) {
-        node_lease_flush(node->lease);
-        replica_flush(node->replica);
-    }
-}
-
 /* Doesn't save at each step, since a real process is also killed with an older state on the disk. */
 #define SAVE_CLOCK_US (100 * SIM_MILLISECOND)
 
@@ -263,7 +246,7 @@ static void loop(void *arg, uint64_t tag)
         replica_tick(node->replica);
     }
     if (!node->fatal) {
-        flush(node);
+        replica_flush(node->replica);
         save_clock(node);
     }
     if (node->queues[STORAGE_QUEUE_LOG].failed && !node->fatal) {
@@ -312,7 +295,6 @@ void node_handle_gone(struct sim_node *node, uint64_t id)
 void node_pause(struct sim_node *node)
 {
     node->paused = true;
-    node->edge_runs = node->sim->profile->points > 0 && sim_chance(node->sim, 500000);
     sim_trace(node->sim, node->id, "pause", 0, 0, 0);
 }
 
@@ -364,8 +346,6 @@ static void on_event(void *arg, const struct store_event *event)
         break_chain(node, event->head);
     }
     node->head = *event->head;
-    put_back_audit(node->sim, event);
-    subscribers_publish(node, event);
 }
 
 static void on_applied(void *arg, uint64_t index, const struct command *command, const struct store_outcome *outcome)
@@ -377,10 +357,6 @@ static void on_applied(void *arg, uint64_t index, const struct command *command,
     }
     oracle_applied(node->sim->oracle, node->place, index, command, outcome, store);
     sim_trace(node->sim, node->id, "applied", index, command->type, store_digest(store).words[0]);
-    if (command->type == COMMAND_INIT) {
-        ring_set_epoch(node->ring, store_epoch(store));
-    }
-    node_lease_on_applied(node->lease);
 }
 
 static void on_store_replaced(void *arg)
@@ -391,20 +367,6 @@ static void on_store_replaced(void *arg)
     replica_get_status(node->replica, &status);
     sim_trace(node->sim, node->id, "store-replaced", status.applied_index, store_revision(store), 0);
     oracle_store_replaced(node->sim->oracle, node->place, status.applied_index, store);
-    ring_reset(node->ring, store_epoch(store), store_revision(store), store_chain_head(store));
-    node_lease_on_store_replaced(node->lease);
-}
-
-static void on_lease(void *arg, uint64_t from, uint64_t life, uint64_t term, struct slice frame)
-{
-    struct sim_node *node = arg;
-    node_lease_on_frame(node->lease, from, life, term, frame);
-}
-
-static void on_members(void *arg, const struct replica_member *members, uint32_t n)
-{
-    struct sim_node *node = arg;
-    node_lease_on_members(node->lease, members, n);
 }
 
 static void on_leadership(void *arg, enum replica_state state, uint64_t leader, uint64_t term)
@@ -417,7 +379,6 @@ static void on_leadership(void *arg, enum replica_state state, uint64_t leader, 
         sim->quiet_at_us = sim->now_us + SIM_SECOND + 10 * sim->distance_us;
     }
     oracle_leadership(node->sim->oracle, node->place, state, term);
-    node_lease_on_leadership(node->lease, state, leader, term);
 }
 
 static void on_fatal(void *arg, const struct lapse_error *error)
@@ -450,8 +411,6 @@ static const struct replica_observer replica_observer = {.on_event = on_event,
                                                          .on_applied = on_applied,
                                                          .on_store_replaced = on_store_replaced,
                                                          .on_leadership = on_leadership,
-                                                         .on_members = on_members,
-                                                         .on_lease = on_lease,
                                                          .on_fatal = on_fatal,
                                                          .on_warning = on_warning};
 
@@ -468,8 +427,6 @@ static void process_new(struct sim_node *node)
                                       .seed = prng_next(&sim->prng),
                                       .clock = node->has_clock ? &node->clock : NULL};
     node->replica = replica_new(&options, &replica_io, &replica_observer, node);
-    node->ring = ring_new(sim->profile->ring_events, 1 << 20);
-    node->lease = node_lease_new(node);
     node->incarnation++;
     node->up = true;
     node->fatal = false;
@@ -566,17 +523,11 @@ void node_start(struct sim_node *node)
     process_new(node);
     uint64_t applied = state.has_snapshot ? state.snapshot.index : 0;
     oracle_node_starts(sim->oracle, node->place, applied, state.store);
-    if (state.store != NULL) {
-        ring_reset(node->ring, store_epoch(state.store), store_revision(state.store), store_chain_head(state.store));
-    } else {
-        ring_reset(node->ring, 0, 0, NULL);
-    }
     if (!lapse_is_ok(replica_start(node->replica, &state, &error))) {
         sim_fail(sim, STOP_FAILURE, "node %llu cannot start: %s", (unsigned long long)node->id, error.message);
     }
     log_state_free(&state);
     join(node);
-    node_lease_started(node->lease);
     wake_soon(node);
 }
 
@@ -613,14 +564,10 @@ void node_end(struct sim_node *node, enum node_end how)
     next_level_known = node->level;
     disk_queues_end(node);
     inbox_drop(node);
-    node_lease_free(node->lease);
     replica_free(node->replica);
     log_close(node->log);
-    ring_free(node->ring);
     node->replica = NULL;
     node->log = NULL;
-    node->ring = NULL;
-    node->lease = NULL;
     node->ending = false;
     node->up = false;
     node->incarnation++;

@@ -1,4 +1,4 @@
-/* One machine of the simulated cluster: a process (replica, log, store, ring) over a disk and clocks that outlive it.
+/* One machine of the simulated cluster: a process (replica, log, store) over a disk and clocks that outlive it.
  *
  *   down --start--> up --pause--> paused --resume--> up --end(killed | power lost)--> down
  *    ^                \--its disk fails--> up, fatal --(the process ends by itself)--> down
@@ -9,7 +9,6 @@
 #ifndef LAPSE_TESTS_SIM_NODE_H
 #define LAPSE_TESTS_SIM_NODE_H
 
-#include "node/shared/ring.h"
 #include "raft/log/disk.h"
 #include "raft/log/log_position.h"
 #include "raft/replica/replica.h"
@@ -58,12 +57,9 @@ struct sim_node {
     uint64_t incarnation;
     struct chain_head head; /* after its latest event */
     bool up, paused, fatal;
-    bool edge_runs; /* while it is paused: only its core is held up */
-    bool ending;    /* inside replica_free: to clients, what happens now is a lost connection */
+    bool ending; /* inside replica_free: to clients, what happens now is a lost connection */
     struct log *log;
     struct replica *replica;
-    struct ring *ring;
-    struct node_lease *lease;
     struct disk_queue queues[2];
     struct input *inbox, **inbox_tail;
     int64_t wake_at_us;

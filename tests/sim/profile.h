@@ -13,9 +13,9 @@ enum fault {
     FAULT_POWER_LOSS, /* what was not synced may be lost or torn */
     FAULT_POWER_LOSS_ALL,
     FAULT_REBOOT_ALL, /* the same for longer, and the machines' clocks are wrong, each in its own way, until NTP sets them */
-    FAULT_BOUNCE,    /* kill -9, and up again within a fraction of any lease */
+    FAULT_BOUNCE,    /* kill -9, and up again within 100 ms */
     FAULT_PAUSE,     /* SIGSTOP, or a suspended VM: inputs wait, boot time goes on */
-    FAULT_PAUSE_ALL, /* one by one, sometimes for longer than any lease; each wakes up by itself */
+    FAULT_PAUSE_ALL, /* one by one, sometimes for several seconds; each wakes up by itself */
     FAULT_ISOLATE,   /* one node is cut off */
     FAULT_ISOLATE_LEADER,
     FAULT_SPLIT,   /* the leader and one follower are cut off together, and the others take it for dead */
@@ -35,14 +35,6 @@ enum fault {
     FAULT_PRESSURE,   /* the consumers of a node's log are behind: as a leader it must slow down */
     FAULT_FALSE_HINT, /* nodes repeatedly believe that another one's process is gone */
     FAULT_TRANSFER,   /* not a fault: a leader is asked to hand over */
-    /* Enforcement points. */
-    FAULT_POINT_PAUSE,   /* sometimes for longer than any lease */
-    FAULT_POINT_CRASH,   /* a new instance comes back */
-    FAULT_POINT_GOODBYE, /* not a fault: it leaves properly */
-    FAULT_POINT_CUT,     /* its connection is cut: in one or both directions, half-open, or late */
-    FAULT_POINT_MOVE,    /* it changes nodes; its old stream may linger */
-    FAULT_POINT_SLOW,    /* its sessions end slowly, or can't be ended */
-    FAULT_POINT_TWIN,    /* a second process starts under the name of a running one */
     FAULT_COUNT
 };
 
@@ -64,18 +56,15 @@ struct profile {
     uint32_t loss_ppm;       /* frames that are lost while the others keep their order */
     uint32_t distance_ms;    /* between regions, one way, up to this; 0: there is a single site */
     bool datagrams;          /* frames may be reordered and duplicated, which connections prevent */
-    uint32_t ring_events;    /* capacity; when it is small, subscribers fall behind */
     uint32_t voters;         /* at the start; 0: by the seed, mostly 3 */
     uint32_t newcomers;      /* nodes beyond the first voters that may be added; 0: membership is fixed */
-    uint32_t points;         /* actors, at most POINTS_MAX; the last of four and more has the first one's name */
-    uint32_t point_lease_ms; /* their longest lease */
     uint32_t governance_ppm; /* of operations: policies, locks, eligibility, ...; from 100,000 on points' locks, too */
     uint32_t logins_ppm;     /* of operations: people log in, renew and are logged out; 0: never */
     uint32_t tasks_ppm;      /* of operations: what agents and their helpers do; 0: never */
     int64_t think_us;        /* clients' mean pause between operations */
     bool prefers;            /* an operator keeps saying which node should lead, and in the end that one must */
     bool upgrades; /* some nodes run this release and others the next (tests/next/next.h), until all run that */
-    bool put_back; /* finally the cluster is put back to an earlier state */
+    bool restores; /* At the end, the cluster is restored from one node (tests/sim/restore.h). */
     enum attack attack;
 };
 

@@ -8,7 +8,6 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
-#include "node/leases/lease.h"
 #include "tests/sim/attacker.h"
 #include "tests/sim/backup.h"
 #include "tests/sim/chaos.h"
@@ -16,12 +15,10 @@
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 #include "tests/sim/oracle/oracle.h"
-#include "tests/sim/oracle/oracle_points.h"
-#include "tests/sim/points/point.h"
-#include "tests/sim/put_back.h"
 #include "tests/sim/regions.h"
-#include "tests/sim/subscriber.h"
+#include "tests/sim/restore.h"
 #include "tests/sim/timekeeper.h"
+#include "tests/sim/workload/workload_enforcement.h"
 
 /* How soon after the faults a cluster must work normally. Elections take less than a second. */
 #define RECOVERY_US (10 * SIM_SECOND)
@@ -29,8 +26,10 @@
 #define SETTLE_US (2 * SIM_SECOND)
 /* A change of members that is under way ends. */
 #define MEMBERS_US (SIM_SECOND / 2)
-/* Longer than the longest lease, for barriers and points. */
-#define POINTS_US SIM_SECOND
+/* Time for the receipts of all open barriers to be submitted and committed. */
+#define BARRIERS_US (2 * SIM_SECOND)
+/* Time for a restored node to become the leader, and then again to commit a command. */
+#define RESTORE_US (2 * SIM_SECOND)
 /* When an undisturbed cluster is certainly ready. */
 #define FIRST_LEADER_US (3 * SIM_SECOND)
 /* Between regions everything takes longer: elections take a timeout or two each, and some round trips in between. */
@@ -42,22 +41,16 @@
 const char *sim_break_name(enum sim_break broken)
 {
     static const char *const names[BREAK_COUNT] = {
-        "nothing",    "durable",    "vote",        "order",     "ring",     "expiry", "read",        "lease-point",
-        "lease-node", "lease-term", "lease-life",  "admission", "gate",     "ack",    "cache-back",  "chain",
-        "ends",       "grace",      "goodbye",     "lock",      "refusal",  "level",  "unset-clock", "put-back",
-        "restore",    "key",        "key-session", "logout",    "groups",   "epoch",  "account",     "strangers",
-        "claims",     "unread",     "far",         "budget",    "task-end", "held",   "read-vote"};
+        "nothing",   "durable", "vote",        "order",  "expiry",   "read",  "chain",
+        "refusal",   "level",   "unset-clock", "logout", "groups",   "epoch", "account",
+        "strangers", "claims",  "unread",      "budget", "task-end", "held",  "read-vote"};
     return names[broken];
 }
 
 /* Whether the oracle can still judge that guarantee. */
 static bool is_judged(const struct sim *sim, const char *guarantee)
 {
-    if (!sim->put_back || strcmp(guarantee, STOP_FAILURE) == 0) {
-        return true;
-    }
-    return sim->profile->attack != ATTACK_USURPER &&
-           (strcmp(guarantee, PUT_BACK_FAILURE) == 0 || strcmp(guarantee, RESTORE_FAILURE) == 0);
+    return !sim->has_diverged || strcmp(guarantee, STOP_FAILURE) == 0 || strcmp(guarantee, RESTORE_FAILURE) == 0;
 }
 
 void sim_fail(struct sim *sim, const char *guarantee, const char *format, ...)
@@ -189,25 +182,12 @@ static bool serves_again(struct sim *sim)
 
 static bool agrees(struct sim *sim)
 {
-    return oracle_has_converged(sim->oracle) && subscribers_caught_up(sim->subscribers);
+    return oracle_has_converged(sim->oracle);
 }
 
-static bool points_are_quiet(struct sim *sim)
+static bool has_no_open_barrier(struct sim *sim)
 {
-    return points_model_quiet(sim->points_oracle) && sim_points_settled(sim->points);
-}
-
-/* No barrier takes longer than the longest lease, and by then every point may decide again. */
-static void recover_points(struct sim *sim)
-{
-    int64_t lease_us = sim->profile->point_lease_ms * SIM_MILLISECOND;
-    int64_t begun_us = max_i64(sim->now_us, sim->quiet_at_us);
-    if (run_until_ready(sim, begun_us + lease_us + lease_us / 48 + POINTS_US + FAR_WAYS * sim->distance_us,
-                        points_are_quiet)) {
-        return;
-    }
-    sim_fail(sim, "liveness", "%" PRId64 " ms after all is quiet %s", (sim->now_us - begun_us) / 1000,
-             points_model_quiet(sim->points_oracle) ? "a point does not decide" : "a barrier is not done");
+    return oracle_barriers_are_done(sim->oracle);
 }
 
 static void recover(struct sim *sim)
@@ -230,18 +210,13 @@ static void recover(struct sim *sim)
     }
     sim->quiet_at_us = sim->now_us + SIM_SECOND + far_us / 10;
     clients_stop(sim->clients);
-    subscribers_settle(sim->subscribers);
     run_until(sim, max_i64(sim->now_us, settled_us));
-    if (!run_until_ready(sim, until_us + SETTLE_US, agrees)) {
-        if (!sim->failed && oracle_has_converged(sim->oracle)) {
-            sim_fail(sim, "G7", "12 s after all faults ended a subscriber has not seen every event");
-        }
+    if (!run_until_ready(sim, max_i64(sim->now_us, sim->quiet_at_us) + BARRIERS_US + far_us, has_no_open_barrier)) {
+        sim_fail(sim, "liveness", "a barrier is still open after all faults have ended");
     }
+    (void)run_until_ready(sim, max_i64(sim->now_us, until_us) + SETTLE_US, agrees);
     if (!sim->failed) {
         oracle_check_converged(sim->oracle);
-    }
-    if (!sim->failed) {
-        recover_points(sim);
     }
 }
 
@@ -267,14 +242,12 @@ static void check_preferred(struct sim *sim)
 
 static void restore(struct sim *sim)
 {
-    if (sim->failed || !restore_begin(sim)) {
+    if (!restore_begin(sim)) {
         return;
     }
-    /* Meanwhile the nodes' last promises run out. */
-    run_until(sim, sim->now_us + SIM_SECOND + 2 * sim->profile->point_lease_ms * SIM_MILLISECOND);
+    run_until(sim, sim->now_us + RESTORE_US);
     restore_open(sim);
-    /* Waits for promises that they may have made on evidence from the end. */
-    run_until(sim, sim->now_us + PUT_BACK_US + drift_most_us(lease_total_us(true)));
+    run_until(sim, sim->now_us + RESTORE_US);
     if (!sim->failed) {
         restore_check(sim);
     }
@@ -295,12 +268,11 @@ static void draw_world(struct sim *sim, const struct sim_options *options)
     sim->n_nodes = sim->n_voters + sim->profile->newcomers;
     sim->oracle = oracle_new(sim);
     nodes_new(sim);
-    sim->regions = regions_new(sim, options->distance_us);
+    sim->regions = regions_new(sim);
     sim->network = network_new(sim);
     sim->clients = clients_new(sim);
     sim->backups = backups_new(sim);
-    sim->subscribers = subscribers_new(sim);
-    sim->points = sim_points_new(sim);
+    enforcement_workload_start(sim);
     sim->chaos = chaos_new(sim);
     sim->timekeeper = timekeeper_new(sim);
     sim->attacker = attacker_new(sim);
@@ -312,23 +284,18 @@ static void destroy_world(struct sim *sim)
     events_free(&sim->events);
     clients_free(sim->clients);
     backups_free(sim->backups);
-    subscribers_free(sim->subscribers);
-    sim_points_free(sim->points);
     chaos_free(sim->chaos);
     timekeeper_free(sim->timekeeper);
     attacker_free(sim->attacker);
     network_free(sim->network);
     regions_free(sim->regions);
     oracle_free(sim->oracle);
-    free(sim->audit);
 }
 
 static void report(const struct sim *sim, struct sim_result *result)
 {
     struct oracle_counts counts;
-    struct oracle_point_counts points;
     oracle_counts(sim->oracle, &counts);
-    points_model_counts(sim->points_oracle, &points);
     *result = (struct sim_result){.failed = sim->failed,
                                   .profile = sim->profile->name,
                                   .trace_hash = sim->trace_hash,
@@ -342,13 +309,7 @@ static void report(const struct sim *sim, struct sim_result *result)
                                   .wrong_hints = sim->wrong_hints,
                                   .snapshots = counts.snapshots,
                                   .backups = counts.backups,
-                                  .resyncs = subscribers_resyncs(sim->subscribers),
-                                  .promises = points.promises,
-                                  .permits = points.permits,
-                                  .barriers = points.barriers,
-                                  .told = points.told,
-                                  .lapsed = points.receipts[RECEIPT_LAPSED],
-                                  .failed_receipts = points.receipts[RECEIPT_FAILED],
+                                  .barriers = counts.barriers,
                                   .virtual_us = sim->now_us};
     oracle_governance_counts(sim->oracle, &result->governance);
     memcpy(result->failure, sim->failure, sizeof(result->failure));
@@ -371,19 +332,15 @@ void sim_run(const struct sim_options *options, struct sim_result *result)
         node_start(sim.nodes[i]);
     }
     run_until(&sim, length_us);
-    struct put_back *earlier = sim.profile->put_back ? put_back_keep(&sim) : NULL;
-    if (!sim.failed && !sim.put_back) {
+    if (!sim.failed && !sim.has_diverged) {
         recover(&sim);
     }
     if (!sim.failed && sim.profile->prefers) {
         check_preferred(&sim);
     }
-    if (!sim.failed && earlier != NULL) {
-        put_back_all(&sim, earlier);
-        run_until(&sim, sim.now_us + PUT_BACK_US);
+    if (!sim.failed && sim.profile->restores) {
         restore(&sim);
     }
-    put_back_free(earlier);
     for (uint32_t i = 0; i < sim.n_nodes; i++) {
         node_count(sim.nodes[i]);
     }

@@ -44,6 +44,7 @@ struct oracle {
     struct clock_model clock;
     struct chain_model *chain;
     struct governance_model *governance;
+    struct enforcement_model *enforcement;
 
     struct history_command *commands;
     size_t n_commands, commands_max;
@@ -74,7 +75,7 @@ struct oracle *oracle_new(struct sim *sim)
     oracle->chain = chain_model_new(sim);
     oracle->governance = governance_model_new(sim);
     clock_model_init(&oracle->clock, sim);
-    sim->points_oracle = points_model_new(sim, &oracle->clock);
+    oracle->enforcement = enforcement_model_new(sim);
     return oracle;
 }
 
@@ -87,13 +88,22 @@ void oracle_free(struct oracle *oracle)
     tasks_model_free(oracle->tasks);
     chain_model_free(oracle->chain);
     governance_model_free(oracle->governance);
-    points_model_free(oracle->sim->points_oracle);
+    enforcement_model_free(oracle->enforcement);
     free(oracle->commands);
     free(oracle->event_hashes);
     free(oracle->keys);
     free(oracle->refused);
     free(oracle->leaders);
     free(oracle);
+}
+
+void *model_grown(void *array, uint32_t n, uint32_t *max, size_t size)
+{
+    if (n < *max) {
+        return array;
+    }
+    *max = *max == 0 ? 64 : 2 * *max;
+    return mem_realloc(array, *max * size);
 }
 
 /* --- Hashes --- */
@@ -115,7 +125,7 @@ uint64_t oracle_hash_live(const struct grant *grant)
     return sim_hash_bytes(hash, grant->subject) | 1;
 }
 
-uint64_t oracle_hash_event(const struct store_event *event)
+static uint64_t hash_event(const struct store_event *event)
 {
     uint64_t hash = sim_mix(event->revision, (uint64_t)event->time_ms);
     hash = sim_mix(hash, event->type);
@@ -197,7 +207,7 @@ static void place_cursor(struct oracle *oracle, uint32_t place, uint64_t applied
 
 void oracle_node_starts(struct oracle *oracle, uint32_t place, uint64_t applied, const struct store *store)
 {
-    if (oracle->sim->put_back) {
+    if (oracle->sim->has_diverged) {
         return;
     }
     place_cursor(oracle, place, applied, store, "restored at");
@@ -205,7 +215,7 @@ void oracle_node_starts(struct oracle *oracle, uint32_t place, uint64_t applied,
 
 void oracle_store_replaced(struct oracle *oracle, uint32_t place, uint64_t applied, const struct store *store)
 {
-    if (oracle->sim->put_back) {
+    if (oracle->sim->has_diverged) {
         return;
     }
     if (store_revision(store) < oracle->cursors[place].revision) {
@@ -218,7 +228,7 @@ void oracle_store_replaced(struct oracle *oracle, uint32_t place, uint64_t appli
 
 void oracle_node_ends(struct oracle *oracle, uint32_t place)
 {
-    if (oracle->sim->put_back) {
+    if (oracle->sim->has_diverged) {
         return;
     }
     oracle->cursors[place].events = 0;
@@ -229,11 +239,11 @@ void oracle_node_ends(struct oracle *oracle, uint32_t place)
 
 void oracle_event(struct oracle *oracle, uint32_t place, uint64_t epoch, const struct store_event *event)
 {
-    if (oracle->sim->put_back) {
+    if (oracle->sim->has_diverged) {
         return;
     }
     struct cursor *cursor = &oracle->cursors[place];
-    uint64_t hash = oracle_hash_event(event);
+    uint64_t hash = hash_event(event);
     if (event->revision != cursor->revision + 1) {
         sim_fail(oracle->sim, "G7", "node %u has an event of revision %" PRIu64 " behind %" PRIu64, place + 1,
                  event->revision, cursor->revision);
@@ -257,28 +267,13 @@ void oracle_event(struct oracle *oracle, uint32_t place, uint64_t epoch, const s
     oracle->event_hashes[oracle->n_events++] = hash;
     grants_model_event(oracle->grants, event);
     tasks_model_event(oracle->tasks, event);
-    points_model_event(oracle->sim->points_oracle, event);
+    enforcement_model_event(oracle->enforcement, event);
     governance_model_event(oracle->governance, event);
 }
 
 const char *oracle_login(const struct oracle *oracle, struct slice key)
 {
     return governance_model_login(oracle->governance, key);
-}
-
-uint64_t oracle_revision(const struct oracle *oracle)
-{
-    return oracle->n_events;
-}
-
-uint64_t oracle_event_hash(const struct oracle *oracle, uint64_t revision)
-{
-    return revision == 0 || revision > oracle->n_events ? 0 : oracle->event_hashes[revision - 1];
-}
-
-uint64_t oracle_live_hash(const struct oracle *oracle, uint64_t revision)
-{
-    return grants_model_live_hash(oracle->grants, revision);
 }
 
 struct listing {
@@ -299,7 +294,7 @@ void oracle_inspect(struct oracle *oracle, uint32_t place, const struct store *s
     uint64_t cursor = 0;
     while (store_list(store, &filter, &cursor, 1000, listing_add, &listing)) {
     }
-    if (listing.hash != oracle_live_hash(oracle, store_revision(store))) {
+    if (listing.hash != grants_model_live_hash(oracle->grants, store_revision(store))) {
         sim_fail(oracle->sim, "G4", "the grants listed on node %u at revision %" PRIu64 " are not those of its events",
                  place + 1, store_revision(store));
     }
@@ -400,7 +395,7 @@ static void first_application(struct oracle *oracle, struct history_command appl
     oracle->applied_time_ms = time_ms;
     history_append(oracle, applied);
     note_key(oracle, command, outcome, time_ms);
-    points_model_applied(oracle->sim->points_oracle, command, outcome);
+    enforcement_model_applied(oracle->enforcement, command, outcome);
     if (command->type != COMMAND_INIT) {
         clock_model_at_least(&oracle->clock, time_ms);
     }
@@ -409,7 +404,7 @@ static void first_application(struct oracle *oracle, struct history_command appl
 void oracle_applied(struct oracle *oracle, uint32_t place, uint64_t index, const struct command *command,
                     const struct store_outcome *outcome, const struct store *store)
 {
-    if (oracle->sim->put_back) {
+    if (oracle->sim->has_diverged) {
         return;
     }
     struct cursor *cursor = &oracle->cursors[place];
@@ -447,7 +442,7 @@ void oracle_applied(struct oracle *oracle, uint32_t place, uint64_t index, const
 
 void oracle_leadership(struct oracle *oracle, uint32_t place, enum replica_state state, uint64_t term)
 {
-    if (oracle->sim->put_back) {
+    if (oracle->sim->has_diverged) {
         return;
     }
     if (term > oracle->highest_term + TERM_JUMP_MAX) {
@@ -473,7 +468,6 @@ void oracle_leadership(struct oracle *oracle, uint32_t place, enum replica_state
                  place + 1);
     }
     oracle->leaders[term] = place + 1;
-    points_model_led(oracle->sim->points_oracle, term);
 }
 
 void oracle_acknowledged(struct oracle *oracle, struct request_key key, const struct store_outcome *outcome)
@@ -637,11 +631,17 @@ void oracle_check_converged(struct oracle *oracle)
     }
 }
 
+bool oracle_barriers_are_done(const struct oracle *oracle)
+{
+    return !enforcement_model_has_open_barrier(oracle->enforcement);
+}
+
 void oracle_counts(const struct oracle *oracle, struct oracle_counts *counts)
 {
     *counts = oracle->counts;
     counts->commands = oracle->n_commands;
     counts->revisions = oracle->n_events;
+    counts->barriers = enforcement_model_count_completed(oracle->enforcement);
 }
 
 void oracle_governance_counts(const struct oracle *oracle, struct governance_counts *counts)

@@ -4,7 +4,7 @@
  *                     are in it; one leader a term; reads that see what was acknowledged before they began
  *   oracle_grants.c   G4, G7: one history of events, and in it each grant's life, by a model of its own
  *   oracle_clock.c    G3: cluster time against true time
- *   oracle_points.c   G5, G6: enforcement points (with oracle_barriers.c and oracle_locks.c)
+ *   oracle_enforcement.c, oracle_barriers.c   the store's part of G5: registrations, barriers and receipts
  *   oracle_chain.c    G9: one audit chain
  *   oracle_tasks.c    what 0067-tasks.md says of budgets, refusals and the end of tasks
  *   oracle_governance.c, oracle_access.c   what 0012-governance.md says of policies, approvals, locks, reviews, ...
@@ -67,15 +67,8 @@ void oracle_allowed_here(struct oracle *oracle, const struct store *store, const
 /* The subject that a login gave. NULL: nobody has logged in with that key. */
 const char *oracle_login(const struct oracle *oracle, struct slice key);
 
-/* --- For subscribers. --- */
-
-uint64_t oracle_revision(const struct oracle *oracle);
-/* The hash of the event of a revision, if it was applied somewhere; otherwise 0. */
-uint64_t oracle_event_hash(const struct oracle *oracle, uint64_t revision);
-/* The combined hash of all grants that were live right after `revision`. */
-uint64_t oracle_live_hash(const struct oracle *oracle, uint64_t revision);
-uint64_t oracle_hash_event(const struct store_event *event);
-/* A live grant's share of oracle_live_hash, which combines all by exclusive or; 0 for an ended grant. */
+/* Returns a live grant's share of the hash of all live grants, which combines them by exclusive or; 0 for an ended
+ * grant. */
 uint64_t oracle_hash_live(const struct grant *grant);
 
 /* --- The end of a run. --- */
@@ -84,9 +77,11 @@ uint64_t oracle_hash_live(const struct grant *grant);
  * may be left. */
 bool oracle_has_converged(const struct oracle *oracle);
 void oracle_check_converged(struct oracle *oracle);
+/* Returns whether every barrier of the history is done. */
+bool oracle_barriers_are_done(const struct oracle *oracle);
 
 struct oracle_counts {
-    uint64_t commands, revisions, acknowledged, reads, elections, snapshots, backups;
+    uint64_t commands, revisions, acknowledged, reads, elections, snapshots, backups, barriers;
 };
 void oracle_counts(const struct oracle *oracle, struct oracle_counts *counts);
 

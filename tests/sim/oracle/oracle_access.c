@@ -3,7 +3,6 @@
 
 #include "base/check.h"
 #include "tests/sim/oracle/oracle_governance.h"
-#include "tests/sim/oracle/oracle_points_internal.h"
 #include "tests/sim/workload/workload_logins.h"
 
 #define G "governance"

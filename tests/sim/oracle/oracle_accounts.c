@@ -6,7 +6,6 @@
 #include "base/check.h"
 #include "proto/policy/account.h"
 #include "tests/sim/oracle/oracle_governance.h"
-#include "tests/sim/oracle/oracle_points_internal.h"
 
 #define G "accounts"
 

@@ -1,12 +1,12 @@
-/* G5: which points must confirm what a barrier ended, which have done so, and what callers were told. */
+/* Checks that each event names the right barrier, and that a barrier is done only with a receipt from every enforcement
+ * point in its scope. */
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "tests/sim/oracle/oracle_points_internal.h"
+#include "tests/sim/oracle/oracle_enforcement.h"
 
-static struct known_barrier *find_barrier(const struct points_model *model, uint64_t id)
+static struct known_barrier *find_barrier(const struct enforcement_model *model, uint64_t id)
 {
     for (uint32_t i = model->n_barriers; i-- > 0;) {
         if (model->barriers[i].id == id) {
@@ -16,11 +16,11 @@ static struct known_barrier *find_barrier(const struct points_model *model, uint
     return NULL;
 }
 
-static struct known_barrier *open_barrier(struct points_model *model, uint64_t id, struct slice scope)
+static struct known_barrier *open_barrier(struct enforcement_model *model, uint64_t id, struct slice scope)
 {
     model->barriers = model_grown(model->barriers, model->n_barriers, &model->barriers_max, sizeof(*model->barriers));
     struct known_barrier *barrier = &model->barriers[model->n_barriers++];
-    *barrier = (struct known_barrier){.id = id, .first = id, .opened_us = model->sim->now_us};
+    *barrier = (struct known_barrier){.id = id};
     CHECK(slice_to_cstr(scope, barrier->scope, sizeof(barrier->scope)));
     return barrier;
 }
@@ -32,13 +32,13 @@ static void barrier_ends(struct known_barrier *barrier, struct grant_id grant)
 }
 
 /* All points that are registered in its scope must confirm. */
-static void expect_points(struct points_model *model, struct known_barrier *barrier, uint64_t revision)
+static void expect_points(struct enforcement_model *model, struct known_barrier *barrier, uint64_t revision)
 {
     barrier->revision = revision;
     barrier->expected = mem_calloc(model->n_instances + 1, sizeof(*barrier->expected));
     for (uint32_t i = 0; i < model->n_instances; i++) {
         const struct known_instance *instance = &model->instances[i];
-        if (model_is_live(instance) && scope_overlaps(slice_str(instance->point->scope), slice_str(barrier->scope))) {
+        if (!instance->has_ended && scope_overlaps(slice_str(instance->scope), slice_str(barrier->scope))) {
             barrier->expected[barrier->n_expected++] = (struct expected){.instance = i};
         }
     }
@@ -52,18 +52,19 @@ struct named_barrier model_named_barrier(const struct store_event *event)
 }
 
 /* Points that have gone may have left a session open, so they are named, too. */
-static uint32_t count_gone(const struct points_model *model, const struct known_barrier *barrier)
+static uint32_t count_gone(const struct enforcement_model *model, const struct known_barrier *barrier)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < model->n_instances; i++) {
         const struct known_instance *instance = &model->instances[i];
-        n += instance->ended != 0 && scope_overlaps(slice_str(instance->point->scope), slice_str(barrier->scope));
+        n += instance->has_ended && scope_overlaps(slice_str(instance->scope), slice_str(barrier->scope));
     }
     return n;
 }
 
 /* The event that ended the barrier's grants names the barrier and the points that must confirm it. */
-static void check_named(struct points_model *model, struct known_barrier *barrier, const struct named_barrier *named)
+static void check_named(struct enforcement_model *model, struct known_barrier *barrier,
+                        const struct named_barrier *named)
 {
     if (named->id != barrier->id || !named->is_counted) {
         sim_fail(model->sim, "G9", "an event names barrier %" PRIu64 "%s, and its own is %" PRIu64, named->id,
@@ -76,7 +77,7 @@ static void check_named(struct points_model *model, struct known_barrier *barrie
     barrier->named = named->points;
 }
 
-static bool is_taken(const struct points_model *model, const struct known_barrier *barrier, struct grant_id id)
+static bool is_taken(const struct enforcement_model *model, const struct known_barrier *barrier, struct grant_id id)
 {
     for (uint32_t i = 0; i < barrier->n_grants; i++) {
         if (model_is_below(model, id, barrier->grants[i])) {
@@ -87,21 +88,19 @@ static bool is_taken(const struct points_model *model, const struct known_barrie
 }
 
 /* The cluster itself ends a grant that has lost its basis, and then those derived from it: one barrier is for all. */
-static void ended_by_cluster(struct points_model *model, const struct store_event *event)
+static void ended_by_cluster(struct enforcement_model *model, const struct store_event *event)
 {
     struct named_barrier named = model_named_barrier(event);
     struct known_barrier *barrier = find_barrier(model, named.id);
     if (barrier == NULL) {
         barrier = open_barrier(model, named.id, event->grant->resource);
-        barrier->first = event->revision;
-        barrier_ends(barrier, event->grant->id);
         expect_points(model, barrier, named.id);
         barrier->done = barrier->n_expected == 0;
     }
     check_named(model, barrier, &named);
 }
 
-void model_check_grant_end(struct points_model *model, const struct store_event *event)
+void model_check_grant_end(struct enforcement_model *model, const struct store_event *event)
 {
     if (event->barrier_id == 0) {
         if (event->type == STORE_EVENT_REVOKED && grant_id_is_zero(event->grant->parent)) {
@@ -119,8 +118,6 @@ void model_check_grant_end(struct points_model *model, const struct store_event 
     if (barrier == NULL || barrier->revision != 0 || !is_taken(model, barrier, event->grant->id)) {
         sim_fail(model->sim, "G9", "revision %" PRIu64 " names barrier %" PRIu64 ", which is not about it",
                  event->revision, event->barrier_id);
-    } else if (barrier->is_judged) {
-        barrier_ends(barrier, event->grant->id);
     }
 }
 
@@ -141,25 +138,10 @@ static bool matches(const struct store_filter *filter, const struct known_grant 
             resource_covers(filter->resource, slice_str(grant->resource)));
 }
 
-/* An offboarding's barrier belongs to its bulk revocation; its lock comes earlier. */
-static uint32_t lock_of(const struct points_model *model, enum lock_kind kind, struct slice target)
-{
-    const struct known_lock *lock = target.len == 0 ? NULL : model_find_lock(model, kind, target);
-    return lock == NULL ? 0 : (uint32_t)(lock - model->locks) + 1;
-}
-
-void model_bulk_revocation_begins(struct points_model *model, const struct bulk_revocation *bulk_revocation)
+void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation)
 {
     struct slice scope = bulk_revocation->filter.resource.len == 0 ? slice_str("*") : bulk_revocation->filter.resource;
     struct known_barrier *barrier = open_barrier(model, bulk_revocation->id, scope);
-    barrier->lock = lock_of(model, LOCK_SUBJECT, bulk_revocation->filter.person);
-    if (barrier->lock != 0) {
-        barrier->logins = 1;
-        snprintf(barrier->person, sizeof(barrier->person), "%s", model->locks[barrier->lock - 1].target);
-    }
-    if (bulk_revocation->filter.responsible.len > 0) { /* of a lock */
-        barrier->lock = lock_of(model, LOCK_SUBJECT, bulk_revocation->filter.responsible);
-    }
     barrier->is_judged = bulk_revocation->filter.policy.len > 0 || bulk_revocation->hold.len > 0;
     /* Only the store knows which grants a policy's next version would not allow, or which have lost their basis.
      * oracle_governance.c checks those that remain under a policy. */
@@ -173,7 +155,7 @@ void model_bulk_revocation_begins(struct points_model *model, const struct bulk_
 
 /* It has ended, or its deadline or that of an ancestor has passed. Points deny it already, though the clock's event is
  * still to come. */
-static bool is_over(const struct points_model *model, const struct known_grant *grant, int64_t time_ms)
+static bool is_over(const struct enforcement_model *model, const struct known_grant *grant, int64_t time_ms)
 {
     while (grant != NULL) {
         int64_t end_ms = grant->state == GRANT_PENDING ? grant->pending_until_ms : grant->deadline_ms;
@@ -185,7 +167,7 @@ static bool is_over(const struct points_model *model, const struct known_grant *
     return false;
 }
 
-void model_bulk_revocation_ends(struct points_model *model, const struct bulk_revocation *bulk_revocation,
+void model_bulk_revocation_ends(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
                                 const struct store_event *event)
 {
     struct known_barrier *barrier = find_barrier(model, bulk_revocation->id);
@@ -201,7 +183,7 @@ void model_bulk_revocation_ends(struct points_model *model, const struct bulk_re
     barrier->done = barrier->n_expected == 0;
 }
 
-static struct expected *find_expected(const struct points_model *model, const struct known_barrier *barrier,
+static struct expected *find_expected(const struct enforcement_model *model, const struct known_barrier *barrier,
                                       const struct known_instance *instance)
 {
     for (uint32_t i = 0; i < barrier->n_expected; i++) {
@@ -215,7 +197,7 @@ static struct expected *find_expected(const struct points_model *model, const st
 static bool all_said(const struct known_barrier *barrier)
 {
     for (uint32_t i = 0; i < barrier->n_expected; i++) {
-        if (barrier->expected[i].level == 0) {
+        if (!barrier->expected[i].has_receipt) {
             return false;
         }
     }
@@ -223,11 +205,10 @@ static bool all_said(const struct known_barrier *barrier)
 }
 
 /* An event comes before its command, and the command brings the receipts. */
-void model_barrier_closes(struct points_model *model, const struct store_event *event)
+void model_barrier_closes(struct enforcement_model *model, const struct store_event *event)
 {
     struct known_barrier *barrier = find_barrier(model, event->barrier->id);
-    /* All points in its scope have gone, so the command that opened it has closed it. points_model_sessions checks
-     * more. */
+    /* All points in its scope have gone, so the command that opened it has closed it. */
     if (event->barrier->not_ended == event->barrier->points && (barrier == NULL || barrier->n_expected == 0)) {
         return;
     }
@@ -240,11 +221,11 @@ void model_barrier_closes(struct points_model *model, const struct store_event *
     barrier->counted = event->barrier->points;
 }
 
-static void close_barrier(struct points_model *model, struct known_barrier *barrier)
+static void close_barrier(struct enforcement_model *model, struct known_barrier *barrier)
 {
     barrier->closing = false;
     barrier->done = true;
-    model->counts.barriers++;
+    model->n_completed++;
     if (!all_said(barrier)) {
         sim_fail(model->sim, "G5", "barrier %" PRIu64 " is done without a receipt of every point in its scope",
                  barrier->id);
@@ -256,132 +237,16 @@ static void close_barrier(struct points_model *model, struct known_barrier *barr
 
 /* --- Receipts --- */
 
-static bool has_ended(const struct points_model *model, const struct known_barrier *barrier, struct grant_id id)
-{
-    const struct known_grant *grant = model_find_grant(model, id);
-    return barrier->first <= grant->ended && grant->ended <= barrier->revision;
-}
-
-/* Whether the barrier is about that lock. */
-static bool is_about(const struct points_model *model, const struct known_barrier *barrier,
-                     const struct known_lock *lock)
-{
-    bool own = barrier->person[0] == '\0' || strcmp(barrier->person, lock->subject) == 0;
-    return (barrier->lock != 0 && lock == &model->locks[barrier->lock - 1]) ||
-           (lock->kind == LOCK_LOGIN && barrier->logins != 0 && own && barrier->logins <= lock->since &&
-            lock->since <= barrier->id);
-}
-
-/* Whether one of the barrier's locks denied a session that could not be ended. */
-static bool failed_by_lock(const struct points_model *model, const struct known_barrier *barrier,
-                           const struct known_failure *failed)
-{
-    uint64_t first = barrier->logins > 1 ? barrier->logins : barrier->id;
-    const struct known_grant *grant = model_find_grant(model, failed->grant);
-    for (uint32_t i = 0; i < model->n_locks && failed->first <= barrier->id && first <= failed->last; i++) {
-        if (is_about(model, barrier, &model->locks[i]) && model_lock_denies(&model->locks[i], grant, failed->key)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Whether the point reported that it could not end a session under what this barrier ended. */
-static bool has_failed(const struct points_model *model, const struct known_instance *instance,
-                       const struct known_barrier *barrier)
-{
-    for (uint32_t f = 0; f < instance->n_failed; f++) {
-        const struct known_failure *failed = &instance->failed[f];
-        if (failed->by_lock && failed_by_lock(model, barrier, failed)) {
-            return true;
-        }
-        if (failed->by_lock || !has_ended(model, barrier, failed->grant)) {
-            continue;
-        }
-        for (uint32_t g = 0; g < barrier->n_grants; g++) {
-            if (model_is_below(model, failed->grant, barrier->grants[g])) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-void model_check_waited_out(struct points_model *model, const struct known_instance *instance)
-{
-    if (instance->promised_until_us > model->sim->now_us) {
-        sim_fail(model->sim, "G5", "point %u is taken for lapsed %" PRId64 " ms before its promise runs out",
-                 instance->point->number, (instance->promised_until_us - model->sim->now_us) / 1000);
-    }
-}
-
-/* Checks a leader's statement about a point, when the leader decides and when it is applied. */
-static void check_receipt(struct points_model *model, const struct receipt *receipt)
-{
-    struct sim *sim = model->sim;
-    const struct known_instance *instance = model_find_instance(model, receipt->instance);
-    const struct known_barrier *barrier = find_barrier(model, receipt->barrier);
-    if (instance == NULL || barrier == NULL) {
-        sim_fail(sim, "G5", "a receipt for barrier %" PRIu64 " of nobody who is registered", receipt->barrier);
-        return;
-    }
-    bool confirmed = instance->enforced >= barrier->revision && !has_failed(model, instance, barrier);
-    if (receipt->level == RECEIPT_ENFORCED && !confirmed) {
-        sim_fail(sim, "G5", "point %u is said to have enforced barrier %" PRIu64 ", and has not",
-                 instance->point->number, barrier->id);
-    } else if (receipt->level == RECEIPT_FAILED && instance->received < barrier->revision) {
-        sim_fail(sim, "G5", "point %u is said to deny what barrier %" PRIu64 " ended, and has not received it",
-                 instance->point->number, barrier->id);
-    } else if (receipt->level == RECEIPT_LEFT && !instance->left) {
-        sim_fail(sim, "G5", "point %u is said to have left", instance->point->number);
-    } else if (receipt->level == RECEIPT_LAPSED && !instance->left && instance->ended == 0) {
-        model_check_waited_out(model, instance);
-    }
-}
-
-static void check_end(struct points_model *model, const struct command *command)
-{
-    const struct known_instance *instance = model_find_instance(model, command->instance);
-    if (instance != NULL && instance->ended == 0 && !instance->left) {
-        model_check_waited_out(model, instance);
-    }
-}
-
-static void check_decision(struct points_model *model, const struct command *command)
-{
-    struct slice receipts = command->receipts;
-    struct receipt receipt;
-    if (command->type == COMMAND_END_POINT) {
-        check_end(model, command);
-    }
-    while (command->type == COMMAND_RECEIPTS && receipts_next(&receipts, &receipt)) {
-        do {
-            check_receipt(model, &receipt);
-        } while (receipt_next_instance(&receipt));
-    }
-}
-
-void points_model_decided(struct points_model *model, uint64_t term, const struct command *command)
-{
-    if (model->sim->put_back) {
-        return;
-    }
-    if (model_superseded_us(model, term) == INT64_MAX) {
-        check_decision(model, command);
-    }
-}
-
-void model_note_level(struct points_model *model, struct known_barrier *barrier, struct known_instance *instance,
-                      uint32_t level)
+void model_note_receipt(const struct enforcement_model *model, struct known_barrier *barrier,
+                        const struct known_instance *instance)
 {
     struct expected *expected = find_expected(model, barrier, instance);
-    if (expected != NULL && expected->level == 0) {
-        expected->level = level;
-        model->counts.receipts[level]++;
+    if (expected != NULL) {
+        expected->has_receipt = true;
     }
 }
 
-static void note_receipts(struct points_model *model, struct slice receipts)
+static void note_receipts(struct enforcement_model *model, struct slice receipts)
 {
     struct receipt receipt;
     while (receipts_next(&receipts, &receipt)) {
@@ -389,13 +254,13 @@ static void note_receipts(struct points_model *model, struct slice receipts)
         do {
             struct known_instance *instance = model_find_instance(model, receipt.instance);
             if (instance != NULL && barrier != NULL) {
-                model_note_level(model, barrier, instance, receipt.level);
+                model_note_receipt(model, barrier, instance);
             }
         } while (receipt_next_instance(&receipt));
     }
 }
 
-static const struct known_grant *ended_at(const struct points_model *model, uint64_t revision)
+static const struct known_grant *ended_at(const struct enforcement_model *model, uint64_t revision)
 {
     for (uint32_t i = model->n_grants; i-- > 0;) {
         if (model->grants[i].ended == revision) {
@@ -407,7 +272,7 @@ static const struct known_grant *ended_at(const struct points_model *model, uint
 
 /* The events of one family, whose first grant ended at `revision`, must name the same barrier. Expired grants have
  * none. */
-static void check_family(struct points_model *model, struct known_barrier *barrier, uint64_t revision)
+static void check_family(struct enforcement_model *model, struct known_barrier *barrier, uint64_t revision)
 {
     for (uint64_t at = revision; at <= barrier->id; at++) {
         const struct known_grant *grant = ended_at(model, at);
@@ -420,7 +285,7 @@ static void check_family(struct points_model *model, struct known_barrier *barri
 /* A command ends the grant that it names after the grants of the same access, which extend it or which it extends.
  * After each come the grants derived from it. Each of them has a barrier if points must confirm it: a revocation, and
  * grants that end because another one ends. The last barrier belongs to the command and covers all of them. */
-static void ended(struct points_model *model, const struct command *command, const struct store_outcome *outcome)
+static void ended(struct enforcement_model *model, const struct command *command, const struct store_outcome *outcome)
 {
     uint64_t first = model->revision - outcome->n_events + 1, end = outcome->revision;
     for (uint64_t revision = end; revision >= first; revision--) {
@@ -436,22 +301,16 @@ static void ended(struct points_model *model, const struct command *command, con
         bool withdrawn = command->type == COMMAND_REVOKE && grant->state == GRANT_CANCELLED;
         if (!withdrawn && (command->type == COMMAND_REVOKE || end > revision)) {
             struct known_barrier *barrier = open_barrier(model, end, slice_str(grant->resource));
-            barrier->first = named ? first : revision;
-            barrier_ends(barrier, grant->id);
             expect_points(model, barrier, end);
             check_family(model, barrier, revision);
             barrier->done = barrier->n_expected == 0;
-        }
-        struct known_barrier *last = named ? NULL : find_barrier(model, outcome->revision);
-        if (last != NULL) {
-            barrier_ends(last, grant->id);
         }
         end = revision - 1;
     }
 }
 
 /* Points confirm a lock as they confirm an end. A point's own lock has no barrier. */
-static void locked(struct points_model *model, const struct command *command, const struct store_outcome *outcome)
+static void locked(struct enforcement_model *model, const struct command *command, const struct store_outcome *outcome)
 {
     struct lock lock;
     lapse_result decoded = lock_decode(command->value, &lock, NULL);
@@ -461,28 +320,28 @@ static void locked(struct points_model *model, const struct command *command, co
     }
     struct slice scope = lock.kind == LOCK_RESOURCE ? lock.target : slice_str("*");
     struct known_barrier *barrier = open_barrier(model, outcome->revision, scope);
-    barrier->lock = lock_of(model, lock.kind, lock.target);
     expect_points(model, barrier, outcome->revision);
     check_named(model, barrier, &model_find_lock(model, lock.kind, lock.target)->barrier);
     barrier->done = barrier->n_expected == 0;
 }
 
 /* The events of all ended logins name one common barrier. */
-static void logged_out(struct points_model *model, const struct store_outcome *outcome)
+static void logged_out(struct enforcement_model *model, const struct store_outcome *outcome)
 {
     struct known_barrier *barrier = open_barrier(model, outcome->revision, slice_str("*"));
-    barrier->logins = model->revision - outcome->n_events + 1;
+    uint64_t first = model->revision - outcome->n_events + 1;
     expect_points(model, barrier, outcome->revision);
     for (uint32_t i = 0; i < model->n_locks; i++) {
-        if (is_about(model, barrier, &model->locks[i])) {
-            check_named(model, barrier, &model->locks[i].barrier);
+        const struct known_lock *lock = &model->locks[i];
+        if (lock->kind == LOCK_LOGIN && first <= lock->since && lock->since <= barrier->id) {
+            check_named(model, barrier, &lock->barrier);
         }
     }
     barrier->done = barrier->n_expected == 0;
 }
 
-void points_model_applied(struct points_model *model, const struct command *command,
-                          const struct store_outcome *outcome)
+void enforcement_model_applied(struct enforcement_model *model, const struct command *command,
+                               const struct store_outcome *outcome)
 {
     bool works = outcome->error.code == LAPSE_OK && !outcome->repeated;
     if (works && command->type >= COMMAND_CANCEL && command->type <= COMMAND_REVOKE) {
@@ -497,10 +356,7 @@ void points_model_applied(struct points_model *model, const struct command *comm
                 (command->type == COMMAND_REMOVE_ACCOUNT && outcome->n_events > 1)) &&
                works) {
         logged_out(model, outcome);
-    } else if (command->type == COMMAND_ALLOW_FAR_NODES) {
-        model->has_far_nodes |= works;
     } else if (command->type == COMMAND_RECEIPTS) {
-        check_decision(model, command);
         note_receipts(model, command->receipts);
     }
     for (uint32_t i = 0; i < model->n_barriers; i++) {
@@ -510,65 +366,19 @@ void points_model_applied(struct points_model *model, const struct command *comm
     }
 }
 
-/* --- What callers are told --- */
+/* --- The end of a run --- */
 
-/* Whether the point at least denies what the barrier ended. */
-static bool denies(const struct points_model *model, const struct known_barrier *barrier,
-                   const struct expected *expected, enum receipt_level level)
-{
-    const struct known_instance *instance = &model->instances[expected->instance];
-    if (level != RECEIPT_ENFORCED) {
-        return expected->level != 0 || instance->received >= barrier->revision;
-    }
-    return expected->level != 0 && expected->level != RECEIPT_FAILED;
-}
-
-void points_model_told(struct points_model *model, uint64_t id, enum receipt_level level)
-{
-    if (model->sim->put_back) {
-        return;
-    }
-    struct known_barrier *barrier = find_barrier(model, id);
-    if (barrier == NULL || barrier->revision == 0) {
-        sim_fail(model->sim, "G5", "a caller is told OK of a barrier %" PRIu64 " that %s", id,
-                 barrier == NULL ? "nobody opened" : "is not complete");
-        return;
-    }
-    for (uint32_t i = 0; i < barrier->n_expected; i++) {
-        if (!denies(model, barrier, &barrier->expected[i], level)) {
-            sim_fail(model->sim, "G5", "a caller is told OK of barrier %" PRIu64 ", and point %u has not confirmed it",
-                     id, model->instances[barrier->expected[i].instance].point->number);
-        }
-    }
-    for (uint32_t i = 0; i < barrier->n_grants; i++) {
-        struct known_grant *grant = model_find_grant(model, barrier->grants[i]);
-        grant->told = true;
-        /* A grant that expired before was not revoked: points see its deadline themselves. */
-        bool revoked = level == RECEIPT_ENFORCED && has_ended(model, barrier, grant->id);
-        grant->told_ended = grant->told_ended || revoked;
-    }
-    for (uint32_t i = 0; i < model->n_locks; i++) {
-        struct known_lock *lock = &model->locks[i];
-        if (is_about(model, barrier, lock) && lock->since != 0 && lock->since <= barrier->id) {
-            lock->told = true;
-            /* An offboarding is responsible for the grants that it ends, not for what earlier ones left behind. */
-            lock->told_ended = lock->told_ended || (level == RECEIPT_ENFORCED && barrier->person[0] == '\0');
-        }
-    }
-    model->counts.told++;
-    for (uint32_t i = 0; i < sim_points_count(model->sim->points); i++) {
-        point_decide(point_at(model->sim->points, i));
-    }
-}
-
-/* --- The end --- */
-
-bool points_model_quiet(const struct points_model *model)
+bool enforcement_model_has_open_barrier(const struct enforcement_model *model)
 {
     for (uint32_t i = 0; i < model->n_barriers; i++) {
         if (!model->barriers[i].done) {
-            return false;
+            return true;
         }
     }
-    return true;
+    return false;
+}
+
+uint64_t enforcement_model_count_completed(const struct enforcement_model *model)
+{
+    return model->n_completed;
 }

@@ -8,7 +8,6 @@
 #include "base/wire.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/review.h"
-#include "tests/sim/oracle/oracle_points_internal.h"
 
 #define G "governance"
 

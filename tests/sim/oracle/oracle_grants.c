@@ -1,8 +1,8 @@
 /* G4, G7: each grant's life, by a model that knows the diagram in proto/grant/grant.h and nothing of the store.
  *
  * It reads the one history of events. It accepts only the arrows of the diagram, times that agree with deadlines, and
- * one end for each grant. After each event it keeps the combined hash of all live grants, which every listing and
- * subscriber at that revision must match. */
+ * one end for each grant. After each event it keeps the combined hash of all live grants, which every listing at
+ * that revision must match. */
 #include "tests/sim/oracle/oracle_internal.h"
 
 #include <inttypes.h>

@@ -3,7 +3,9 @@
 #define LAPSE_TESTS_SIM_ORACLE_ORACLE_INTERNAL_H
 
 #include "tests/sim/oracle/oracle.h"
-#include "tests/sim/oracle/oracle_points.h"
+
+/* Returns `array`, which has `n` elements and a capacity of `*max`, with capacity for one more. */
+void *model_grown(void *array, uint32_t n, uint32_t *max, size_t size);
 
 /* --- oracle_tasks.c --- */
 
@@ -47,6 +49,20 @@ void governance_model_allowed(struct governance_model *model, const struct store
 /* The subject who has logged in with that key; NULL: nobody. */
 const char *governance_model_login(const struct governance_model *model, struct slice key);
 void governance_model_counts(const struct governance_model *model, struct governance_counts *counts);
+
+/* --- oracle_enforcement.c, oracle_barriers.c --- */
+
+struct enforcement_model;
+struct enforcement_model *enforcement_model_new(struct sim *sim);
+void enforcement_model_free(struct enforcement_model *model);
+/* Checks and records the next event of the history. */
+void enforcement_model_event(struct enforcement_model *model, const struct store_event *event);
+/* Checks and records the next command of the history, after its events. */
+void enforcement_model_applied(struct enforcement_model *model, const struct command *command,
+                               const struct store_outcome *outcome);
+bool enforcement_model_has_open_barrier(const struct enforcement_model *model);
+/* Returns the number of barriers that were completed by receipts. */
+uint64_t enforcement_model_count_completed(const struct enforcement_model *model);
 
 /* --- oracle_chain.c --- */
 

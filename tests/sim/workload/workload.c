@@ -8,7 +8,6 @@
 #include "proto/model.h"
 #include "tests/next/next.h"
 #include "tests/sim/node.h"
-#include "tests/sim/node_lease.h"
 #include "tests/sim/workload/workload_governance.h"
 #include "tests/sim/workload/workload_logins.h"
 #include "tests/sim/workload/workload_tasks.h"
@@ -39,7 +38,6 @@ struct workload *workload_new(struct sim *sim)
     struct workload *workload = mem_calloc(1, sizeof(*workload));
     workload->sim = sim;
     workload->governance.sim = workload->logins.sim = workload->tasks.sim = sim;
-    sim->logins = &workload->logins;
     return workload;
 }
 
@@ -166,18 +164,11 @@ static void request(struct workload *workload, struct workload_op *op)
     }
 }
 
-static uint32_t draw_wait(struct sim *sim)
-{
-    uint64_t ball = sim_below(sim, 10);
-    return ball < 5 ? RECEIPT_ENFORCED : ball < 8 ? RECEIPT_RECEIVED : 0;
-}
-
 static void revoke_matching(struct workload *workload, struct workload_op *op)
 {
     struct sim *sim = workload->sim;
     struct store_filter *filter = &op->command.filter;
     op->command.type = COMMAND_REVOKE_MATCHING;
-    op->wait = draw_wait(sim);
     act_as_operator(op);
     if (sim_chance(sim, 600000)) {
         filter->resource = name_resource(op, (uint32_t)sim_below(sim, RESOURCES), "/*");
@@ -259,7 +250,6 @@ static void act_on(struct workload *workload, struct workload_op *op, enum comma
         break;
     case COMMAND_REVOKE:
         act_as_operator(op);
-        op->wait = draw_wait(sim);
         break;
     default:
         act_as(op, "user:req", known->requester);

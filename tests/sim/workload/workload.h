@@ -12,7 +12,6 @@ struct workload;
 struct workload_op {
     bool is_read;
     struct command command;
-    uint32_t wait; /* for a revocation: RECEIPT_ENFORCED, RECEIPT_RECEIVED, or 0: just for the commit */
     char principal[32], subject[32], resource[32], member[32], name[96];
     bool governs;   /* it comes from workload_governance.c */
     bool logs_in;   /* it comes from workload_logins.c */

@@ -10,7 +10,7 @@
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
 #include "proto/policy/review.h"
-#include "tests/sim/node_lease.h"
+#include "tests/sim/workload/workload_enforcement.h"
 #include "tests/sim/workload/workload_logins.h"
 
 #define POLICIES 4u
@@ -93,12 +93,6 @@ static void draw_roles(struct sim *sim, struct workload_op *op)
     op->command.roles = sim_chance(sim, 700000) ? ROLE_REQUESTER | ROLE_APPROVER : 0;
 }
 
-static uint32_t draw_wait(struct sim *sim)
-{
-    uint64_t ball = sim_below(sim, 10);
-    return ball < 6 ? RECEIPT_ENFORCED : ball < 8 ? RECEIPT_RECEIVED : 0;
-}
-
 /* Chooses the kind and writes the target to op->member. */
 static enum lock_kind draw_lock(struct sim *sim, struct workload_op *op)
 {
@@ -108,9 +102,8 @@ static enum lock_kind draw_lock(struct sim *sim, struct workload_op *op)
         draw_person(sim, op);
         return LOCK_SUBJECT;
     }
-    bool point = ball < 60 && sim->profile->points > 0 && governance_is_heavy(sim);
-    if (point) {
-        snprintf(op->member, sizeof(op->member), "ep%" PRIu64, sim_below(sim, sim->profile->points));
+    if (ball < 60 && governance_is_heavy(sim)) {
+        snprintf(op->member, sizeof(op->member), "ep%" PRIu64, sim_below(sim, POINT_IDS));
         return LOCK_POINT;
     }
     snprintf(op->member, sizeof(op->member), "%s", PICK(sim, resources));
@@ -160,7 +153,6 @@ static void name_what(struct governance *governance, struct workload_op *op)
         break;
     case COMMAND_OFFBOARD:
         command->member = draw_person(sim, op);
-        op->wait = draw_wait(sim);
         break;
     case COMMAND_REMOVE_POLICY:
         command->name = governance_is_heavy(sim) && sim_chance(sim, 100000)
@@ -230,7 +222,6 @@ void governance_next(struct governance *governance, struct workload_op *op, cons
         command->until_ms = -sim_between(sim, 100, 3000);
     } else if (command->type == COMMAND_LOCK) {
         op->lock_kind = draw_lock(sim, op);
-        op->wait = op->lock_kind == LOCK_POINT ? 0 : draw_wait(sim);
     } else {
         name_what(governance, op);
     }

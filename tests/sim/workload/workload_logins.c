@@ -17,7 +17,8 @@ bool logins_are_there(const struct sim *sim)
 
 /* --- Whose --- */
 
-const uint8_t *logins_draw_key(const struct logins *logins, const char *subject)
+/* Returns a recent key of the subject, whose login may have ended, or NULL. */
+static const uint8_t *logins_draw_key(const struct logins *logins, const char *subject)
 {
     const struct known_login *fitting[ARRAY_LEN(logins->recent)];
     uint32_t n = 0;
@@ -136,7 +137,6 @@ static void log_out(struct logins *logins, struct workload_op *op, const struct 
         snprintf(op->principal, sizeof(op->principal), "%s", known->subject);
     }
     op->command.text = slice_str("a laptop is gone");
-    op->wait = sim_chance(sim, 800000) ? RECEIPT_ENFORCED : 0;
 }
 
 void logins_next(struct logins *logins, struct workload_op *op)

@@ -36,7 +36,5 @@ void logins_fill(struct logins *logins, struct workload_op *op);
 void logins_succeeded(struct logins *logins, const struct workload_op *op);
 /* Chooses whether the caller shows a key. */
 void logins_call(const struct logins *logins, struct workload_op *op);
-/* A recent key of the subject, which may have ended; NULL: there is none. */
-const uint8_t *logins_draw_key(const struct logins *logins, const char *subject);
 
 #endif

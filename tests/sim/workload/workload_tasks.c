@@ -115,7 +115,6 @@ void tasks_next(struct tasks *tasks, struct workload_op *op)
         command->principal = name(op->principal, "user:app0");
     } else if (ball < 96) {
         command->type = COMMAND_REVOKE;
-        op->wait = RECEIPT_ENFORCED;
     } else {
         command->type = COMMAND_COMPLETE;
         command->principal = name(op->principal, tasks->grants[known].subject);

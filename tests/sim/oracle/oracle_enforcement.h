@@ -1,0 +1,99 @@
+/* The oracle's model of what the store records about enforcement. It is built from the history alone:
+ * oracle_enforcement.c tracks grants, locks and the instances of enforcement points, and oracle_barriers.c checks the
+ * barriers against them. */
+#ifndef LAPSE_TESTS_SIM_ORACLE_ORACLE_ENFORCEMENT_H
+#define LAPSE_TESTS_SIM_ORACLE_ORACLE_ENFORCEMENT_H
+
+#include "proto/grant/lock.h"
+#include "tests/sim/oracle/oracle_internal.h"
+
+/* The part of an event that concerns the barrier for what it ended. */
+struct named_barrier {
+    uint64_t id; /* 0: none */
+    bool is_counted;
+    uint32_t points;
+};
+
+struct known_grant {
+    struct grant_id id, parent, task;
+    char subject[32], resource[32], requester[32], responsible[32];
+    enum grant_state state;
+    int64_t deadline_ms, pending_until_ms;
+    uint64_t ended; /* the revision of its end */
+    struct named_barrier barrier;
+};
+
+struct known_lock {
+    enum lock_kind kind;
+    char target[2 * LOGIN_KEY_BYTES + 1]; /* The longest target is a login key in hexadecimal. */
+    uint64_t since;                       /* in force from this revision on; 0: lifted */
+    int64_t until_ms;                     /* 0: without an end. Nodes apply it, points wait for the event */
+    struct named_barrier barrier;
+};
+
+struct known_instance {
+    struct random_id id;
+    char scope[32];
+    bool has_ended;
+};
+
+/* An instance that must confirm a barrier. */
+struct expected {
+    uint32_t instance; /* Index in `instances`. */
+    bool has_receipt;
+};
+
+struct known_barrier {
+    uint64_t id;
+    uint64_t revision; /* The revision that must be confirmed; 0 while its bulk revocation is in progress. */
+    char scope[32];
+    struct grant_id *grants; /* The grants that its bulk revocation must revoke. */
+    uint32_t n_grants;
+    struct expected *expected;
+    uint32_t n_expected;
+    bool is_judged; /* A policy or a hold selects the grants, so `grants` is empty. */
+    bool done;
+    bool closing;     /* the command that is being applied reported ENFORCED */
+    uint32_t counted; /* how many points it has, according to that event */
+    uint32_t named;   /* how many points it has, according to the event that ended its grants */
+};
+
+struct enforcement_model {
+    struct sim *sim;
+    struct known_grant *grants;
+    uint32_t n_grants, grants_max;
+    uint32_t *slots; /* open addressing: index in `grants` + 1 */
+    uint32_t n_slots;
+    struct known_instance *instances;
+    uint32_t n_instances, instances_max;
+    struct known_barrier *barriers;
+    uint32_t n_barriers, barriers_max;
+    struct known_lock *locks;
+    uint32_t n_locks, locks_max;
+    uint64_t revision; /* of the last event */
+    uint64_t n_completed;
+};
+
+/* --- oracle_enforcement.c --- */
+
+struct known_grant *model_find_grant(const struct enforcement_model *model, struct grant_id id);
+/* Whether `id` is `above` or a descendant of it. */
+bool model_is_below(const struct enforcement_model *model, struct grant_id id, struct grant_id above);
+struct known_instance *model_find_instance(const struct enforcement_model *model, struct random_id id);
+/* NULL: there never was one. */
+struct known_lock *model_find_lock(const struct enforcement_model *model, enum lock_kind kind, struct slice target);
+
+/* --- oracle_barriers.c --- */
+
+struct named_barrier model_named_barrier(const struct store_event *event);
+/* The event ended a grant. A revocation must name a barrier; a bulk revocation's must be at work and select the grant. */
+void model_check_grant_end(struct enforcement_model *model, const struct store_event *event);
+void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation);
+void model_bulk_revocation_ends(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
+                                const struct store_event *event);
+void model_barrier_closes(struct enforcement_model *model, const struct store_event *event);
+/* Records a receipt of the instance, if the barrier expects one. */
+void model_note_receipt(const struct enforcement_model *model, struct known_barrier *barrier,
+                        const struct known_instance *instance);
+
+#endif
