@@ -14,7 +14,7 @@ audit_codecs = custom_target('audit codecs',
   command: [python, '@INPUT@', '@OUTPUT@'])
 lease_frame_sources = [files('leases/lease_frame.c'), lease_codecs]
 
-# Enforcement leases: pure, and so in the simulator, too.
+# Enforcement leases, which perform no I/O.
 lease_sources = [lease_frame_sources, files(
   'leases/lease_answer.c', 'leases/lease_barrier.c', 'leases/lease_cut.c', 'leases/lease_decide.c',
   'leases/lease_index.c', 'leases/lease_leader.c', 'leases/lease_node.c',

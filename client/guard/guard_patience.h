@@ -1,4 +1,4 @@
-/* How long an enforcement point waits for a node before it tries another one. Pure; also the simulator's points use it.
+/* How long an enforcement point waits for a node before it tries another one. It performs no I/O.
  *
  * A node can be alive and yet be of no use: cut off from the others, it admits nobody and makes no promises. So a point
  * leaves it while a part of its lease is left. But between far regions an admission takes several round trips, and more

@@ -1,5 +1,5 @@
 /* What an enforcement point knows about its own right to decide: lease, revisions, cluster time. Pure: no I/O, no
- * clock, no cache; used by the guard (client/guard/guard.c) and by the simulator's enforcement points.
+ * clock, no cache; used by the guard (client/guard/guard.c).
  *
  *            registered, snapshot complete, a promise
  *   STARTING ---------------------------------------> DECIDING <--------------------------+
