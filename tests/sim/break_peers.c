@@ -1,5 +1,6 @@
 /* --break strangers, claims, unread, read-vote: leaves out the checks that nodes make before they believe a frame, on all
  * alike. */
+#include "raft/consensus/consensus_internal.h"
 #include "raft/replica/replica_internal.h"
 #include "tests/sim/node.h"
 
@@ -17,7 +18,8 @@ bool __wrap_replica_is_welcome(const struct replica *replica, uint64_t id)
     return how == BREAK_STRANGERS || __real_replica_is_welcome(replica, id);
 }
 
-/* Believes everybody who claims to lead a term. */
+/* Accepts every claim to lead a term. A leader still checks the frames of its own term, because libraft corrupts the heap
+ * when a leader receives entries in that term, and the run would crash before the oracle reports a violation. */
 lapse_result __real_consensus_check_terms(const struct consensus *core, int64_t wall_ms, uint64_t from,
                                           const struct message *message, struct lapse_error *error);
 lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t wall_ms, uint64_t from,
@@ -25,7 +27,9 @@ lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t 
 lapse_result __wrap_consensus_check_terms(const struct consensus *core, int64_t wall_ms, uint64_t from,
                                           const struct message *message, struct lapse_error *error)
 {
-    return how == BREAK_CLAIMS ? lapse_ok() : __real_consensus_check_terms(core, wall_ms, from, message, error);
+    bool is_own_term = core->raft.state == RAFT_LEADER && message->envelope.term == consensus_term(core);
+    return how == BREAK_CLAIMS && !is_own_term ? lapse_ok()
+                                               : __real_consensus_check_terms(core, wall_ms, from, message, error);
 }
 
 uint64_t __real_evidence_since_asked(const struct evidence *evidence, uint64_t self, uint64_t asker);

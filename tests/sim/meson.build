@@ -18,7 +18,7 @@ sim_exe = executable('lapse-sim',
 
 checked += sim_exe
 
-# More than 600 seeds in all, always the same; scripts/test --all takes more, and new ones. Each failure prints its seed and the command that replays it.
+# More than 700 seeds in all, always the same; scripts/test --all takes more, and new ones. Each failure prints its seed and the command that replays it.
 sim_tests = {
   'sim G1 durable': ['G1', '160'],
   'sim G2 one history': ['G2', '198'],

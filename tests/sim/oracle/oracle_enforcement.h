@@ -86,7 +86,7 @@ struct known_lock *model_find_lock(const struct enforcement_model *model, enum l
 /* --- oracle_barriers.c --- */
 
 struct named_barrier model_named_barrier(const struct store_event *event);
-/* The event ended a grant. A revocation must name a barrier; a bulk revocation's must be at work and select the grant. */
+/* The event ended a grant. A revocation must name a barrier; a bulk revocation must be in progress and select it. */
 void model_check_grant_end(struct enforcement_model *model, const struct store_event *event);
 void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation);
 void model_bulk_revocation_ends(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
