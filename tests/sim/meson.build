@@ -62,3 +62,4 @@ foreach broken, profile : sim_breaks
   test('sim oracle catches broken ' + broken, sim_exe, suite: 'sim', timeout: 0,
     args: ['--break', broken, '--profile', profile, '--seeds', '400', '--expect-caught'])
 endforeach
+subdir('system')

@@ -343,11 +343,14 @@ enum lapse_code commands_revoke(struct lapse_client *operator, struct known_gran
     return execute_command(operator, WITH_REVOKE, grant, NULL);
 }
 
-/* Operators attend to trouble: an access whose enforcement point is absent, paused or unable to close it. */
+/* Operators attend to temporary trouble first. Lasting trouble is left to revoke_remaining_grants. */
 static uint32_t weigh_access(const struct access *access)
 {
-    const bool is_unattended = access->owner->process->state != PROCESS_RUNNING;
-    return 1 + 20 * is_unattended + 5 * (access->stuck_until_us > sim_now_us()) + 5 * (access->grant->n_children > 0);
+    const bool is_paused = access->owner->process->state == PROCESS_PAUSED;
+    const bool is_stuck = access->stuck_until_us > sim_now_us();
+    return access->owner->ended_us != FOREVER
+               ? 1
+               : 4 + 60 * is_paused + 20 * is_stuck + 40 * (access->grant->n_children > 0);
 }
 
 /* Returns a random access that is open under `policy` (NULL: under any), or NULL. */

@@ -280,7 +280,7 @@ static void inject_fault(void *arg)
 
 static void inject_transient_points(void *unused)
 {
-    thread_sleep((world.active_until_us - sim_now_us()) * sim_between(50, 95) / 100);
+    thread_sleep((world.active_until_us - sim_now_us()) * sim_between(50, 85) / 100);
     struct known_grant *grant =
         workload_request_plain_grant(cluster_connect(BYSTANDER, NULL), BYSTANDER, TRANSIENT_AREA);
     (void)faults_record(WITH_TRANSIENT_POINTS, NULL);

@@ -43,7 +43,7 @@
     FAULT_FEATURES(X)                                                                                                  \
     /* Grants */                                                                                                       \
     X(WITH_SHORT_GRANTS, "short-grants", 70)                                                                           \
-    X(WITH_EXTENSIONS, "extensions", 45)                                                                               \
+    X(WITH_EXTENSIONS, "extensions", 60)                                                                               \
     X(WITH_DERIVED_GRANTS, "derived-grants", 40)                                                                       \
     X(WITH_MANY_DERIVED_GRANTS, "many-derived-grants", 25)                                                             \
     X(WITH_SECOND_NAME, "second-name", 15)                                                                             \
@@ -51,11 +51,12 @@
     /* Resources and enforcement points */                                                                             \
     X(WITH_STUCK_SESSIONS, "stuck-sessions", 55)                                                                       \
     X(WITH_REPORTED_FAILURES, "reported-failures", 15)                                                                 \
+    X(WITH_ABANDONED_CALLS, "abandoned-calls", 70)                                                                     \
     X(WITH_SCOPE_CHANGES, "scope-changes", 25)                                                                         \
-    X(WITH_LONG_OUTAGES, "long-outages", 35)                                                                           \
+    X(WITH_LONG_OUTAGES, "long-outages", 50)                                                                           \
     X(WITH_CHECKER, "checker", 8)                                                                                      \
     X(WITH_LONG_LEASES, "long-leases", 15)                                                                             \
-    X(WITH_TRANSIENT_POINTS, "transient-points", 10)                                                                   \
+    X(WITH_TRANSIENT_POINTS, "transient-points", 12)                                                                   \
     /* The cluster */                                                                                                  \
     X(WITH_FIVE_NODES, "five-nodes", 8)                                                                                \
     X(WITH_REGIONS, "regions", 10)                                                                                     \

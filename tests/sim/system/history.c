@@ -99,7 +99,9 @@ static struct known_grant *add_grant(const struct grant *grant)
     for (struct person *person = world.people; person < world.people + PEOPLE; person++)
         if (strcmp(person->name, known->subject) == 0 || strcmp(person->second_name, known->subject) == 0)
             known->person = person;
-    const struct known_grant *extended = find_grant(grant->extends);
+    struct known_grant *extended = find_grant(grant->extends);
+    if (extended != NULL)
+        extended->is_extended = true;
     known->original = extended != NULL ? extended->original : known;
     known->parent = find_grant(grant->parent);
     if (known->parent != NULL)

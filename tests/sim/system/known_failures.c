@@ -198,7 +198,7 @@ const struct known_failure known_failures[] = {
     {"failure-lost-without-quorum", NO_ACCESS_AFTER_SUCCESS, is_failure_lost_without_quorum,
      "long-leases,quorum-loss,stuck-sessions"},
     {"failure-outside-cascade", NO_ACCESS_AFTER_SUCCESS, is_failure_outside_cascade,
-     "many-derived-grants,point-slow-link"},
+     "many-derived-grants,abandoned-calls"},
     {"follower-clock-behind", NEVER_LATE, is_follower_clock_behind,
      "clock-drift,short-grants,node-kill,node-partition"},
     {"blamed-for-other-session", PRECISION, is_blamed_for_other_session, "stuck-sessions"},

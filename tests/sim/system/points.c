@@ -140,8 +140,9 @@ static void run_session(void *arg)
     const enum point_kind kind = access->point->kind;
     struct lapse_guard_session_end end = {0};
     /* An AI agent may abandon a tool call, which then continues at the server. */
-    const int64_t abandoned_us =
-        kind == POINT_GATEWAY && sim_chance(40) ? sim_now_us() + sim_spread(MILLISECOND, SECOND) : FOREVER;
+    const int64_t abandoned_us = kind == POINT_GATEWAY && feature_is_enabled(WITH_ABANDONED_CALLS) && sim_chance(80)
+                                     ? sim_now_us() + sim_spread(MILLISECOND, SECOND)
+                                     : FOREVER;
     while (!access->must_end && sim_now_us() < min_i64(abandoned_us, access->closed_us))
         (void)thread_wait(&access->changed, min_i64(abandoned_us, access->closed_us));
 

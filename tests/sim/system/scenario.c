@@ -197,7 +197,7 @@ void scenario_run(void)
     else if (feature_is_enabled(WITH_REGIONS))
         network_set_distance(sim_spread(MILLISECOND, 60 * MILLISECOND));
     host_set_drift(feature_is_enabled(WITH_CLOCK_DRIFT) ? 9000 : 50); /* Lapse assumes at most 1 %. */
-    network_set_segment_size(sim_spread(1400, 65536));
+    network_set_segment_size(sim_chance(50) ? 1400 : sim_spread(1400, 65536));
     sim_set_preemption(feature_is_enabled(WITH_PREEMPTION) ? (uint32_t)sim_spread(100, 5000) : 0);
     sim_after(RUN_TIMEOUT_US, report_hang, NULL, 0);
     (void)process_start(host_new("clients", 0), "clients", run_scenario, NULL);

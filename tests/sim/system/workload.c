@@ -169,7 +169,7 @@ struct known_grant *workload_request_plain_grant(struct lapse_client *client, co
 /* The longer durations bring about the guard's warning one minute before the deadline. */
 static int64_t draw_duration_ms(void)
 {
-    return feature_is_enabled(WITH_SHORT_GRANTS) && sim_chance(50) ? sim_between(1000, 8000)
+    return feature_is_enabled(WITH_SHORT_GRANTS) && sim_chance(60) ? sim_between(1000, 8000)
                                                                    : sim_between(61000, 200000);
 }
 
@@ -214,17 +214,17 @@ static void request_new_grant(struct lapse_client *client, const struct person *
         derive_grants(client, grant, 1);
 }
 
-/* Extends the subject's active grant that expires next. */
+/* Extends the grant that expires next among those under which the subject has an open access. */
 static void extend_grant(struct lapse_client *client, const char *subject)
 {
     const struct known_grant *next = NULL;
-    for (uint32_t i = 0; i < world.n_grants; i++) {
-        const struct known_grant *grant = world.grants[i];
-        if (grant->state == GRANT_ACTIVE && strcmp(grant->subject, subject) == 0 &&
-            (next == NULL || grant->deadline_ms < next->deadline_ms))
+    for (uint32_t i = 0; i < world.n_accesses; i++) {
+        const struct known_grant *grant = world.accesses[i]->grant;
+        if (world.accesses[i]->closed_us > sim_now_us() && grant->ended_us == FOREVER && !grant->is_extended &&
+            strcmp(grant->subject, subject) == 0 && (next == NULL || grant->deadline_ms < next->deadline_ms))
             next = grant;
     }
-    if (next != NULL)
+    if (next != NULL && next->deadline_ms - history_time_ms() < sim_spread(1500, 12000))
         (void)request_grant(client,
                             &(struct lapse_request_args){.extends = next->id_text, .duration_ms = draw_duration_ms()});
 }
@@ -243,11 +243,11 @@ void workload_run(void *arg)
             login = person->login;
             client = cluster_connect(subject, login);
         }
-        if (feature_is_enabled(WITH_EXTENSIONS) && sim_chance(40))
+        if (feature_is_enabled(WITH_EXTENSIONS))
             extend_grant(client, subject);
-        else
+        if (sim_chance(70))
             request_new_grant(client, person, subject);
-        thread_sleep(sim_between(100 * MILLISECOND, 2500 * MILLISECOND));
+        thread_sleep(sim_between(100 * MILLISECOND, 1800 * MILLISECOND));
     }
     lapse_client_free(client);
 }

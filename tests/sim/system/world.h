@@ -60,6 +60,7 @@ struct known_grant {
     struct known_grant *original; /* The first grant of its chain of extensions, possibly itself. */
     struct known_grant *task;     /* The first grant of its task; NULL outside of a task. */
     bool is_task_root;            /* Revoking it revokes the task. */
+    bool is_extended;
     enum grant_state state;
     int64_t deadline_ms;
     uint32_t max_uses, uses_permitted;
