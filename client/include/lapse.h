@@ -1110,7 +1110,8 @@ struct lapse_watch_callbacks {
     void (*on_resync)(void *arg, const char *reason);
     /* One grant of a snapshot; a later one with the same id replaces it. */
     void (*on_snapshot_grant)(void *arg, const struct lapse_grant *grant);
-    /* The snapshot is the scope's state at this point; events after it follow. */
+    /* The snapshot is complete, and the events after `revision` follow. A grant in the snapshot may already be newer than
+     * `revision`; events up to that grant's own revision change nothing. */
     void (*on_snapshot_end)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
     /* Everything in scope up to this point has been delivered. Also the first sign of a new watch. */
     void (*on_progress)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
