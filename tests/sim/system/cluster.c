@@ -207,6 +207,14 @@ struct lapse_client_options cluster_client_options(const char *name)
         .endpoints = endpoints, .certificate = certificate, .key = certificate, .authorities = certificate};
 }
 
+const char *cluster_find_local_endpoint(const struct host *host)
+{
+    uint32_t i = cluster.n_nodes - 1;
+    while (i > 0 && cluster.nodes[i].host->region != host->region)
+        i--;
+    return format("%s:%d", cluster.nodes[i].host->name, CLIENT_PORT);
+}
+
 struct lapse_client *cluster_connect(const char *name, const struct known_login *login)
 {
     struct lapse_client_options options = cluster_client_options(name);

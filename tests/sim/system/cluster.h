@@ -29,6 +29,8 @@ extern struct cluster {
 void cluster_create(void);
 /* Returns options for connecting to the cluster as `name`, such as "user:dev1". The strings are never freed. */
 struct lapse_client_options cluster_client_options(const char *name);
+/* Returns the client endpoint of a node in the region of `host`, or of the first node. The string is never freed. */
+const char *cluster_find_local_endpoint(const struct host *host);
 /* Creates a client in the current process. It presents the certificate of `login`, unless that is NULL. */
 struct lapse_client *cluster_connect(const char *name, const struct known_login *login);
 /* Returns the node that leads in the highest term, or NULL. */

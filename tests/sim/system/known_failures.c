@@ -118,13 +118,14 @@ static bool is_failure_forgotten(const struct command_run *command, const struct
     return access->was_given_up;
 }
 
-/* A failure covers the revisions that the guard has received so far. The barrier of a cascade has a later revision. */
-static bool is_failure_outside_cascade(const struct command_run *command, const struct access *access)
+/* A failure covers only the revisions that the guard has received so far. The barrier has a later revision if it
+ * belongs to a cascade, or if the guard has ended the session by its own clock before the expiry was committed. */
+static bool is_barrier_after_failure(const struct command_run *command, const struct access *access)
 {
     uint32_t n_ended = 0;
     for (uint32_t i = 0; i < world.n_grants; i++)
         n_ended += world.grants[i]->barrier == command->revision;
-    return is_failed(access) && n_ended > 1;
+    return is_failed(access) && (n_ended > 1 || access->end_requested_us < access->grant->ended_us);
 }
 
 /* The guard repeats a failure for ten seconds only, although no node may have been able to commit it. */
@@ -185,6 +186,8 @@ const struct known_failure known_failures[] = {
     {"revoked-grant-skipped", NO_ACCESS_AFTER_SUCCESS, is_revoked_grant_skipped, "offboard,stuck-sessions"},
     {"second-name-stays-connected", NO_ACCESS_AFTER_SUCCESS, is_second_name_ignored, "second-name,lock-subject"},
     {"second-name-permitted", NO_PERMIT_AFTER_SUCCESS, is_second_name_ignored, "second-name,lock-subject"},
+    {"failure-lost-without-quorum", NO_ACCESS_AFTER_SUCCESS, is_failure_lost_without_quorum,
+     "long-leases,quorum-loss,stuck-sessions,reported-failures"},
     {"failure-forgotten", NO_ACCESS_AFTER_SUCCESS, is_failure_forgotten, "stuck-sessions,reported-failures"},
     {"paused-proxy", NO_ACCESS_AFTER_SUCCESS, is_statement_behind_paused_proxy, "point-pause"},
     {"absent-proxy", NO_ACCESS_AFTER_SUCCESS, is_stuck_statement_behind_absent_proxy, "stuck-sessions,point-kill"},
@@ -195,9 +198,7 @@ const struct known_failure known_failures[] = {
     {"extended-grant-skipped", NO_ACCESS_AFTER_SUCCESS, is_under_extended_grant,
      "extensions,short-grants,stuck-sessions"},
     {"departure-evicted", NO_ACCESS_AFTER_SUCCESS, is_departure_evicted, "transient-points,point-stop,long-outages"},
-    {"failure-lost-without-quorum", NO_ACCESS_AFTER_SUCCESS, is_failure_lost_without_quorum,
-     "long-leases,quorum-loss,stuck-sessions"},
-    {"failure-outside-cascade", NO_ACCESS_AFTER_SUCCESS, is_failure_outside_cascade,
+    {"barrier-after-failure", NO_ACCESS_AFTER_SUCCESS, is_barrier_after_failure,
      "many-derived-grants,abandoned-calls"},
     {"follower-clock-behind", NEVER_LATE, is_follower_clock_behind,
      "clock-drift,short-grants,node-kill,node-partition"},

@@ -300,6 +300,9 @@ static void open_guard(struct instance *instance)
                                           .history = keeps_history ? &point->history : NULL,
                                           .misses_use = point->kind == POINT_PROVISIONER,
                                           .calls = point->kind == POINT_GATEWAY};
+    /* A point that knows only the node in its own region cannot move to the leader to obtain its leases. */
+    if (feature_is_enabled(WITH_FAR_REGIONS) && (point - world.points) % 2 == 0)
+        options.client.endpoints = cluster_find_local_endpoint(point->host);
     if (is_broken(BREAK_ENDS) && point->kind == POINT_AGENT)
         options.ends = LAPSE_POINT_ENDS_ALWAYS;
     struct lapse_guard_callbacks callbacks = {.on_state = on_state,
