@@ -128,13 +128,6 @@ static bool is_barrier_after_failure(const struct command_run *command, const st
     return is_failed(access) && (n_ended > 1 || access->end_requested_us < access->grant->ended_us);
 }
 
-/* The guard repeats a failure for ten seconds only, although no node may have been able to commit it. */
-static bool is_failure_lost_without_quorum(const struct command_run *command, const struct access *access)
-{
-    return is_failed(access) && sim_now_us() - command->began_us > 10 * SECOND &&
-           faults_occurred(NODE_FAULTS, NULL, command->began_us, FOREVER);
-}
-
 /* --- Deadlines --- */
 
 /* A follower's upper bound of cluster time allows for 1 % of drift during two seconds. Two clocks may differ by 2 %, and
@@ -186,8 +179,6 @@ const struct known_failure known_failures[] = {
     {"revoked-grant-skipped", NO_ACCESS_AFTER_SUCCESS, is_revoked_grant_skipped, "offboard,stuck-sessions"},
     {"second-name-stays-connected", NO_ACCESS_AFTER_SUCCESS, is_second_name_ignored, "second-name,lock-subject"},
     {"second-name-permitted", NO_PERMIT_AFTER_SUCCESS, is_second_name_ignored, "second-name,lock-subject"},
-    {"failure-lost-without-quorum", NO_ACCESS_AFTER_SUCCESS, is_failure_lost_without_quorum,
-     "long-leases,quorum-loss,stuck-sessions,reported-failures"},
     {"failure-forgotten", NO_ACCESS_AFTER_SUCCESS, is_failure_forgotten, "stuck-sessions,reported-failures"},
     {"paused-proxy", NO_ACCESS_AFTER_SUCCESS, is_statement_behind_paused_proxy, "point-pause"},
     {"absent-proxy", NO_ACCESS_AFTER_SUCCESS, is_stuck_statement_behind_absent_proxy, "stuck-sessions,point-kill"},
