@@ -135,6 +135,7 @@ static void update_grant(const struct store_event *event)
         known->ended_revision = event->revision;
         known->ended_us = sim_now_us();
         known->barrier = event->barrier_id;
+        oracle_check_decisions(known);
     }
 }
 

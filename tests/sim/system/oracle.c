@@ -168,6 +168,12 @@ static void check_decision(const struct instance *instance, const struct known_g
     }
 }
 
+void oracle_check_decisions(const struct known_grant *grant)
+{
+    for (uint32_t i = 0; i < world.n_points; i++)
+        check_decision(world.points[i].instance, grant, NULL);
+}
+
 void oracle_count_use(struct known_grant *grant)
 {
     if (grant->max_uses > 0 && ++grant->uses_permitted > grant->max_uses)
@@ -290,11 +296,8 @@ void oracle_monitor(void *unused)
 {
     for (uint32_t next = 0;; thread_sleep(sim_between(MONITOR_INTERVAL_US / 2, MONITOR_INTERVAL_US))) {
         oracle_check_leases();
-        for (uint32_t n = 0; n < 8 && n < world.n_grants; n++) {
-            const struct known_grant *grant = world.grants[next++ % world.n_grants];
-            for (uint32_t p = 0; p < world.n_points; p++)
-                check_decision(world.points[p].instance, grant, NULL);
-        }
+        for (uint32_t n = 0; n < 8 && n < world.n_grants; n++)
+            oracle_check_decisions(world.grants[next++ % world.n_grants]);
     }
 }
 

@@ -65,6 +65,8 @@ void oracle_check_success(struct command_run *command);
 void oracle_check_failure(const struct command_run *command, const char *message);
 /* Forgets the commands that are in force, because a restore may undo them. */
 void oracle_forget_locks(void);
+/* Asks every guard about the grant. No guard may permit it after its deadline, or after a command has succeeded. */
+void oracle_check_decisions(const struct known_grant *grant);
 /* Records that an enforcement point has permitted one use of a grant. */
 void oracle_count_use(struct known_grant *grant);
 /* No guard may decide under an instance whose lease has expired according to the history, or without a quorum. */

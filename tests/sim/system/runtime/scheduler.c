@@ -10,6 +10,7 @@
 
 #include <sanitizer/common_interface_defs.h>
 
+#include "base/minmax.h"
 #include "base/check.h"
 
 /* The product keeps large messages on the stack. Pages that are never touched cost nothing. */
@@ -183,7 +184,9 @@ struct host *host_new(const char *name, uint32_t region)
     host->index = sim.n_hosts++;
     host->region = region;
     host->booted_us = -sim_between(100 * SECOND, 1000 * SECOND);
-    host->drift_ppm = (int32_t)sim_between(-sim.drift_ppm, sim.drift_ppm);
+    /* Two thirds of the clocks run at one of the extremes. */
+    const int64_t drift_ppm = sim_between(-3 * sim.drift_ppm, 3 * sim.drift_ppm);
+    host->drift_ppm = (int32_t)max_i64(-sim.drift_ppm, min_i64(drift_ppm, sim.drift_ppm));
     host->sync_us = sim_spread(100, 2 * MILLISECOND);
     CHECK(slice_to_cstr(slice_str(name), host->name, sizeof host->name));
     return host;
