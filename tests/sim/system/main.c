@@ -91,8 +91,8 @@ static uint64_t parse_number(const char *text)
 {
     char *end;
     const uint64_t number = strtoull(text, &end, 10);
-    if (*text < '1' || *text > '9' || *end != '\0')
-        reject_argument("expected a positive number, but got", text);
+    if (*text < '1' || *text > '9' || *end != '\0' || number > INT64_MAX)
+        reject_argument("expected a positive number below 2^63, but got", text);
     return number;
 }
 
@@ -151,6 +151,9 @@ static void parse_options(int argc, char **argv)
     }
     if (optind < argc)
         reject_argument("unexpected argument", argv[optind]);
+    if ((settings.with & settings.without) != 0)
+        reject_argument("--with and --without both name",
+                        feature_name(__builtin_ctzll(settings.with & settings.without)));
 }
 
 /* --- One seed --- */
