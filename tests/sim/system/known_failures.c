@@ -1,8 +1,11 @@
 #include "tests/sim/system/known_failures.h"
 
 #include "base/minmax.h"
+#include "client/guard/guard_sessions.h"
 #include "tests/sim/system/faults.h"
+#include "tests/sim/system/history.h"
 #include "tests/sim/system/points.h"
+#include "tests/sim/system/runtime/wrap.h"
 
 /* --- Circumstances --- */
 
@@ -102,7 +105,8 @@ static bool is_departure_evicted(const struct command_run *command, const struct
 static bool is_statement_behind_paused_proxy(const struct command_run *command, const struct access *access)
 {
     return access->has_statement &&
-           faults_occurred(FEATURE_BIT(WITH_POINT_PAUSE), access->point, access->opened_us, FOREVER);
+           faults_occurred(FEATURE_BIT(WITH_POINT_PAUSE), access->point, access->opened_us, FOREVER) &&
+           access->point->has_lease_expired;
 }
 
 static bool is_stuck_statement_behind_absent_proxy(const struct command_run *command, const struct access *access)
@@ -112,20 +116,56 @@ static bool is_stuck_statement_behind_absent_proxy(const struct command_run *com
 
 /* --- A report of a failure is lost or misses the command --- */
 
-/* The guard forgets a session as soon as the application has reported that it cannot be terminated. */
+/* The guard forgets a session as soon as the application has reported that it cannot be terminated. Only the
+ * command that has ended the session receives that report. */
 static bool is_failure_forgotten(const struct command_run *command, const struct access *access)
 {
-    return access->was_given_up;
+    const bool was_ended_by_command =
+        access->end_revision == command->revision ||
+        (access->end_revision == access->grant->ended_revision && access->grant->barrier == command->revision);
+    return access->was_given_up && !was_ended_by_command;
+}
+
+/* The failures that guards have sent, each with the last revision that it covers. */
+struct sent_failure {
+    const struct process *sender;
+    uint64_t epoch, last;
+    SLIST_ENTRY(sent_failure) entry;
+};
+static SLIST_HEAD(, sent_failure) sent_failures;
+
+WRAP(void, session_failures_sent, (struct guard_sessions * sessions, uint64_t last, uint64_t next_ping, int64_t now_us))
+{
+    struct sent_failure *failure = mem_alloc(sizeof *failure);
+    *failure = (struct sent_failure){process_current(), history_epoch(), last};
+    SLIST_INSERT_HEAD(&sent_failures, failure, entry);
+    __real_session_failures_sent(sessions, last, next_ping, now_us);
+}
+
+/* Returns whether the owner of the access has sent a failure that covers a revision of the command, but not
+ * its last one. */
+static bool has_sent_partial_failure(const struct command_run *command, const struct access *access)
+{
+    const struct sent_failure *failure;
+    uint64_t first = command->revision;
+    for (uint32_t i = 0; i < world.n_grants && command->revision != 0; i++)
+        if (world.grants[i]->barrier == command->revision && world.grants[i]->ended_revision < first)
+            first = world.grants[i]->ended_revision;
+    SLIST_FOREACH (failure, &sent_failures, entry) {
+        if (failure->sender == access->owner->process && failure->epoch == history_epoch() && failure->last >= first &&
+            failure->last < command->revision)
+            return true;
+    }
+    return false;
 }
 
 /* A failure covers only the revisions that the guard has received so far. The barrier has a later revision if it
  * belongs to a cascade, or if the guard has ended the session by its own clock before the expiry was committed. */
 static bool is_barrier_after_failure(const struct command_run *command, const struct access *access)
 {
-    uint32_t n_ended = 0;
-    for (uint32_t i = 0; i < world.n_grants; i++)
-        n_ended += world.grants[i]->barrier == command->revision;
-    return is_failed(access) && (n_ended > 1 || access->end_requested_us < access->grant->ended_us);
+    const struct known_grant *grant = access->grant;
+    const bool was_ended_before_expiry = grant->state == GRANT_EXPIRED && access->end_requested_us < grant->ended_us;
+    return is_failed(access) && (was_ended_before_expiry || has_sent_partial_failure(command, access));
 }
 
 /* --- Deadlines --- */

@@ -139,6 +139,7 @@ static void run_session(void *arg)
     struct access *access = arg;
     const enum point_kind kind = access->point->kind;
     struct lapse_guard_session_end end = {0};
+    char failure[NAME_SIZE];
     /* An AI agent may abandon a tool call, which then continues at the server. */
     const int64_t abandoned_us = kind == POINT_GATEWAY && feature_is_enabled(WITH_ABANDONED_CALLS) && sim_chance(80)
                                      ? sim_now_us() + sim_spread(MILLISECOND, SECOND)
@@ -151,11 +152,10 @@ static void run_session(void *arg)
         end.call_end = access->closed_us <= sim_now_us() ? LAPSE_CALL_ANSWERED : LAPSE_CALL_ASKED;
     } else if (min_i64(access->stuck_until_us, access->closed_us) > sim_now_us() &&
                feature_is_enabled(WITH_REPORTED_FAILURES) && sim_chance(50)) {
-        char failure[NAME_SIZE];
         (void)snprintf(failure, sizeof failure, "cannot terminate " ACCESS_PREFIX "%u", access->number);
-        access->was_given_up = true;
-        end_session(access, &(struct lapse_guard_session_end){.failure = failure});
-        return;
+        wait_while_open(access, sim_now_us() + sim_spread(100, access->point->session_end_ms * MILLISECOND));
+        access->was_given_up = access->closed_us > sim_now_us();
+        end.failure = access->was_given_up ? failure : NULL;
     } else {
         terminate_access(access);
     }
@@ -215,7 +215,7 @@ static void admit_user(struct instance *instance, struct known_grant *grant)
     access->closed_us = is_role ? FOREVER : sim_now_us() + sim_spread(100 * MILLISECOND, 100 * SECOND);
     const bool can_be_stuck = point->kind != POINT_PROXY || access->has_statement;
     if (can_be_stuck && feature_is_enabled(WITH_STUCK_SESSIONS) && sim_chance(30))
-        access->stuck_until_us = sim_now_us() + sim_spread(3 * SECOND, 100 * SECOND);
+        access->stuck_until_us = sim_chance(25) ? FOREVER : sim_now_us() + sim_spread(3 * SECOND, 100 * SECOND);
     oracle_count(COUNT_ACCESSES);
     sim_trace("admits " ACCESS_PREFIX "%u under grant-%u%s%s", access->number, access->grant->number,
               access->has_statement ? ", with a statement" : "", access->stuck_until_us != 0 ? ", stuck" : "");
@@ -228,6 +228,7 @@ static void on_end_session(void *arg, struct lapse_guard_session *session, const
     struct access *access = lapse_guard_session_data(session);
     sim_trace("must end " ACCESS_PREFIX "%u: %s", access->number, ending->reason);
     access->must_end = true;
+    access->end_revision = ending->revision;
     access->end_requested_us = min_i64(access->end_requested_us, sim_now_us());
     thread_wake_all(&access->changed);
 }
@@ -294,6 +295,7 @@ static void open_guard(struct instance *instance)
                                           .lease_ms = point->lease_ms,
                                           .use_share = 1 + sim_below(2),
                                           .ends = kinds[point->kind].ends,
+                                          .end_sessions_when_stale = point->kind == POINT_PROVISIONER,
                                           .unsettled = !instance->is_settled,
                                           .session_end_ms = point->session_end_ms,
                                           .head = {point->audit_head.data, keeps_history ? point->audit_head.len : 0},
@@ -445,7 +447,6 @@ void point_start(struct enforcement_point *point, bool changes_scope)
 
 void point_kill(struct enforcement_point *point)
 {
-    point->instance->was_killed |= point->instance->ended_us == FOREVER;
     process_kill(point->instance->process);
 }
 

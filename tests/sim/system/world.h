@@ -107,7 +107,7 @@ struct instance {
     struct lapse_guard *guard; /* NULL before it is open, and from the start of lapse_guard_close. */
     const char *area;          /* Its scope is all resources below this path. */
     bool is_settled;           /* It has adopted or terminated the accesses that its predecessors left in its scope. */
-    bool is_stopping, was_killed;
+    bool is_stopping;
     int64_t ended_us;       /* FOREVER while it runs. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
     uint32_t guard_calls;   /* Threads inside of a function of the guard, which must not be closed meanwhile. */
@@ -130,6 +130,7 @@ struct access {
     int64_t end_requested_us; /* When a guard first asked for its termination; FOREVER until then. */
     int64_t released_us;      /* When the owner reported the end of its session; FOREVER until then. */
     int64_t lease_lost_us;    /* When its owner last lost the lease before the session's end was recorded, or 0. */
+    uint64_t end_revision;    /* The change for which a guard last asked for its termination; 0 if there was none. */
     bool must_end;            /* The owner's guard has asked for its termination. */
     bool was_given_up;        /* The owner reported that it could not terminate it. */
     struct thread_queue changed;
@@ -155,7 +156,7 @@ struct command_run {
     struct known_grant *grant;   /* The selector's argument is this grant, its subject, its person or its resource, */
     const struct access *access; /* or this access, or its login. */
     int64_t began_us;
-    uint64_t revision; /* At which it was committed; set if it succeeds. */
+    uint64_t revision; /* At which it was committed; set if it succeeds, except for SELECT_ACCESS. */
     bool is_in_force;  /* It succeeded, and its lock (if any) has not been lifted. */
     SLIST_ENTRY(command_run) entry;
 };
