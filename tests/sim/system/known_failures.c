@@ -1,5 +1,7 @@
 #include "tests/sim/system/known_failures.h"
 
+#include <inttypes.h>
+
 #include "base/minmax.h"
 #include "client/guard/guard_sessions.h"
 #include "tests/sim/system/faults.h"
@@ -67,6 +69,14 @@ static bool is_under_extended_grant(const struct command_run *command, const str
            had_grant_ended(command, access->grant);
 }
 
+/* When a task is revoked, a guard sends no failure for a connection or role under a grant of it that ended earlier. */
+static bool is_ended_grant_of_task_skipped(const struct command_run *command, const struct access *access)
+{
+    return command->selector == SELECT_GRANT && command->grant->is_task_root && is_failed(access) &&
+           access->grant->task == command->grant->task && had_grant_ended(command, access->grant) &&
+           access->grant->barrier != command->revision && access->point->kind != POINT_GATEWAY;
+}
+
 /* An absent enforcement point counts only for grants that were active when it left, and not for their extensions. */
 static bool is_extended_while_absent(const struct command_run *command, const struct access *access)
 {
@@ -117,19 +127,20 @@ static bool is_stuck_statement_behind_absent_proxy(const struct command_run *com
 /* --- A report of a failure is lost or misses the command --- */
 
 /* The guard forgets a session as soon as the application has reported that it cannot be terminated. Only the
- * command that has ended the session receives that report. */
+ * command whose revision has ended the session receives that report; ending one session has no such revision. */
 static bool is_failure_forgotten(const struct command_run *command, const struct access *access)
 {
     const bool was_ended_by_command =
         access->end_revision == command->revision ||
         (access->end_revision == access->grant->ended_revision && access->grant->barrier == command->revision);
-    return access->was_given_up && !was_ended_by_command;
+    return access->was_given_up && (access->end_revision == 0 || !was_ended_by_command);
 }
 
-/* The failures that guards have sent, each with the last revision that it covers. */
+/* The failures that guards have sent, each with the range of revisions that it covers. */
 struct sent_failure {
     const struct process *sender;
-    uint64_t epoch, last;
+    uint64_t epoch, first, last;
+    int64_t sent_us;
     SLIST_ENTRY(sent_failure) entry;
 };
 static SLIST_HEAD(, sent_failure) sent_failures;
@@ -137,8 +148,10 @@ static SLIST_HEAD(, sent_failure) sent_failures;
 WRAP(void, session_failures_sent, (struct guard_sessions * sessions, uint64_t last, uint64_t next_ping, int64_t now_us))
 {
     struct sent_failure *failure = mem_alloc(sizeof *failure);
-    *failure = (struct sent_failure){process_current(), history_epoch(), last};
+    *failure = (struct sent_failure){process_current(), history_epoch(), STAILQ_FIRST(&sessions->failures)->revision,
+                                     last, sim_now_us()};
     SLIST_INSERT_HEAD(&sent_failures, failure, entry);
+    sim_trace("sends a failure for revisions %" PRIu64 " to %" PRIu64, failure->first, last);
     __real_session_failures_sent(sessions, last, next_ping, now_us);
 }
 
@@ -184,6 +197,10 @@ static bool is_follower_clock_behind(const struct command_run *command, const st
 /* A failure names a range of revisions, not a session, so it fails all commands in that range. */
 static bool is_blamed_for_other_session(const struct command_run *command, const struct access *access)
 {
+    const struct sent_failure *failure;
+    SLIST_FOREACH (failure, &sent_failures, entry)
+        if (failure->sender == access->owner->process && failure->sent_us >= command->began_us)
+            return true;
     return access->released_us < access->closed_us || access->released_us >= command->began_us;
 }
 
@@ -230,6 +247,8 @@ const struct known_failure known_failures[] = {
      "extensions,short-grants,stuck-sessions"},
     {"departure-evicted", NO_ACCESS_AFTER_SUCCESS, is_departure_evicted, "transient-points,point-stop,long-outages"},
     {"barrier-after-failure", NO_ACCESS_AFTER_SUCCESS, is_barrier_after_failure, "many-derived-grants,abandoned-calls"},
+    {"task-skips-ended-grant", NO_ACCESS_AFTER_SUCCESS, is_ended_grant_of_task_skipped,
+     "revoke-task,short-grants,derived-grants,stuck-sessions"},
     {"follower-clock-behind", NEVER_LATE, is_follower_clock_behind,
      "clock-drift,short-grants,node-kill,node-partition"},
     {"blamed-for-other-session", PRECISION, is_blamed_for_other_session, "stuck-sessions"},
