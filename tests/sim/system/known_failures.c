@@ -218,14 +218,16 @@ static bool is_report_lost_with_lease(const struct command_run *command, const s
     return access->lease_lost_us != 0;
 }
 
-/* The cluster rejects the start of a session if the end of its grant, or a lock, is committed first. */
+/* The cluster rejects the start of a session if the end of its grant, or a lock, is committed first. It also does so
+ * if any other resource that matches the grant's pattern is locked, such as that of a derived grant. */
 static bool is_start_rejected(const struct command_run *command, const struct access *access)
 {
     const struct person *person = access->grant->person;
     const bool may_ignore_lock = person != NULL && strcmp(access->grant->subject, person->second_name) == 0;
+    const bool may_overlap_lock = feature_is_enabled(WITH_LOCK_RESOURCE) && access->grant->original->n_children > 0;
     const int64_t delay_us =
         feature_is_enabled(WITH_FAR_REGIONS) || feature_is_enabled(WITH_REGIONS) ? 30 * SECOND : SECOND;
-    return may_ignore_lock || access->end_requested_us - access->opened_us < delay_us ||
+    return may_ignore_lock || may_overlap_lock || access->end_requested_us - access->opened_us < delay_us ||
            access->grant->ended_us - access->opened_us < delay_us ||
            faults_occurred(ALL_FAULTS & ~NODE_FAULTS, access->point, access->opened_us, access->opened_us + delay_us);
 }
@@ -248,7 +250,8 @@ const struct known_failure known_failures[] = {
     {"departure-evicted", NO_ACCESS_AFTER_SUCCESS, is_departure_evicted, "transient-points,point-stop,long-outages"},
     {"barrier-after-failure", NO_ACCESS_AFTER_SUCCESS, is_barrier_after_failure, "many-derived-grants,abandoned-calls"},
     {"task-skips-ended-grant", NO_ACCESS_AFTER_SUCCESS, is_ended_grant_of_task_skipped,
-     "revoke-task,short-grants,derived-grants,stuck-sessions"},
+     "revoke-task,short-grants,extensions,derived-grants,stuck-sessions",
+     "faults,transient-points,many-derived-grants,five-nodes,reported-failures"},
     {"follower-clock-behind", NEVER_LATE, is_follower_clock_behind,
      "clock-drift,short-grants,node-kill,node-partition"},
     {"blamed-for-other-session", PRECISION, is_blamed_for_other_session, "stuck-sessions"},

@@ -10,7 +10,8 @@ struct known_failure {
     const char *name;
     enum property property;
     bool (*matches)(const struct command_run *command, const struct access *access);
-    const char *features; /* An argument for --with under which the failure is frequent. */
+    /* Arguments for --with and --without under which the failure is frequent. `without` may be NULL. */
+    const char *with, *without;
 };
 
 /* The list ends with an entry whose name is NULL. */

@@ -69,7 +69,7 @@ static void print_usage(void)
          "  --trace                  print the timeline and the product's log\n"
          "  --twice                  run each seed twice, and require the same bytes on the network\n"
          "  --with FEATURE,...       enable these features in every seed\n"
-         "  --without FEATURE,...    disable these features in every seed\n"
+         "  --without FEATURE,...    disable these features in every seed; \"faults\" stands for all faults\n"
          "  --expect-known-failures  require every known failure; search further seeds for the missing ones\n"
          "  --break NAME             plant a defect\n"
          "  --expect-caught          require that a seed shows an unexpected violation, and stop there\n\n"
@@ -101,6 +101,10 @@ static uint64_t parse_features(const char *text)
     char *list = strdupa(text);
     uint64_t set = 0;
     for (const char *name; (name = strsep(&list, ",")) != NULL;) {
+        if (strcmp(name, "faults") == 0) {
+            set |= ALL_FAULTS;
+            continue;
+        }
         enum feature feature = 0;
         while (strcmp(feature_name(feature), name) != 0)
             if (++feature == FEATURE_COUNT)
@@ -292,11 +296,13 @@ static bool test_seed(uint64_t seed)
 /* Searches for each known failure that has not occurred yet, under the features that favour it. */
 static bool find_known_failures(void)
 {
-    const uint64_t with = settings.with;
+    const uint64_t with = settings.with, without = settings.without;
     bool has_all = true;
     for (size_t i = 0; known_failures[i].name != NULL; i++) {
         uint64_t seed = settings.first;
-        settings.with = with | parse_features(known_failures[i].features);
+        settings.with = with | parse_features(known_failures[i].with);
+        settings.without =
+            without | (known_failures[i].without != NULL ? parse_features(known_failures[i].without) : 0);
         if (totals.known[i].seeds > 0)
             continue;
         while (totals.known[i].seeds == 0 && seed < settings.first + SEARCH_SEEDS_MAX)

@@ -16,6 +16,11 @@ checked += system_sim
 short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points']
 system_tests = {
   'sim G5 the barrier': ['--seeds', '200'],
+  # Without faults, more commands succeed, and each success is checked.
+  'sim G5 stuck sessions': ['--first', '7001', '--seeds', '40', '--with', 'stuck-sessions,derived-grants,short-grants',
+                            '--without', 'faults,restore,rollback,far-regions,transient-points,many-derived-grants,reported-failures'],
+  'sim G5 stuck sessions after a restore': ['--first', '8001', '--seeds', '10', '--with', 'stuck-sessions,restore,lock-subject,lock-resource',
+                                            '--without', 'faults,rollback,far-regions,transient-points,five-nodes,reported-failures,checker'],
   'sim G6 fail closed': ['--first', '1001', '--seeds', '40', '--with', 'node-partition,point-partition,quorum-loss'],
   'sim G6 between regions': ['--first', '2001', '--seeds', '15', '--with', 'far-regions'],
   'sim G7 gapless': ['--first', '3001', '--seeds', '40', '--with', 'snapshots,node-partition,node-kill'],
