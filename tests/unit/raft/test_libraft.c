@@ -520,6 +520,22 @@ Test(libraft, fault_entries_that_a_snapshot_stands_for_are_taken_for_new_ones)
     end();
 }
 
+Test(libraft, fault_entries_that_follow_a_compacted_entry_are_rejected)
+{
+    start(3, 1);
+    expect_eq(offer_snapshot(9), 0);
+    raft_configuration_close(&update.snapshot.metadata.configuration);
+    struct raft_event written = {.type = RAFT_PERSISTED_SNAPSHOT,
+                                 .persisted_snapshot = {.last = true, .metadata = {9, 1, configuration(3), 1}}};
+    expect_eq(step(written), 0);
+    struct raft_entry *entries = entries_of((struct raft_entry){0}, 6);
+    expect_eq(append(1, 5, entries, 6, 0), 0);
+    expect_eq(update.messages.n, 1);
+    expect_eq(update.messages.batch[0].append_entries_result.rejected, 5);
+    raft_free(entries);
+    end();
+}
+
 Test(libraft, fault_a_leader_that_once_wrote_to_a_spare_never_rests)
 {
     start(1, 1);
