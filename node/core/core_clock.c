@@ -2,7 +2,9 @@
  * boot continues from there, even if all nodes were down, and asks no wall clock. After a reboot only REACHED is
  * meaningful: cluster time had reached that value, even if nothing was written to the log then.
  *
- *   lapse clock 2 BOOT-ID ERA LOWER UPPER REACHED      offsets to CLOCK_BOOTTIME, in microseconds; milliseconds */
+ *   lapse clock 3 BOOT-ID ERA LOWER UPPER CEILING REACHED
+ *
+ * LOWER, UPPER and CEILING are microseconds, relative to CLOCK_BOOTTIME. REACHED is in milliseconds. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +12,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/drift.h"
 #include "node/core/core_internal.h"
 #include "node/shared/side_file.h"
 
@@ -32,8 +35,8 @@ static bool parse(const struct core_clock *clock, struct clock_memory *memory, i
 {
     char text[FILE_BYTES_MAX + 1], boot_id[CLOCK_BOOT_ID_SIZE];
     return slice_to_cstr(buf_slice(&clock->file.image), text, sizeof text) &&
-           sscanf(text, "lapse clock 2 %39s %" SCNu64 " %" SCNd64 " %" SCNd64 " %" SCNd64, boot_id, &memory->era,
-                  &memory->lower, &memory->upper, reached_ms) == 5 &&
+           sscanf(text, "lapse clock 3 %39s %" SCNu64 " %" SCNd64 " %" SCNd64 " %" SCNd64 " %" SCNd64, boot_id,
+                  &memory->era, &memory->lower, &memory->upper, &memory->ceiling_us, reached_ms) == 6 &&
            clock->boot_id[0] != '\0' && strcmp(boot_id, clock->boot_id) == 0;
 }
 
@@ -82,12 +85,13 @@ void core_clock_housekeep(struct core *core)
     int64_t reached_ms = (now_us + now.lower) / 1000;
     now.lower += clock_paused_us();
     now.upper += now.upper == CLOCK_NONE ? 0 : clock_paused_us();
+    now.ceiling_us += now.ceiling_us == CLOCK_NONE ? 0 : drift_most_us(clock_paused_us());
     if (!is_due(clock, &now, now_us))
         return;
     buf_clear(&clock->file.image);
-    CHECK(
-        lapse_is_ok(buf_printf(&clock->file.image, "lapse clock 2 %s %" PRIu64 " %" PRId64 " %" PRId64 " %" PRId64 "\n",
-                               clock->boot_id, now.era, now.lower, now.upper, reached_ms)));
+    CHECK(lapse_is_ok(buf_printf(&clock->file.image,
+                                 "lapse clock 3 %s %" PRIu64 " %" PRId64 " %" PRId64 " %" PRId64 " %" PRId64 "\n",
+                                 clock->boot_id, now.era, now.lower, now.upper, now.ceiling_us, reached_ms)));
     side_file_write(&clock->file);
     clock->saved = now;
     clock->saved_us = now_us;

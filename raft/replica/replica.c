@@ -525,7 +525,7 @@ const struct store *replica_store(const struct replica *replica)
 
 bool replica_get_clock(const struct replica *replica, struct clock_memory *memory)
 {
-    return cluster_clock_memory(&replica->clock, memory);
+    return cluster_clock_memory(&replica->clock, replica->now.boot_us, memory);
 }
 
 void replica_set_pressure(struct replica *replica, uint32_t percent)
@@ -539,6 +539,7 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
     replica->io.clock(replica->arg, &now);
     struct consensus_hints hints = consensus_hints(replica->core);
     int64_t upper = cluster_clock_upper(&replica->clock, now.boot_us);
+    int64_t estimate = cluster_clock_upper_estimate(&replica->clock, now.boot_us);
     *status = (struct replica_status){
         .state = replica->state,
         .id = replica->options.node_id,
@@ -549,7 +550,7 @@ void replica_get_status(const struct replica *replica, struct replica_status *st
         .last_index = tail_last(consensus_tail(replica->core)),
         .snapshot_index = consensus_tail(replica->core)->snapshot_index,
         .time_ms = upper == 0 ? 0 : upper / 1000 + 1,
-        .reached_ms = (upper > replica->clock.floor_us ? upper : replica->clock.floor_us) / 1000,
+        .reached_ms = (estimate > replica->clock.floor_us ? estimate : replica->clock.floor_us) / 1000,
         .writes_waiting = replica->writes.waiting[LANE_ENDS] + replica->writes.waiting[LANE_OTHERS],
         .reads_waiting = replica->reads.lists[READ_NEW].n + replica->reads.lists[READ_ASKED].n +
                          replica->reads.lists[READ_APPLYING].n,

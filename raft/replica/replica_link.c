@@ -68,7 +68,7 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
         .time_era = cluster_clock_era(&replica->clock),
         .wall_ms = replica_wall_ms(replica),
         /* Without an upper bound nobody takes the time over as known: so is one in doubt. */
-        .upper_us = replica->clock.in_doubt ? 0 : cluster_clock_upper(&replica->clock, replica->now.boot_us),
+        .upper_us = replica->clock.in_doubt ? 0 : cluster_clock_upper_estimate(&replica->clock, replica->now.boot_us),
     };
     if (peer->asked == 0 && is_answered_at_once(message))
         peer->asked = message->envelope.stamp;
@@ -151,7 +151,8 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
                                   .wall_us = envelope->wall_ms * 1000,
                                   .echo_us = replica_echo_us(replica, envelope),
                                   .upper_us = envelope->upper_us,
-                                  .round_trip_us = replica_round_trip_us(replica, from)};
+                                  .round_trip_us = replica_round_trip_us(replica, from),
+                                  .term = envelope->term};
     int64_t difference =
         cluster_clock_observe(&replica->clock, &sample, replica->now.boot_us, replica->now.wall_ms * 1000);
     check_wall_clock(replica, peer, difference);

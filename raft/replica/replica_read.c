@@ -17,10 +17,10 @@
 #include "raft/replica/replica_internal.h"
 
 #include "base/check.h"
+#include "base/drift.h"
 
 #define PROBE_AGAIN_US (50ll * 1000)
 #define ASK_AGAIN_US (100ll * 1000)
-#define DRIFT_PARTS 100
 
 /* --- Lists --- */
 
@@ -92,7 +92,7 @@ void replica_reads_stop(struct replica *replica)
 static int64_t time_of(const struct replica *replica, const struct replica_read *read)
 {
     int64_t age = replica->now.boot_us - read->leader_stamp_us;
-    int64_t time_us = read->leader_time_us + age + age / DRIFT_PARTS;
+    int64_t time_us = read->leader_time_us + drift_most_us(age);
     int64_t time_ms = (time_us + 999) / 1000, applied_ms = store_time_ms(replica->store);
     return time_ms > applied_ms ? time_ms : applied_ms;
 }

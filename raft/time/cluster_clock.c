@@ -1,6 +1,7 @@
 #include "raft/time/cluster_clock.h"
 
 #include "base/check.h"
+#include "base/drift.h"
 #include "base/minmax.h"
 
 #define BUCKET_US 1000000
@@ -21,7 +22,8 @@ static const struct clock_bounds no_bounds = {CLOCK_NONE, CLOCK_NONE, CLOCK_NONE
 
 void cluster_clock_init(struct cluster_clock *clock)
 {
-    *clock = (struct cluster_clock){.offset = CLOCK_NONE, .current = no_bounds, .previous = no_bounds};
+    *clock = (struct cluster_clock){
+        .offset = CLOCK_NONE, .current = no_bounds, .previous = no_bounds, .ceiling_us = CLOCK_NONE};
 }
 
 static struct clock_voice *voice_of(struct cluster_clock *clock, uint64_t id)
@@ -51,6 +53,30 @@ static bool has_jumped(const struct cluster_clock *clock, int64_t lower)
     return upper != CLOCK_NONE && lower > upper + VAGUE_US;
 }
 
+/* Returns the ceiling that follows from cluster time being at most `time_us` at `boot_us`. The added microseconds
+ * cover the rounding of the two calls of drift_most_us, here and in evaluate_ceiling. */
+static int64_t compute_ceiling(int64_t time_us, int64_t boot_us)
+{
+    return time_us - drift_most_us(boot_us) + 2;
+}
+
+/* Returns the ceiling's value at `boot_us`, or 0 if there is no ceiling. */
+static int64_t evaluate_ceiling(const struct cluster_clock *clock, int64_t boot_us)
+{
+    return clock->ceiling_us == CLOCK_NONE ? 0 : clock->ceiling_us + drift_most_us(boot_us);
+}
+
+static void update_ceiling(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us)
+{
+    if (sample->time_us > evaluate_ceiling(clock, boot_us))
+        clock->ceiling_us = CLOCK_NONE;
+    if (sample->echo_us <= 0)
+        return;
+    const int64_t ceiling_us = compute_ceiling(sample->time_us, sample->echo_us);
+    clock->ceiling_us = sample->term == clock->ceiling_term ? min_known(clock->ceiling_us, ceiling_us) : ceiling_us;
+    clock->ceiling_term = sample->term;
+}
+
 static void hear_leader(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us)
 {
     bool in_doubt = sample->upper_us == 0;
@@ -61,7 +87,9 @@ static void hear_leader(struct cluster_clock *clock, const struct clock_sample *
         clock->era = sample->era;
         clock->in_doubt = in_doubt;
         clock->current = clock->previous = no_bounds;
+        clock->ceiling_us = CLOCK_NONE;
     }
+    update_ceiling(clock, sample, boot_us);
     if (clock->current.lower == CLOCK_NONE || boot_us - clock->bucket_us >= BUCKET_US) {
         clock->previous = clock->current;
         clock->current = no_bounds;
@@ -162,7 +190,7 @@ void cluster_clock_begin_leading(struct cluster_clock *clock, uint64_t term, int
     clock->offset = CLOCK_NONE;
     clock->led_since_us = boot_us;
     if (clock->in_doubt)
-        clock->current.upper = clock->previous.upper = CLOCK_NONE;
+        clock->current.upper = clock->previous.upper = clock->ceiling_us = CLOCK_NONE;
     clock->in_doubt = false;
 }
 
@@ -173,6 +201,8 @@ void cluster_clock_end_leading(struct cluster_clock *clock, int64_t boot_us)
         clock->previous = no_bounds;
         clock->current = (struct clock_bounds){clock->offset, clock->offset, boot_us};
         clock->bucket_us = boot_us;
+        clock->ceiling_us = compute_ceiling(boot_us + clock->offset, boot_us);
+        clock->ceiling_term = clock->led_term;
     }
     clock->leading = false;
     clock->offset = CLOCK_NONE;
@@ -325,13 +355,16 @@ int64_t cluster_clock_now(const struct cluster_clock *clock, int64_t boot_us)
     return offset == CLOCK_NONE ? 0 : max_i64(boot_us + offset, 1);
 }
 
-bool cluster_clock_memory(const struct cluster_clock *clock, struct clock_memory *memory)
+bool cluster_clock_memory(const struct cluster_clock *clock, int64_t boot_us, struct clock_memory *memory)
 {
     int64_t lower = clock->leading ? clock->offset : lower_offset(clock);
     int64_t upper = clock->leading ? lower : min_known(clock->current.upper, clock->previous.upper);
     if (lower == CLOCK_NONE)
         return false;
-    *memory = (struct clock_memory){clock->era, lower, clock->in_doubt ? CLOCK_NONE : upper};
+    int64_t ceiling_us = clock->leading ? compute_ceiling(boot_us + lower, boot_us) : clock->ceiling_us;
+    if (clock->in_doubt)
+        upper = ceiling_us = CLOCK_NONE;
+    *memory = (struct clock_memory){clock->era, lower, upper, ceiling_us};
     return true;
 }
 
@@ -339,6 +372,7 @@ void cluster_clock_remember(struct cluster_clock *clock, const struct clock_memo
 {
     clock->era = memory->era;
     clock->current = (struct clock_bounds){memory->lower, memory->upper, boot_us};
+    clock->ceiling_us = memory->ceiling_us;
     clock->bucket_us = boot_us;
 }
 
@@ -348,6 +382,13 @@ uint64_t cluster_clock_era(const struct cluster_clock *clock)
 }
 
 int64_t cluster_clock_upper(const struct cluster_clock *clock, int64_t boot_us)
+{
+    if (clock->leading)
+        return cluster_clock_now(clock, boot_us);
+    return clock->ceiling_us == CLOCK_NONE ? 0 : max_i64(evaluate_ceiling(clock, boot_us), clock->floor_us);
+}
+
+int64_t cluster_clock_upper_estimate(const struct cluster_clock *clock, int64_t boot_us)
 {
     if (clock->leading)
         return cluster_clock_now(clock, boot_us);

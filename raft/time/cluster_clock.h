@@ -10,9 +10,16 @@
  *   cluster time at r <= T + (r - e)          -> upper offset = T - e
  *
  * A follower keeps the best bounds from the last one to two seconds of frames (in two alternating buckets). Old bounds
- * are dropped because clocks drift, by 1 % at most, so that a bound is off by less than 20 ms beyond its own error.
- * They are dropped only when newer ones arrive: a follower that hears nothing keeps counting at the pace of its own
- * clock.
+ * are dropped because clocks drift, and only when newer ones arrive: a follower that hears nothing keeps counting at
+ * the pace of its own clock. These bounds are estimates for a change of leader, and they ignore drift.
+ *
+ * The ceiling. Deadlines are checked against an upper bound that allows for drift (base/drift.h):
+ *
+ *   cluster time at t <= T + drift_most_us(t - e)
+ *
+ * All such lines have the same slope, so a follower keeps only the lowest, as its value at boot time 0. The line stays
+ * valid through a partition or a restart of any length. It is replaced when cluster time may have stepped forward,
+ * which is the case with a new leader, or when a frame carries a time above the line.
  *
  * Taking over. A new leader goes on from the greatest lower bound that it or any voter it has recently heard from has.
  * It can't run ahead of the old leader's clock by more than drift; it is behind by the shortest delay from the old
@@ -85,6 +92,8 @@ struct cluster_clock {
     bool in_doubt;    /* nobody knows how far behind that time, or the time from the leader, is */
     uint64_t era;     /* of the bounds, or of our own time while leading */
     struct clock_bounds current, previous;
+    int64_t ceiling_us;    /* The ceiling's value at boot time 0, or CLOCK_NONE. */
+    uint64_t ceiling_term; /* The term of the leader that the ceiling is from. */
     int64_t bucket_us;     /* when `current` began */
     int64_t round_trip_us; /* to the leader that the bounds are from; 0: not known */
     int64_t paced_us;      /* boot time up to which the offsets have been slowed */
@@ -98,9 +107,10 @@ void cluster_clock_init(struct cluster_clock *clock);
 struct clock_memory {
     uint64_t era;
     int64_t lower, upper; /* offsets; `upper` may be CLOCK_NONE */
+    int64_t ceiling_us;   /* The ceiling's value at boot time 0, or CLOCK_NONE. */
 };
 /* Returns false if cluster time is not known. */
-bool cluster_clock_memory(const struct cluster_clock *clock, struct clock_memory *memory);
+bool cluster_clock_memory(const struct cluster_clock *clock, int64_t boot_us, struct clock_memory *memory);
 /* Continues from `memory`. Call it before anything is observed. */
 void cluster_clock_remember(struct cluster_clock *clock, const struct clock_memory *memory, int64_t boot_us);
 
@@ -114,6 +124,7 @@ struct clock_sample {
     int64_t echo_us;
     int64_t upper_us;      /* the sender's upper bound of cluster time; 0: not known, or, from a leader, in doubt */
     int64_t round_trip_us; /* to the sender and back, at best; 0: not known */
+    uint64_t term;         /* The sender's Raft term. */
 };
 /* Returns by how much the sender's wall clock surely differs from ours, in microseconds (positive: it is ahead). */
 int64_t cluster_clock_observe(struct cluster_clock *clock, const struct clock_sample *sample, int64_t boot_us,
@@ -166,6 +177,9 @@ int64_t cluster_clock_now(const struct cluster_clock *clock, int64_t boot_us);
 uint64_t cluster_clock_era(const struct cluster_clock *clock);
 /* Returns an upper bound of cluster time; the leader's own time when leading; 0 when not known. */
 int64_t cluster_clock_upper(const struct cluster_clock *clock, int64_t boot_us);
+/* Returns the latest time that a new leader should continue from, or 0 if it is not known. Unlike cluster_clock_upper,
+ * it does not grow by 2 % of a restart's downtime, which would put cluster time ahead permanently. */
+int64_t cluster_clock_upper_estimate(const struct cluster_clock *clock, int64_t boot_us);
 /* The time for the next entry, in milliseconds: never decreases. Only while leading and established. */
 int64_t cluster_clock_stamp_ms(struct cluster_clock *clock, int64_t boot_us);
 /* The boot time at which cluster_clock_stamp_ms will reach `time_ms`; INT64_MAX when not established. */

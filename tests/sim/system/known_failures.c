@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 
-#include "base/minmax.h"
 #include "client/guard/guard_sessions.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
@@ -181,17 +180,6 @@ static bool is_barrier_after_failure(const struct command_run *command, const st
     return is_failed(access) && (was_ended_before_expiry || has_sent_partial_failure(command, access));
 }
 
-/* --- Deadlines --- */
-
-/* A follower's upper bound of cluster time allows for 1 % of drift during two seconds. Two clocks may differ by 2 %, and
- * after a restart or a partition the bound is older than that. */
-static bool is_follower_clock_behind(const struct command_run *command, const struct access *access)
-{
-    const int64_t late_us = sim_now_us() - min_i64(access->grant->deadline_us, access->grant->ended_us);
-    const int64_t bound_age_us = faults_occurred(NODE_FAULTS, NULL, 0, FOREVER) ? sim_now_us() : 2 * SECOND;
-    return feature_is_enabled(WITH_CLOCK_DRIFT) && late_us < bound_age_us / 48;
-}
-
 /* --- Precision --- */
 
 /* A failure names a range of revisions, not a session, so it fails all commands in that range. */
@@ -252,8 +240,6 @@ const struct known_failure known_failures[] = {
     {"task-skips-ended-grant", NO_ACCESS_AFTER_SUCCESS, is_ended_grant_of_task_skipped,
      "revoke-task,short-grants,extensions,derived-grants,stuck-sessions",
      "faults,transient-points,many-derived-grants,five-nodes,reported-failures"},
-    {"follower-clock-behind", NEVER_LATE, is_follower_clock_behind,
-     "clock-drift,short-grants,node-kill,node-partition"},
     {"blamed-for-other-session", PRECISION, is_blamed_for_other_session, "stuck-sessions"},
     {"report-lost-by-node", COMPLETE_AUDIT, is_report_lost_by_node, "node-partition"},
     {"report-lost-with-lease", COMPLETE_AUDIT, is_report_lost_with_lease, "point-partition"},

@@ -42,6 +42,84 @@ Test(cluster_clock, a_follower_knows_two_bounds_and_the_truth_lies_between)
     expect_leq(cluster_clock_upper(&clock, 5 * SECOND + 5000), truth + 30000);
 }
 
+/* Returns cluster time when the leader's clock is 1 % fast and the local clock is 1 % slow. */
+static int64_t get_fast_leader_time(int64_t boot_us)
+{
+    return WALL + boot_us * 101 / 99;
+}
+
+/* Receives a frame from that leader without any delay, so that only the allowance for drift keeps the bound valid. */
+static void receive_from_fast_leader(struct cluster_clock *clock, int64_t boot_us)
+{
+    hear(clock, 1, true, 1, get_fast_leader_time(boot_us), 0, boot_us, boot_us);
+}
+
+Test(cluster_clock, G3_the_upper_bound_holds_and_stays_close_while_a_faster_leader_sends_frames)
+{
+    struct cluster_clock clock;
+    cluster_clock_init(&clock);
+    for (int64_t now_us = SECOND; now_us < 10 * SECOND; now_us += SECOND / 10) {
+        receive_from_fast_leader(&clock, now_us);
+        const int64_t later_us = now_us + SECOND / 10;
+        expect_geq(cluster_clock_upper(&clock, later_us), get_fast_leader_time(later_us));
+        expect_leq(cluster_clock_upper(&clock, later_us), get_fast_leader_time(later_us) + 10000);
+    }
+}
+
+Test(cluster_clock, G3_the_upper_bound_holds_during_and_after_a_partition)
+{
+    struct cluster_clock clock;
+    cluster_clock_init(&clock);
+    receive_from_fast_leader(&clock, SECOND);
+    expect_geq(cluster_clock_upper(&clock, 5 * SECOND), get_fast_leader_time(5 * SECOND));
+    /* The first frame after the partition echoes a stamp from before it. */
+    hear(&clock, 1, true, 1, get_fast_leader_time(5 * SECOND), 0, SECOND, 5 * SECOND);
+    expect_geq(cluster_clock_upper(&clock, 5 * SECOND), get_fast_leader_time(5 * SECOND));
+}
+
+Test(cluster_clock, G3_the_upper_bound_holds_after_a_restart)
+{
+    struct cluster_clock clock;
+    struct clock_memory memory;
+    cluster_clock_init(&clock);
+    receive_from_fast_leader(&clock, SECOND);
+    expect(cluster_clock_memory(&clock, SECOND, &memory));
+    cluster_clock_init(&clock);
+    cluster_clock_remember(&clock, &memory, 60 * SECOND);
+    expect_geq(cluster_clock_upper(&clock, 60 * SECOND), get_fast_leader_time(60 * SECOND));
+}
+
+Test(cluster_clock, G3_the_upper_bound_of_a_former_leader_holds_for_a_faster_successor)
+{
+    struct cluster_clock clock;
+    cluster_clock_init(&clock);
+    cluster_clock_begin_leading(&clock, 9, SECOND);
+    expect(establish(&clock, &alone, 1, SECOND, get_fast_leader_time(SECOND)));
+    cluster_clock_end_leading(&clock, SECOND);
+    expect_geq(cluster_clock_upper(&clock, 60 * SECOND), get_fast_leader_time(60 * SECOND));
+}
+
+Test(cluster_clock, G3_the_upper_bound_follows_a_new_leader_that_continues_from_a_later_time)
+{
+    struct cluster_clock clock;
+    cluster_clock_init(&clock);
+    hear(&clock, 1, true, 1, WALL + 5 * SECOND, 0, 5 * SECOND, 5 * SECOND);
+    /* The new leader is 80 ms ahead. Its frame takes 90 ms, so it does not contradict the old bound. */
+    const int64_t sent_us = 5 * SECOND + 10000, received_us = sent_us + 90000, time_us = WALL + sent_us + 80000;
+    struct clock_sample sample = {2, true, 1, time_us, 0, sent_us, time_us, .term = 2};
+    (void)cluster_clock_observe(&clock, &sample, received_us, WALL);
+    expect_geq(cluster_clock_upper(&clock, received_us), WALL + received_us + 80000);
+}
+
+Test(cluster_clock, G3_the_upper_bound_follows_a_small_step_of_the_same_leader)
+{
+    struct cluster_clock clock;
+    cluster_clock_init(&clock);
+    hear(&clock, 1, true, 1, WALL + 5 * SECOND, 0, 5 * SECOND, 5 * SECOND);
+    hear(&clock, 1, true, 1, WALL + 6 * SECOND + 80000, 0, 6 * SECOND, 6 * SECOND);
+    expect_geq(cluster_clock_upper(&clock, 6 * SECOND), WALL + 6 * SECOND + 80000);
+}
+
 Test(cluster_clock, a_late_frame_does_not_lower_the_estimate)
 {
     struct cluster_clock clock;
@@ -180,8 +258,9 @@ Test(cluster_clock, G3_nobody_takes_over_a_time_in_doubt)
     cluster_clock_init(&clock);
     struct clock_sample doubt = {1, true, 4, WALL, 0, 5 * SECOND - 1000, 0};
     (void)cluster_clock_observe(&clock, &doubt, 5 * SECOND, WALL);
-    expect(cluster_clock_memory(&clock, &memory));
+    expect(cluster_clock_memory(&clock, 5 * SECOND, &memory));
     expect_eq(memory.upper, CLOCK_NONE);
+    expect_eq(memory.ceiling_us, CLOCK_NONE);
     cluster_clock_begin_leading(&clock, 9, 6 * SECOND);
     expect(establish(&clock, &alone, 1, 6 * SECOND, WALL + 3600 * SECOND));
     expect_eq(cluster_clock_now(&clock, 6 * SECOND), WALL + 3600 * SECOND, "the wall clocks are asked");
