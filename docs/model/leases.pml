@@ -13,7 +13,7 @@
  *
  * Runs in which the point has received the revocation are of no interest: it denies.
  *
- * Each rule can be left out, and Spin finds what happens; tests/house/check_leases.py does that for all. To read it:
+ * Each rule can be left out, and Spin finds what happens; tests/house/check_model.py does that for all. To read it:
  *   spin -DLEFT_OUT=P3 -search -bfs docs/model/leases.pml
  *   spin -DLEFT_OUT=P3 -k leases.pml.trail -p docs/model/leases.pml */
 

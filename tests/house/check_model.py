@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""Spin looks through all runs of docs/model/leases.pml: with every rule no barrier is done too early, and without any one of them some is."""
+"""Checks a Spin model in docs/model: its property holds with all rules, and is violated without any one of them.
+
+usage: check_model.py MODEL
+"""
 
 import pathlib
 import re
@@ -8,9 +11,7 @@ import subprocess
 import sys
 import tempfile
 
-ROOT = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else __file__).resolve()
-ROOT = ROOT if ROOT.is_dir() else ROOT.parents[2]
-MODEL = ROOT / "docs/model/leases.pml"
+MODEL = pathlib.Path(sys.argv[1]).resolve() if len(sys.argv) == 2 else sys.exit(__doc__)
 
 
 def run(folder, *command):
@@ -29,27 +30,28 @@ def build(folder):
 
 def search(folder, rule):
     """What Spin's search says when the rule of that number is left out."""
-    return run(folder, "env", f"LEFT_OUT={rule}", "./pan", "-m5000", "-w18")
+    return run(folder, "env", f"LEFT_OUT={rule}", "./pan", "-m5000", "-w20")
 
 
 def main():
     if shutil.which("spin") is None:
         print("skipped: spin is not installed; scripts/setup --tests does that")
         return 77
-    rules = re.findall(r"^#define (P\d\w*) (\d+) ", MODEL.read_text(encoding="utf-8"), re.M)
+    rules = re.findall(r"^#define ([PE]\d\w*) (\d+) ", MODEL.read_text(encoding="utf-8"), re.M)
     wrong = []
     with tempfile.TemporaryDirectory() as folder:
         build(folder)
         whole = search(folder, 0)
         # All runs to their end, and no line of the model that does nothing.
-        if not all(words in whole for words in ("errors: 0", "(0 of ")) or "too small" in whole:
+        has_dead_code = "unreached in" not in whole or re.search(r', state \d+, "(?!-end-")', whole)
+        if "errors: 0" not in whole or has_dead_code or "too small" in whole or "not completed" in whole:
             wrong.append(f"with every rule:\n{whole}")
         for rule, number in rules:
             is_missed = "assertion violated" in search(folder, number)
-            print(f"without {rule}: {'a promise outlives the barrier' if is_missed else 'nothing happens'}")
+            print(f"without {rule}: {'the property is violated' if is_missed else 'nothing happens'}")
             if not is_missed:
                 wrong.append(f"nothing happens without {rule}: the rule is needless, or the model lacks something")
-    print("\n".join(wrong) or f"{MODEL.name}: with all {len(rules)} rules no promise outlives a barrier")
+    print("\n".join(wrong) or f"{MODEL.name}: the property holds with all {len(rules)} rules")
     return 1 if wrong or not rules else 0
 
 
