@@ -284,6 +284,8 @@ static void bind(struct apply *apply, enum store_event_type type, struct slice n
     roles_set(&store->roles, member, roles, slice_str(scope_room), &store->sum);
     if ((roles & POWER_ROLES) != 0 && type != STORE_EVENT_INITIALIZED) {
         struct role_term term = next_term(apply, member, was);
+        if ((roles & ROLE_OPERATOR) == 0) /* Only the last operator's binding is kept past its expiry. */
+            term.kept_until_ms = 0;
         tell(apply, type, member, put(store, &term));
     } else if ((was = find(store, member)) != NULL) {
         struct role_term term = term_of(was);
