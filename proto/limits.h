@@ -9,5 +9,7 @@
 /* Longest interval between two records of a grant's use. A grant in constant use has 85 records a day at each
  * enforcement point. */
 #define LIMIT_USE_PAUSE_MS_MAX (1024 * 1000)
+/* Accounts of one person. Each of their requests looks at all of them. */
+#define LIMIT_ACCOUNTS_PER_PERSON 32u
 
 #endif

@@ -17,14 +17,15 @@
 struct known_lock {
     enum lock_kind kind;
     uint64_t revision;
-    size_t target_len;
-    char *target; /* behind the name */
+    uint32_t n_targets; /* The target and, for a subject, the person's other names. */
+    size_t targets_len;
+    char *targets; /* Stored after `name`; each one is terminated by NUL. */
     char name[];
 };
 
 struct guard_locks {
     struct known_lock **known;
-    uint32_t n, capacity, n_named, n_logins;
+    uint32_t n, capacity, n_logins, n_targets;
     size_t text; /* bytes of all targets */
 };
 
@@ -60,9 +61,9 @@ static uint32_t place_of(const struct guard_locks *locks, const char *name)
 static void take_out(struct guard_locks *locks, uint32_t place)
 {
     struct known_lock *lock = locks->known[place];
-    locks->n_named -= lock->kind != LOCK_RESOURCE;
+    locks->n_targets -= lock->n_targets;
     locks->n_logins -= lock->kind == LOCK_LOGIN;
-    locks->text -= lock->target_len;
+    locks->text -= lock->targets_len;
     locks->known[place] = locks->known[--locks->n];
     free(lock);
 }
@@ -71,9 +72,9 @@ static void put_in(struct guard_locks *locks, struct known_lock *lock)
 {
     ARRAY_GROW(locks->known, locks->n, locks->capacity);
     locks->known[locks->n++] = lock;
-    locks->n_named += lock->kind != LOCK_RESOURCE;
+    locks->n_targets += lock->n_targets;
     locks->n_logins += lock->kind == LOCK_LOGIN;
-    locks->text += lock->target_len;
+    locks->text += lock->targets_len;
 }
 
 static bool is_well_formed(const struct lapse_lock *lock)
@@ -81,8 +82,35 @@ static bool is_well_formed(const struct lapse_lock *lock)
     struct slice target = slice_str(lock->target);
     if (*lock->name == '\0' || strlen(lock->name) > LIMIT_OBJECT_NAME)
         return false;
+    if (lock->n_other_names > (lock->kind == LAPSE_LOCK_SUBJECT ? LIMIT_ACCOUNTS_PER_PERSON : 0))
+        return false;
+    for (size_t i = 0; i < lock->n_other_names; i++)
+        if (!lapse_is_ok(principal_validate(slice_str(lock->other_names[i]), "other_names", NULL)))
+            return false;
     return lapse_is_ok(lock->kind == LAPSE_LOCK_RESOURCE ? resource_validate(target, true, NULL)
                                                          : principal_validate(target, "target", NULL));
+}
+
+static struct known_lock *copy_lock(const struct lapse_lock *lock)
+{
+    size_t name_len = strlen(lock->name) + 1, targets_len = strlen(lock->target) + 1;
+    for (size_t i = 0; i < lock->n_other_names; i++)
+        targets_len += strlen(lock->other_names[i]) + 1;
+    struct known_lock *known = mem_alloc(sizeof *known + name_len + targets_len);
+    known->kind = (enum lock_kind)lock->kind;
+    known->revision = lock->revision;
+    known->n_targets = 1 + (uint32_t)lock->n_other_names;
+    known->targets_len = targets_len;
+    known->targets = known->name + name_len;
+    memcpy(known->name, lock->name, name_len);
+    char *at = known->targets;
+    for (uint32_t i = 0; i < known->n_targets; i++) {
+        const char *target = i == 0 ? lock->target : lock->other_names[i - 1];
+        size_t len = strlen(target) + 1;
+        memcpy(at, target, len);
+        at += len;
+    }
+    return known;
 }
 
 bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
@@ -99,15 +127,7 @@ bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
         return true;
     if (place < locks->n)
         take_out(locks, place);
-    size_t name = strlen(lock->name) + 1, target = strlen(lock->target);
-    struct known_lock *known = mem_alloc(sizeof *known + name + target + 1);
-    known->kind = (enum lock_kind)lock->kind;
-    known->revision = lock->revision;
-    known->target_len = target;
-    known->target = known->name + name;
-    memcpy(known->name, lock->name, name);
-    memcpy(known->target, lock->target, target + 1);
-    put_in(locks, known);
+    put_in(locks, copy_lock(lock));
     return true;
 }
 
@@ -136,23 +156,31 @@ static uint64_t hash_resource(struct slice resource)
 
 /* ---- The set */
 
+/* One target of a lock. A subject lock has one entry for each of the person's names. */
 struct guard_set_lock {
     uint64_t hash;
-    struct lock lock; /* its kind and target only: what ends a lock is an event */
+    enum lock_kind kind;
+    struct slice target;
 };
 
-static void add(struct guard_lock_set *set, const struct known_lock *known, uint8_t **text)
+static void add_target(struct guard_lock_set *set, enum lock_kind kind, struct slice target)
 {
-    struct guard_set_lock *held = &set->locks[set->n++];
-    memcpy(*text, known->target, known->target_len);
-    held->lock.kind = known->kind;
-    held->lock.target = slice_of(*text, known->target_len);
-    held->hash = known->kind == LOCK_RESOURCE ? hash_resource(held->lock.target) : hash_principal(held->lock.target);
-    *text += known->target_len;
-    uint32_t slot = (uint32_t)held->hash & set->mask;
+    uint64_t hash = kind == LOCK_RESOURCE ? hash_resource(target) : hash_principal(target);
+    set->locks[set->n++] = (struct guard_set_lock){hash, kind, target};
+    uint32_t slot = (uint32_t)hash & set->mask;
     while (set->slots[slot] != 0)
         slot = (slot + 1) & set->mask;
     set->slots[slot] = set->n;
+}
+
+static void add(struct guard_lock_set *set, const struct known_lock *known, uint8_t **text)
+{
+    memcpy(*text, known->targets, known->targets_len);
+    for (uint32_t i = 0; i < known->n_targets; i++) {
+        const struct slice target = slice_str((const char *)*text);
+        add_target(set, known->kind, target);
+        *text += target.len + 1;
+    }
 }
 
 struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
@@ -161,9 +189,9 @@ struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
     if (locks->n == 0)
         return NULL;
     uint32_t slots = 8;
-    while (slots < locks->n * 2)
+    while (slots < locks->n_targets * 2)
         slots *= 2;
-    size_t held = locks->n * sizeof(struct guard_set_lock), found = slots * sizeof(uint32_t);
+    size_t held = locks->n_targets * sizeof(struct guard_set_lock), found = slots * sizeof(uint32_t);
     struct guard_lock_set *set = mem_calloc(1, sizeof *set + held + found + locks->text);
     set->locks = (struct guard_set_lock *)(void *)(set + 1);
     set->slots = (uint32_t *)(void *)((uint8_t *)set->locks + held);
@@ -176,7 +204,7 @@ struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
     for (uint32_t i = 0; i < locks->n; i++)
         if (locks->known[i]->kind == LOCK_RESOURCE)
             add(set, locks->known[i], &text);
-    CHECK(set->n == locks->n && set->n_named == locks->n_named);
+    CHECK(set->n == locks->n_targets);
     return set;
 }
 
@@ -192,12 +220,18 @@ void guard_lock_set_release(struct guard_garbage *garbage)
 
 /* ---- Looking */
 
+/* The lock has no end time here, because only an event lifts it. */
+static bool entry_denies(const struct guard_set_lock *held, const struct grant_query *query)
+{
+    return lock_denies(&(struct lock){.kind = held->kind, .target = held->target}, query, 0);
+}
+
 static bool denied_at(const struct guard_lock_set *set, uint64_t hash, const struct grant_query *query)
 {
     uint32_t slot = (uint32_t)hash & set->mask;
     for (; set->slots[slot] != 0; slot = (slot + 1) & set->mask) {
         const struct guard_set_lock *held = &set->locks[set->slots[slot] - 1];
-        if (held->hash == hash && lock_denies(&held->lock, query, 0))
+        if (held->hash == hash && entry_denies(held, query))
             return true;
     }
     return false;
@@ -230,7 +264,7 @@ static bool denied_by_subtree(const struct guard_lock_set *set, const struct gra
 {
     bool denied = false;
     for (uint32_t i = set->n_named; i < set->n && !denied; i++)
-        denied = lock_denies(&set->locks[i].lock, query, 0);
+        denied = entry_denies(&set->locks[i], query);
     return denied;
 }
 

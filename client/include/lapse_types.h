@@ -422,6 +422,9 @@ struct lapse_lock {
     bool offboarded;
     const char *lifted;  /* in the event UNLOCKED only: why */
     const char *subject; /* of a login: whose it was */
+    /* The other names of a locked person, which the lock also denies. */
+    const char *const *other_names;
+    size_t n_other_names;
 };
 
 struct lapse_eligibility {

@@ -352,13 +352,24 @@ static void take_policy(struct evidence *evidence, const json_t *event)
     json_object_set_new(evidence->policies, audit_text(policy, "name"), kept);
 }
 
+static bool lock_has_name(const json_t *lock, const char *name)
+{
+    const json_t *others = json_object_get(lock, "other_names");
+    for (size_t i = 0; i < json_array_size(others); i++) {
+        const char *other = json_string_value(json_array_get(others, i));
+        if (other != NULL && strcmp(other, name) == 0)
+            return true;
+    }
+    return strcmp(audit_text(lock, "target"), name) == 0;
+}
+
 static bool lock_denies(const struct evidence *evidence, const json_t *lock)
 {
     const char *kind = audit_text(lock, "kind"), *target = audit_text(lock, "target");
     bool has_token = *audit_text(evidence->grant, "token_sha256") != '\0'; /* the requester may have the token */
     if (strcmp(kind, "LOCK_SUBJECT") == 0)
-        return strcmp(target, audit_text(evidence->grant, "subject")) == 0 ||
-               (has_token && strcmp(target, audit_text(evidence->grant, "requester")) == 0);
+        return lock_has_name(lock, audit_text(evidence->grant, "subject")) ||
+               (has_token && lock_has_name(lock, audit_text(evidence->grant, "requester")));
     return strcmp(kind, "LOCK_RESOURCE") == 0 &&
            resource_overlaps(slice_str(target), slice_str(audit_text(evidence->grant, "resource")));
 }

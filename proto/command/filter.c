@@ -45,12 +45,23 @@ static lapse_result validate_provenance(const struct store_filter *filter, struc
     return result;
 }
 
+/* Returns true if the filter has a member other than `person`, `responsible` and `states`. */
+static bool has_other_members(const struct store_filter *filter)
+{
+    size_t len = filter->subject.len + filter->resource.len + filter->requester.len + filter->approver.len +
+                 filter->ticket.len + filter->policy.len + filter->binding.len + filter->label.len;
+    return len > 0 || !grant_id_is_zero(filter->parent) || !grant_id_is_zero(filter->task_id);
+}
+
+bool filter_has_only_person(const struct store_filter *filter)
+{
+    return (filter->person.len > 0) != (filter->responsible.len > 0) && filter->states == 0 &&
+           !has_other_members(filter);
+}
+
 lapse_result filter_validate(const struct store_filter *filter, struct lapse_error *error)
 {
-    size_t texts = filter->subject.len + filter->resource.len + filter->requester.len + filter->approver.len +
-                   filter->ticket.len + filter->policy.len + filter->binding.len + filter->label.len +
-                   filter->person.len + filter->responsible.len;
-    if (texts == 0 && grant_id_is_zero(filter->parent) && grant_id_is_zero(filter->task_id))
+    if (filter->person.len == 0 && filter->responsible.len == 0 && !has_other_members(filter))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "the filter takes every grant; give subject, resource, requester, approver, ticket, policy, "
                           "binding, label, person, responsible or parent (resource \"*\" if you mean all)");

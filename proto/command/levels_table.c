@@ -24,7 +24,7 @@
     ROW(LEVEL_TEXT_RULE, FIELD_TEXT_RULE_HIGHEST, 3)                                                                   \
     ROW(LEVEL_POLICY_LIMITS, FIELD_POLICY_LIMITS_HIGHEST, 6)                                                           \
     ROW(LEVEL_TASK_BUDGET, FIELD_TASK_BUDGET_HIGHEST, 5)                                                               \
-    ROW(LEVEL_LOCK, FIELD_LOCK_HIGHEST, 11)                                                                            \
+    ROW(LEVEL_LOCK, FIELD_LOCK_HIGHEST, 12)                                                                            \
     ROW(LEVEL_ELIGIBILITY, FIELD_ELIGIBILITY_HIGHEST, 14)                                                              \
     ROW(LEVEL_CAMPAIGN, FIELD_CAMPAIGN_HIGHEST, 10)                                                                    \
     ROW(LEVEL_ISSUER, FIELD_ISSUER_HIGHEST, 16)                                                                        \

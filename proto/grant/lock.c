@@ -17,7 +17,12 @@ struct slice lock_name(enum lock_kind kind, struct slice target, char name[LOCK_
 
 bool lock_is_about(const struct lock *lock, struct slice principal)
 {
-    return lock->kind == LOCK_SUBJECT && principal.len > 0 && slice_equal(lock->target, principal);
+    if (lock->kind != LOCK_SUBJECT || principal.len == 0)
+        return false;
+    for (uint32_t i = 0; i < lock->n_other_names; i++)
+        if (slice_equal(lock->other_names[i], principal))
+            return true;
+    return slice_equal(lock->target, principal);
 }
 
 /* A login's lock names the key in hexadecimal. */

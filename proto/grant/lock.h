@@ -4,9 +4,16 @@
 #define LAPSE_PROTO_GRANT_LOCK_H
 
 #include "proto/grant/grant.h"
+#include "proto/limits.h"
 
 /* lapse.v1.LockKind. */
 enum lock_kind { LOCK_SUBJECT = 1, LOCK_RESOURCE = 2, LOCK_POINT = 3, LOCK_LOGIN = 4 };
+
+/* All names of one person. Each name but the first is an account. The slices are borrowed. */
+struct person_names {
+    struct slice names[1 + LIMIT_ACCOUNTS_PER_PERSON];
+    uint32_t n;
+};
 
 /* As lapse.v1.Lock; slices are borrowed. */
 struct lock {
@@ -21,6 +28,9 @@ struct lock {
     bool offboarded;
     struct slice lifted;  /* in the event UNLOCKED only: why */
     struct slice subject; /* LOCK_LOGIN: whose login it was */
+    /* LOCK_SUBJECT: the person's names other than `target`. */
+    struct slice other_names[LIMIT_ACCOUNTS_PER_PERSON];
+    uint32_t n_other_names;
 };
 
 /* "subject:TARGET", "resource:TARGET", "point:TARGET", "login:TARGET". */
@@ -34,12 +44,12 @@ static inline bool lock_holds(const struct lock *lock, int64_t now_ms)
 {
     return lock->until_ms == 0 || now_ms < lock->until_ms;
 }
-/* Whether the lock denies the query at cluster time `now_ms`. A subject lock denies its principal, also as the
+/* Whether the lock denies the query at cluster time `now_ms`. A subject lock denies all of its names, also as the
  * presenter (spiffe_id) and as the requester who may hold the token. A login lock denies the ended login's key. A
  * resource lock denies every resource that overlaps its own. A lock of a point denies no query: the point itself is
  * ended. */
 bool lock_denies(const struct lock *lock, const struct grant_query *query, int64_t now_ms);
-/* Whether a subject lock is about this principal. */
+/* Returns true if this is a subject lock and the principal is its target or one of its other names. */
 bool lock_is_about(const struct lock *lock, struct slice principal);
 
 /* Strict: fields ascend and all are known; otherwise INVALID_ARGUMENT or DATA_LOSS, as `error` says. The slices point

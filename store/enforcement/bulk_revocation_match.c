@@ -44,16 +44,21 @@ static bool covers(const struct store *store, string_id pattern, string_id resou
            resource_covers(store_string(store, pattern), store_string(store, resource));
 }
 
-static bool is_responsible(const struct store *store, string_id person, uint32_t slot)
+static bool is_responsible(const struct store *store, const struct bulk_revocation_names *person, uint32_t slot)
 {
-    return person == 0 || (links_at(store, slot)->has_responsible &&
-                           slice_equal(store_string(store, person), slot_responsible(store, slot)));
+    for (uint32_t i = 0; i < person->n && links_at(store, slot)->has_responsible; i++)
+        if (slice_equal(store_string(store, person->names[i]), slot_responsible(store, slot)))
+            return true;
+    return person->n == 0;
 }
 
-static bool is_of_person(const struct store *store, string_id person, uint32_t slot)
+static bool is_of_person(const struct store *store, const struct bulk_revocation_names *person, uint32_t slot)
 {
     const struct record *record = store_record(store, slot);
-    return person == record->subject || person == record->requester || is_responsible(store, person, slot);
+    for (uint32_t i = 0; i < person->n; i++)
+        if (person->names[i] == record->subject || person->names[i] == record->requester)
+            return true;
+    return is_responsible(store, person, slot);
 }
 
 bool label_is(const struct grant_label *label, struct slice text)
@@ -103,8 +108,8 @@ bool bulk_revocation_takes(const struct store *store, const struct bulk_revocati
         !string_matches(bulk_revocation->policy, record->policy) || !approved_by_then(store, slot, bulk_revocation))
         return false;
     if (!covers(store, bulk_revocation->resource, record->resource) ||
-        !is_of_person(store, bulk_revocation->person, slot) ||
-        !is_responsible(store, bulk_revocation->responsible, slot))
+        !is_of_person(store, &bulk_revocation->person_names, slot) ||
+        !is_responsible(store, &bulk_revocation->responsible_names, slot))
         return false;
     if (!grant_id_is_zero(bulk_revocation->parent) && !is_child_of(store, slot, bulk_revocation->parent))
         return false;

@@ -17,6 +17,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "store/governance/governance.h"
 #include "store/governance/transition.h"
 
 struct bulk_revocation_match {
@@ -78,6 +79,22 @@ static bool has_few_children(const struct store *store, struct grant_id parent)
     return n <= LIMIT_BULK_REVOCATION_AT_ONCE;
 }
 
+/* Returns true if the subject index holds all grants of the person, and they are few. No index finds the grants that a
+ * person has requested for others or is responsible for. */
+static bool has_few_own_grants(const struct store *store, struct slice name)
+{
+    const struct person_names person = accounts_names(store, name);
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < person.n; i++) {
+        const struct requester *requester = requesters_find(store, person.names[i]);
+        const struct index_list *list = index_find(store, INDEX_SUBJECT, person.names[i]);
+        if (requester != NULL && requester->for_others + requester->answers_for > 0)
+            return false;
+        count += list == NULL ? 0 : list->count;
+    }
+    return count <= LIMIT_BULK_REVOCATION_AT_ONCE;
+}
+
 bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter)
 {
     uint32_t way, count;
@@ -85,7 +102,8 @@ bool bulk_revocation_is_short(const struct store *store, const struct store_filt
         return true;
     if (!grant_id_is_zero(filter->parent))
         return has_few_children(store, filter->parent);
-    return shortest_list(store, filter, &way, &count) && count <= LIMIT_BULK_REVOCATION_AT_ONCE;
+    return (shortest_list(store, filter, &way, &count) && count <= LIMIT_BULK_REVOCATION_AT_ONCE) ||
+           (filter->person.len > 0 && has_few_own_grants(store, filter->person));
 }
 
 /* Ending one */
@@ -213,6 +231,22 @@ static void slice_task(struct apply *apply, struct bulk_revocation_entry *entry,
     apply->barrier.id = 0;
 }
 
+/* Ends the grants of a person for whom has_few_own_grants() is true. */
+static void slice_person(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
+{
+    const struct store *store = apply->store;
+    apply->barrier.id = entry->id;
+    for (uint32_t i = 0; i < entry->person_names.n; i++) {
+        const string_id name = entry->person_names.names[i];
+        const struct index_list *list = index_find(store, INDEX_SUBJECT, store_string(store, name));
+        for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
+             slot = index_next(store, INDEX_SUBJECT, name, slot))
+            if (is_due(store, entry, slot, apply->now_ms))
+                end_one(apply, entry, slot, budget);
+    }
+    apply->barrier.id = 0;
+}
+
 /* Collecting */
 
 static int compare_matches(const void *a, const void *b)
@@ -283,10 +317,6 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
 {
     struct budget budget = {.grants = count, .below = count};
     bool done = false;
-    if (!grant_id_is_zero(entry->task_id)) {
-        slice_task(apply, entry, &budget);
-        return true;
-    }
     CHECK(entry->way != BULK_REVOCATION_WAITS);
     if (entry->way == BULK_REVOCATION_COLLECTS) {
         /* The number of slices was fixed at the beginning: the last one takes the grants that have come since, too. */
@@ -303,6 +333,22 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
         done = slice_end(apply, entry, walk, &budget);
     apply->barrier.id = 0;
     return done;
+}
+
+void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry)
+{
+    struct budget budget = {.grants = LIMIT_BULK_REVOCATION_AT_ONCE, .below = LIMIT_BULK_REVOCATION_AT_ONCE};
+    struct bulk_revocation_walk walk = {0};
+    if (!grant_id_is_zero(entry->task_id)) {
+        slice_task(apply, entry, &budget);
+    } else if (entry->person != 0 && has_few_own_grants(apply->store, store_string(apply->store, entry->person))) {
+        slice_person(apply, entry, &budget);
+    } else {
+        bulk_revocation_walk_begin(apply->store, entry, &walk);
+        bool done = bulk_revocation_walk_slice(apply, entry, &walk, LIMIT_BULK_REVOCATION_AT_ONCE);
+        CHECK(done);
+        bulk_revocation_walk_free(&walk);
+    }
 }
 
 bool bulk_revocation_way_fits(const struct store_filter *filter, uint32_t way)

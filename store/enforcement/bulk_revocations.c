@@ -8,6 +8,7 @@
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/limits.h"
+#include "store/governance/tasks.h"
 #include "store/governance/transition.h"
 #include "store/limits.h"
 
@@ -52,6 +53,30 @@ void bulk_revocation_show(const struct store *store, const struct bulk_revocatio
     };
 }
 
+_Static_assert(BULK_REVOCATION_NAMES_MAX == 1 + LIMIT_ACCOUNTS_PER_PERSON, "an entry holds all names of a person");
+
+static struct bulk_revocation_names intern_names(struct store *store, struct person_names person)
+{
+    struct bulk_revocation_names interned = {.n = person.n};
+    for (uint32_t i = 0; i < person.n; i++)
+        interned.names[i] = strings_intern(&store->strings, person.names[i]);
+    return interned;
+}
+
+static void release_names(struct store *store, const struct bulk_revocation_names *interned)
+{
+    for (uint32_t i = 0; i < interned->n; i++)
+        strings_unref(&store->strings, interned->names[i]);
+}
+
+static struct person_names read_names(const struct store *store, const struct bulk_revocation_names *interned)
+{
+    struct person_names person = {.n = interned->n};
+    for (uint32_t i = 0; i < person.n; i++)
+        person.names[i] = store_string(store, interned->names[i]);
+    return person;
+}
+
 /* The last of the entries, its slices copied. */
 static struct bulk_revocation_entry *add_entry(struct store *store, const struct bulk_revocation *bulk_revocation)
 {
@@ -91,6 +116,8 @@ static void remove_entry(struct store *store, struct bulk_revocation_entry *entr
                              entry->person,  entry->by,       entry->reason,    entry->responsible};
     for (size_t i = 0; i < ARRAY_LEN(ids); i++)
         strings_unref(&store->strings, ids[i]);
+    release_names(store, &entry->person_names);
+    release_names(store, &entry->responsible_names);
     digest_sub(&store->sum, entry->sum);
     bulk_revocations->n--;
     memmove(entry, entry + 1, (size_t)(bulk_revocations->entries + bulk_revocations->n - entry) * sizeof *entry);
@@ -111,6 +138,8 @@ void bulk_revocation_encode(struct wire_writer *writer, const struct store *stor
                                            .left = entry->left,
                                            .after = entry->after,
                                            .since_ms = entry->since_ms,
+                                           .person_names = read_names(store, &entry->person_names),
+                                           .responsible_names = read_names(store, &entry->responsible_names),
                                        });
 }
 
@@ -135,15 +164,11 @@ static void tell(struct apply *apply, enum store_event_type type, const struct b
 
 /* Beginning, work, end */
 
-static struct slice scope_of(const struct store *store, const struct bulk_revocation_entry *entry)
-{
-    return entry->resource != 0 ? store_string(store, entry->resource) : slice_str("*");
-}
-
 static void finish(struct apply *apply, struct bulk_revocation_entry *entry)
 {
-    barrier_announce(apply, entry->id, scope_of(apply->store, entry),
-                     entry->since_ms == 0 ? INT64_MAX : (int64_t)entry->since_ms);
+    struct barrier barrier;
+    CHECK(store_barrier_get(apply->store, entry->id, &barrier));
+    barrier_announce(apply, entry->id, barrier.scope, entry->since_ms == 0 ? INT64_MAX : (int64_t)entry->since_ms);
     tell(apply, STORE_EVENT_SWEEP_ENDED, entry);
     barrier_finish(apply, entry->id, entry->grants);
     remove_entry(apply->store, entry);
@@ -156,7 +181,7 @@ static void work(struct apply *apply, uint32_t count)
     struct bulk_revocation_entry *entry = &bulk_revocations->entries[0];
     if (entry->way == BULK_REVOCATION_WAITS)
         bulk_revocation_walk_begin(apply->store, entry, &bulk_revocations->walk);
-    if (!bulk_revocation_walk_slice(apply, entry, &bulk_revocations->walk, count)) {
+    if (!bulk_revocation_walk_slice(apply, entry, &bulk_revocations->walk, count) || !tasks_end_stopped(apply, count)) {
         seal(apply->store, entry);
         return;
     }
@@ -187,16 +212,24 @@ static void begin(struct apply *apply, const struct bulk_revocation *asked, bool
     struct bulk_revocation_entry *entry = add_entry(store, &bulk_revocation);
     entry->disallowed = disallowed;
     entry->since_ms = since_ms;
+    entry->person_names = intern_names(store, accounts_names(store, asked->filter.person));
+    entry->responsible_names = intern_names(store, accounts_names(store, asked->filter.responsible));
+    struct stopped_tasks tasks = {0};
+    if (grant_id_is_zero(entry->task_id))
+        tasks = tasks_stop_covered(apply, entry);
+    /* Tasks with many grants are ended in slices, if the revocation can be queued. */
+    if (tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE && !disallowed &&
+        store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT)
+        at_once = false;
     tell(apply, STORE_EVENT_SWEEP_BEGAN, entry);
     apply->outcome->revision = entry->id;
-    barrier_begin(apply, scope_of(store, entry));
+    barrier_begin(apply,
+                  entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource));
     if (at_once) {
         /* All of it in one slice, whatever else is at work. */
-        struct bulk_revocation_walk walk = {0};
-        bulk_revocation_walk_begin(apply->store, entry, &walk);
-        bool done = bulk_revocation_walk_slice(apply, entry, &walk, LIMIT_BULK_REVOCATION_AT_ONCE);
-        CHECK(done);
-        bulk_revocation_walk_free(&walk);
+        bulk_revocation_walk_short(apply, entry);
+        if (tasks.n > 0)
+            (void)tasks_end_stopped(apply, UINT32_MAX);
         finish(apply, entry);
     } else if (store->bulk_revocations.n == 1) {
         work(apply, LIMIT_BULK_REVOCATION_AT_ONCE);
@@ -293,6 +326,15 @@ static bool place_is_good(const struct disk_bulk_revocation *bulk_revocation, bo
            (first && bulk_revocation_way_fits(&bulk_revocation->filter, bulk_revocation->way));
 }
 
+/* Returns true if these can be the names that were recorded for this member of the filter. */
+static bool names_are_valid(const struct person_names *person, struct slice member)
+{
+    for (uint32_t i = 0; i < person->n; i++)
+        if (!lapse_is_ok(principal_validate(person->names[i], "name", NULL)))
+            return false;
+    return (person->n > 0) == (member.len > 0);
+}
+
 const char *bulk_revocations_read(struct store *store, struct slice bytes)
 {
     struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
@@ -301,6 +343,8 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
         !lapse_is_ok(filter_validate(&bulk_revocation.filter, NULL)) ||
         !lapse_is_ok(principal_validate(bulk_revocation.by, "by", NULL)) ||
         !lapse_is_ok(text_validate(bulk_revocation.reason, LIMIT_REASON, "reason", NULL)) ||
+        !names_are_valid(&bulk_revocation.person_names, bulk_revocation.filter.person) ||
+        !names_are_valid(&bulk_revocation.responsible_names, bulk_revocation.filter.responsible) ||
         !grant_id_is_zero(bulk_revocation.filter.task_id)) /* that is done in one command */
         return "bad sweep";
     if (bulk_revocations->n == LIMIT_BULK_REVOCATIONS)
@@ -317,6 +361,8 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
                                                                .reason = bulk_revocation.reason,
                                                                .grants = bulk_revocation.grants,
                                                            });
+    entry->person_names = intern_names(store, bulk_revocation.person_names);
+    entry->responsible_names = intern_names(store, bulk_revocation.responsible_names);
     entry->way = bulk_revocation.way;
     entry->left = bulk_revocation.left;
     entry->after = bulk_revocation.after;

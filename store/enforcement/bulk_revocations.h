@@ -8,6 +8,9 @@
  * time. A grant that is taken counts as ended for every command and check at once; its event comes with the slice that
  * reaches it. Only its own deadline may still end it before.
  *
+ * A bulk revocation also ends the tasks that it covers (tasks_stop_covered). It finishes its barrier only after their
+ * grants have been revoked.
+ *
  * Bulk revocations that need more than one command are at work one after the other, oldest first. */
 #ifndef LAPSE_STORE_ENFORCEMENT_BULK_REVOCATIONS_H
 #define LAPSE_STORE_ENFORCEMENT_BULK_REVOCATIONS_H
@@ -66,6 +69,8 @@ bool label_is(const struct grant_label *label, struct slice text);
 
 /* Whether the filter's grants are found, among few candidates, by an index. */
 bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter);
+/* Ends all grants of a bulk revocation that is short. */
+void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry);
 /* Chooses how to find the grants: along an index, or through all live ones. */
 void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocation_entry *entry,
                                 struct bulk_revocation_walk *walk);

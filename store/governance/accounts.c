@@ -93,6 +93,16 @@ bool accounts_next_name(const struct store *store, struct slice person, const st
     return *at != NULL;
 }
 
+struct person_names accounts_names(const struct store *store, struct slice principal)
+{
+    struct person_names person = {.names = {accounts_person(store, principal)}, .n = principal.len > 0};
+    const struct object *at = NULL;
+    while (store->other_names > 0 && person.n < ARRAY_LEN(person.names) &&
+           accounts_next_name(store, person.names[0], &at, &person.names[person.n]))
+        person.n++;
+    return person;
+}
+
 /* Whether the issuer's document told people apart by `sub` when this account was last confirmed. */
 static bool is_known_by_sub(const struct account *account)
 {
@@ -264,6 +274,13 @@ static void bind(struct apply *apply, struct account *account)
     account->revision = apply->store->revision + 1;
     const struct object object = encode(apply->store, account);
     governance_put(apply, STORE_EVENT_ACCOUNT_BOUND, &object);
+    if (account_is_certificate(account))
+        locks_update_names(apply, account->person);
+}
+
+static struct slice copy(struct slice text, char room[LIMIT_PRINCIPAL])
+{
+    return slice_of(text.len == 0 ? room : memcpy(room, text.data, text.len), text.len);
 }
 
 static void forget(struct apply *apply, const struct object *object)
@@ -271,8 +288,15 @@ static void forget(struct apply *apply, const struct object *object)
     if (object == NULL)
         return;
     const struct account account = read_account(object);
+    char person_buf[LIMIT_PRINCIPAL], id_buf[LIMIT_PRINCIPAL];
+    const struct slice person = copy(account.person, person_buf), id = copy(account.id, id_buf);
+    const bool is_name = account_is_certificate(&account);
     tell_movers(apply, &account);
     governance_remove(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
+    if (is_name) {
+        locks_update_names(apply, person);
+        locks_update_names(apply, id);
+    }
 }
 
 void accounts_confirm(struct apply *apply, const struct login *login, struct account *account)
@@ -343,9 +367,11 @@ static lapse_result check_names(struct apply *apply, const struct account *accou
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "%.*s has accounts of their own (lapse account list): remove these first",
                           SHOWN(account->id));
-    /* A lock on the person holds for the name at once: so nobody, and least of all the last operator, is locked out by
-     * it. */
-    return account_is_certificate(account) ? locks_permit(apply, account->person, (struct slice){0}) : lapse_ok();
+    if (!account_is_certificate(account))
+        return lapse_ok();
+    /* A lock on either name would extend to the other one, without a barrier, and could lock out the last operator. */
+    lapse_result result = locks_permit(apply, account->person, (struct slice){0});
+    return lapse_is_ok(result) ? locks_permit(apply, account->id, (struct slice){0}) : result;
 }
 
 static lapse_result check_added(struct apply *apply, const struct account *account)
@@ -432,11 +458,6 @@ static lapse_result expect(struct apply *apply, struct account *account)
     account->bound_by = account->person;
     bind(apply, account);
     return lapse_ok();
-}
-
-static struct slice copy(struct slice text, char room[LIMIT_PRINCIPAL])
-{
-    return slice_of(text.len == 0 ? room : memcpy(room, text.data, text.len), text.len);
 }
 
 /* The logins last: callers are told of the barrier that the command's last event opens. */

@@ -34,6 +34,7 @@
 #ifndef LAPSE_STORE_GOVERNANCE_GOVERNANCE_H
 #define LAPSE_STORE_GOVERNANCE_GOVERNANCE_H
 
+#include "proto/grant/lock.h"
 #include "proto/policy/login.h"
 #include "store/governance/transition.h"
 #include "store/limits.h"
@@ -116,6 +117,8 @@ const struct object *locks_of_principal(const struct store *store, struct slice 
 const struct object *locks_of_resource(const struct store *store, struct slice resource, int64_t now_ms);
 const struct object *locks_of_point(const struct store *store, struct slice id, int64_t now_ms);
 const struct object *locks_of_login(const struct store *store, struct slice key, int64_t now_ms);
+/* Updates Lock.other_names in the locks on the names of this principal's person, after the names have changed. */
+void locks_update_names(struct apply *apply, struct slice principal);
 /* Ends a live login: locks its key until the login's time is over. */
 void locks_put_login(struct apply *apply, const struct login *login);
 /* FAILED_PRECONDITION, with the lock and its reason, when the principal or the resource is locked. An empty name is not
@@ -178,6 +181,9 @@ uint32_t accounts_remove_all(struct apply *apply, struct slice person, bool may)
 struct slice accounts_person(const struct store *store, struct slice principal);
 /* The next of the other names that are this person's, as an operator has said; `*at` is NULL before the first. */
 bool accounts_next_name(const struct store *store, struct slice person, const struct object **at, struct slice *name);
+/* Returns all names of the person who has the name `principal`, the primary name first. The slices borrow from
+ * `principal` and from the person's accounts. An empty principal has no names. */
+struct person_names accounts_names(const struct store *store, struct slice principal);
 /* PERMISSION_DENIED when the caller would turn their own names into several people again. */
 lapse_result accounts_permit_apart(struct apply *apply, struct slice person) LAPSE_MUST_USE;
 /* Whether two names belong to one person: nobody decides for themselves under another name. */

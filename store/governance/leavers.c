@@ -44,8 +44,6 @@ _Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_SENDER_NAME <= LIMIT_HOLD_NAM
 #define ROOM_AGAIN_MS 10
 /* Leavers of a hold that are dealt with in one millisecond. */
 #define RELEASED_AT_ONCE 8u
-/* A person's own name, and their others. */
-#define NAMES_MAX (1 + LIMIT_ACCOUNTS_PER_PERSON)
 #define REVISION_DIGITS 16
 
 static struct leaver read_leaver(const struct object *object)
@@ -310,17 +308,6 @@ static void remove_one(struct apply *apply, const struct object *object, struct 
 
 /* --- disabling ---------------------------------------------------------------------------------------------------- */
 
-/* The person's own name is the last. */
-static uint32_t names_of(const struct store *store, struct slice person, struct slice names[NAMES_MAX])
-{
-    const struct object *at = NULL;
-    uint32_t n = 0;
-    while (n < NAMES_MAX - 1 && accounts_next_name(store, person, &at, &names[n]))
-        n++;
-    names[n] = person;
-    return n + 1;
-}
-
 static struct slice reason_of(const struct leaver *leaver, char room[LIMIT_REASON])
 {
     (void)snprintf(room, LIMIT_REASON, "disabled by SCIM sender %.*s", SHOWN(leaver->sender));
@@ -331,40 +318,32 @@ static struct slice reason_of(const struct leaver *leaver, char room[LIMIT_REASO
 static void end_each(struct apply *apply, const struct leaver *leaver, void (*end)(struct apply *, struct slice))
 {
     const struct command *command = apply->command;
-    struct slice names[NAMES_MAX];
+    const struct person_names person = accounts_names(apply->store, leaver->person);
     char reason[LIMIT_REASON];
     const struct command with_reason = {
         .type = command->type, .principal = slice_str(SCIM_PRINCIPAL), .text = reason_of(leaver, reason)};
     apply->command = &with_reason;
-    for (uint32_t i = 0, n = names_of(apply->store, leaver->person, names); i < n; i++)
-        end(apply, names[i]);
+    for (uint32_t i = 0; i < person.n; i++)
+        end(apply, person.names[i]);
     apply->command = command;
 }
 
-static bool has_room_to_revoke(const struct store *store, uint32_t names)
+static bool has_room_to_revoke(const struct store *store)
 {
-    return store->bulk_revocations.n + names <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
+    return store->bulk_revocations.n < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
 }
 
-/* Revokes what each name has or has asked for, if there is room; otherwise the leaver is due again soon. Revocations that
- * take turns end in order, so the last one's barrier is behind all of them. It answers for the person, also for
- * grants that others have ended. */
+/* Revokes the grants and tasks of all of the person's names. If too many bulk revocations are in progress, the leaver is
+ * due again soon. */
 static void end_grants(struct apply *apply, struct leaver *leaver)
 {
-    const struct store *store = apply->store;
-    struct slice names[NAMES_MAX];
     char reason[LIMIT_REASON];
     uint64_t outcome = apply->outcome->revision;
-    uint32_t n = names_of(store, leaver->person, names);
-    leaver->ending = !has_room_to_revoke(store, n);
-    for (uint32_t i = 0; i < n && !leaver->ending; i++) {
-        const struct requester *requester = requesters_find(store, names[i]);
-        struct bulk_revocation revocation = {.by = slice_str(SCIM_PRINCIPAL), .reason = reason_of(leaver, reason)};
-        /* A subject's grants are found by an index, those of a requester or a responsible person are not. */
-        bool by_index = store->bulk_revocations.n == 0 &&
-                        (requester == NULL || requester->for_others + requester->answers_for == 0);
-        *(by_index ? &revocation.filter.subject : &revocation.filter.person) = names[i];
-        leaver->barrier = store->revision + 1;
+    const struct bulk_revocation revocation = {
+        .filter = {.person = leaver->person}, .by = slice_str(SCIM_PRINCIPAL), .reason = reason_of(leaver, reason)};
+    leaver->ending = !has_room_to_revoke(apply->store);
+    if (!leaver->ending) {
+        leaver->barrier = apply->store->revision + 1;
         bulk_revocations_begin_as_lock(apply, &revocation);
     }
     apply->outcome->revision = outcome;
@@ -572,7 +551,7 @@ static bool release_some(struct apply *apply, const struct object *work, struct 
     bool confirmed = work->value.len > 0;
     if (first_key(store, '>', sender) != work) /* an earlier hold comes first */
         return false;
-    for (uint32_t i = 0; i < RELEASED_AT_ONCE && (!confirmed || has_room_to_revoke(store, NAMES_MAX)); i++) {
+    for (uint32_t i = 0; i < RELEASED_AT_ONCE && (!confirmed || has_room_to_revoke(store)); i++) {
         const struct object *key = first_key(store, '?', sender);
         if (key == NULL || revision_of(key) > revision_of(work))
             return true;

@@ -32,8 +32,6 @@
 #define LIMIT_LOGINS_PER_WORKLOAD 4096u
 /* Factor by which the login limit of a person or workload is multiplied when terminated logins are included. */
 #define LIMIT_LOGINS_ENDED 4u
-/* Accounts of one person. Each of their requests looks at all of them. */
-#define LIMIT_ACCOUNTS_PER_PERSON 32u
 /* Within this time the holder of a certificate has to log in to add the account. */
 #define LIMIT_ACCOUNT_EXPECTED_MS (15LL * 60 * 1000)
 /* Maximum number of groups of one SCIM client. Deleting a user searches each group. */

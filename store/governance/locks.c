@@ -79,11 +79,19 @@ const struct object *locks_of_principal(const struct store *store, struct slice 
     if ((store->locked_subjects == 0 && store->objects.kinds[OBJECT_LEAVER].n == 0) || principal.len == 0 ||
         principal.len > LIMIT_PRINCIPAL)
         return NULL;
+    /* The principal's own lock comes first, because an error message names the lock that is returned. */
     const struct object *lock = find(store, LOCK_SUBJECT, principal, now_ms);
-    struct slice person = lock == NULL ? accounts_person(store, principal) : principal;
-    if (!slice_equal(person, principal))
-        lock = find(store, LOCK_SUBJECT, person, now_ms);
-    return lock != NULL ? lock : leavers_of(store, person);
+    if (lock != NULL)
+        return lock;
+    const struct person_names person = accounts_names(store, principal);
+    for (uint32_t i = 0; i < person.n && person.n > 1; i++) {
+        if ((lock = find(store, LOCK_SUBJECT, person.names[i], now_ms)) == NULL)
+            continue;
+        const struct lock found = read_lock(lock);
+        if (lock_is_about(&found, principal))
+            return lock;
+    }
+    return leavers_of(store, person.names[0]);
 }
 
 /* A lock on something within the subtree. */
@@ -189,10 +197,10 @@ static lapse_result validate_lock(const struct command *command, struct lapse_er
     if (!lapse_is_ok(result))
         return result;
     if (lock.name.len > 0 || lock.locked_by.len > 0 || lock.locked_ms != 0 || lock.revision != 0 || lock.offboarded ||
-        lock.lifted.len > 0 || lock.subject.len > 0)
-        return lapse_fail(
-            error, LAPSE_INVALID_ARGUMENT,
-            "name, locked_by, locked_ms, revision, offboarded, lifted and subject are the store's; leave them out");
+        lock.lifted.len > 0 || lock.subject.len > 0 || lock.n_other_names > 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "name, locked_by, locked_ms, revision, offboarded, lifted, subject and other_names are the "
+                          "store's; leave them out");
     if (lock.kind == LOCK_LOGIN)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a login is ended by `lapse logout`");
     return reason_validate(lock.reason, error);
@@ -230,15 +238,15 @@ static lapse_result check_target(struct apply *apply, const struct lock *lock)
     const struct store *store = apply->store;
     char name[LOCK_NAME_SIZE];
     const struct object *was = object_find(&store->objects, OBJECT_LOCK, lock_name(lock->kind, lock->target, name));
-    if (lock_is_about(lock, apply->command->principal) ||
-        lock_is_about(lock, accounts_person(store, apply->command->principal)))
+    if (lock->kind == LOCK_SUBJECT && accounts_same(store, lock->target, apply->command->principal))
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "nobody locks themselves out; let another operator do it");
     if (was != NULL && read_lock(was).offboarded && !lock->offboarded)
         return lapse_fail(
             apply_error(apply), LAPSE_FAILED_PRECONDITION,
             "it was offboarded, which has no end; lift that first if it should be locked for a time only");
-    lapse_result result = lock->kind == LOCK_SUBJECT ? role_terms_permit_lock(apply, lock->target) : lapse_ok();
+    lapse_result result =
+        lock->kind == LOCK_SUBJECT ? role_terms_permit_lock(apply, accounts_person(store, lock->target)) : lapse_ok();
     return was != NULL || !lapse_is_ok(result)
                ? result
                : check_room(apply, lock->offboarded ? LIMIT_LOCKS : LIMIT_LOCKS - LIMIT_LOCKS_KEPT);
@@ -255,15 +263,18 @@ static lapse_result check_until(struct apply *apply, const struct lock *lock)
     return lapse_ok();
 }
 
-/* Puts the lock with its event, and fills the members that are the store's. */
-static void put_lock(struct apply *apply, const struct lock *asked)
+/* Stores the lock with the person's current names, and emits LOCKED. */
+static void publish_lock(struct apply *apply, struct lock lock)
 {
     struct store *store = apply->store;
     char name[LOCK_NAME_SIZE];
-    struct lock lock = *asked;
+    const struct person_names person =
+        accounts_names(store, lock.kind == LOCK_SUBJECT ? lock.target : (struct slice){0});
+    lock.n_other_names = 0;
+    for (uint32_t i = 0; i < person.n && lock.n_other_names < ARRAY_LEN(lock.other_names); i++)
+        if (!slice_equal(person.names[i], lock.target))
+            lock.other_names[lock.n_other_names++] = person.names[i];
     lock.name = lock_name(lock.kind, lock.target, name);
-    lock.locked_by = apply->command->principal.len > 0 ? apply->command->principal : slice_str(ISSUER_PRINCIPAL);
-    lock.locked_ms = apply->now_ms;
     lock.revision = store->revision + 1;
     buf_clear(&store->scratch);
     lapse_result encoded = lock_encode(&lock, &store->scratch);
@@ -272,6 +283,27 @@ static void put_lock(struct apply *apply, const struct lock *asked)
         apply, STORE_EVENT_LOCKED,
         &(struct object){
             .kind = OBJECT_LOCK, .name = lock.name, .value = buf_slice(&store->scratch), .due_ms = lock.until_ms});
+}
+
+/* Puts the lock with its event, and fills the members that are the store's. */
+static void put_lock(struct apply *apply, const struct lock *asked)
+{
+    struct lock lock = *asked;
+    lock.locked_by = apply->command->principal.len > 0 ? apply->command->principal : slice_str(ISSUER_PRINCIPAL);
+    lock.locked_ms = apply->now_ms;
+    publish_lock(apply, lock);
+}
+
+void locks_update_names(struct apply *apply, struct slice principal)
+{
+    const struct person_names person = accounts_names(apply->store, principal);
+    char name[LOCK_NAME_SIZE];
+    for (uint32_t i = 0; i < person.n; i++) {
+        const struct object *object =
+            object_find(&apply->store->objects, OBJECT_LOCK, lock_name(LOCK_SUBJECT, person.names[i], name));
+        if (object != NULL)
+            publish_lock(apply, read_lock(object));
+    }
 }
 
 void locks_put_login(struct apply *apply, const struct login *login)
@@ -343,8 +375,16 @@ static lapse_result apply_unlock(struct apply *apply)
     if (read_lock(object).kind == LOCK_LOGIN)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "a login that was ended doesn't come back; log in again, which takes a new key");
-    if (apply_acts(apply, lapse_ok()))
-        lift(apply, object, apply->command->text);
+    if (!apply_acts(apply, lapse_ok()))
+        return lapse_ok();
+    /* An offboarding has put one lock for each name, and any of them would still deny the person. */
+    const struct lock lock = read_lock(object);
+    for (uint32_t i = 0; i < lock.n_other_names && lock.offboarded; i++) {
+        const struct object *other = find(apply->store, LOCK_SUBJECT, lock.other_names[i], apply->now_ms);
+        if (other != NULL && read_lock(other).offboarded)
+            lift(apply, other, apply->command->text);
+    }
+    lift(apply, object, apply->command->text);
     return lapse_ok();
 }
 
@@ -380,8 +420,7 @@ static lapse_result apply_offboard(struct apply *apply)
 {
     const struct command *command = apply->command;
     const struct lock lock = offboarding_of(apply, command->member);
-    const struct object *at = NULL;
-    struct slice other;
+    const struct person_names person = accounts_names(apply->store, command->member);
     const struct bulk_revocation bulk_revocation = {
         .filter = {.person = command->member}, .by = command->principal, .reason = command->text};
     lapse_result result = check_target(apply, &lock);
@@ -391,8 +430,9 @@ static lapse_result apply_offboard(struct apply *apply)
         return result;
     offboard(apply, command->member);
     /* Each name by itself: neither the next owner of one of them nor the person who left gets any access back. */
-    while (accounts_next_name(apply->store, command->member, &at, &other))
-        offboard(apply, other);
+    for (uint32_t i = 0; i < person.n; i++)
+        if (!slice_equal(person.names[i], command->member))
+            offboard(apply, person.names[i]);
     /* Last, so that its barrier waits for all of the above. */
     bulk_revocations_begin(apply, &bulk_revocation, false);
     return lapse_ok();
@@ -430,7 +470,10 @@ static const char *check(const struct store *store, const struct object *object)
                 lapse_is_ok(principal_validate(lock.locked_by, "locked_by", NULL));
     good = good && lock.locked_ms <= store->time_ms && lock.revision > 0 && lock.revision <= store->revision &&
            (!lock.offboarded || (lock.kind == LOCK_SUBJECT && lock.until_ms == 0)) &&
-           (lock.kind == LOCK_LOGIN) == (lock.subject.len > 0) && (lock.kind != LOCK_LOGIN || lock.until_ms > 0);
+           (lock.kind == LOCK_LOGIN) == (lock.subject.len > 0) && (lock.kind != LOCK_LOGIN || lock.until_ms > 0) &&
+           (lock.kind == LOCK_SUBJECT || lock.n_other_names == 0);
+    for (uint32_t i = 0; i < lock.n_other_names && good; i++)
+        good = lapse_is_ok(principal_validate(lock.other_names[i], "other_names", NULL));
     return good ? NULL : "a lock that can't be";
 }
 

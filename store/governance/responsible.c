@@ -112,6 +112,11 @@ lapse_result responsible_check(struct apply *apply, const struct grant *terms)
 
 bool responsible_for_any(const struct store *store, struct slice person)
 {
-    const struct requester *entry = requesters_find(store, person);
-    return entry != NULL && entry->answers_for > 0;
+    const struct person_names names = accounts_names(store, person);
+    for (uint32_t i = 0; i < names.n; i++) {
+        const struct requester *entry = requesters_find(store, names.names[i]);
+        if (entry != NULL && entry->answers_for > 0)
+            return true;
+    }
+    return tasks_have_responsible(store, &names);
 }

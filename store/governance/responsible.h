@@ -13,7 +13,7 @@
 lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint32_t parent) LAPSE_MUST_USE;
 /* REQUEST, once its rule is known: FAILED_PRECONDITION when the person has left, or nobody here knows them. */
 lapse_result responsible_check(struct apply *apply, const struct grant *terms) LAPSE_MUST_USE;
-/* Whether this name is responsible for a live grant. */
+/* Returns true if any of the person's names is responsible for a live grant or for a task that has not ended. */
 bool responsible_for_any(const struct store *store, struct slice person);
 
 #endif

@@ -1,12 +1,14 @@
 /* Tasks as objects: who carries them, what was refused in them, and how they end.
  *
  * A task whose root was revoked by another command than its own end is *stopped*: it has its last state and no
- * `ended_ms`, and is due at once. That command may be in the middle of a barrier's events, so the ADVANCE tells the end
- * and revokes the other grants. */
+ * `ended_ms`, and is due at once. That command may be in the middle of a barrier's events, so the end is emitted and the
+ * other grants are revoked afterwards. A bulk revocation does that before it finishes its barrier (tasks_end_stopped),
+ * which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
 #include "store/governance/tasks.h"
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "proto/command/filter.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/enforcement/bulk_revocations.h"
@@ -387,6 +389,90 @@ void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
     }
 }
 
+static bool has_name(const struct person_names *person, struct slice name)
+{
+    for (uint32_t i = 0; i < person->n; i++)
+        if (slice_equal(person->names[i], name))
+            return true;
+    return false;
+}
+
+bool tasks_have_responsible(const struct store *store, const struct person_names *person)
+{
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        const struct task task = read_task(object);
+        if (task.ended_ms == 0 && has_name(person, task.responsible))
+            return true;
+    }
+    return false;
+}
+
+static bool is_stopped(const struct task *task)
+{
+    return task->state != TASK_ACTIVE && task->ended_ms == 0;
+}
+
+/* Returns true if the bulk revocation revokes the task's root grant, directly or as a descendant. */
+static bool revokes_root(const struct apply *apply, const struct bulk_revocation_entry *entry, const struct task *task)
+{
+    const struct store *store = apply->store;
+    uint32_t slot = slot_find(store, task->id);
+    const enum grant_state state = slot == 0 ? GRANT_NONE : own_state_at(store, slot, apply->now_ms);
+    if (state != GRANT_APPROVED && state != GRANT_ACTIVE)
+        return false;
+    while (slot != 0 && !bulk_revocation_takes(store, entry, slot))
+        slot = parent_index_parent(store, slot);
+    return slot != 0;
+}
+
+static bool is_of_person(const struct task *task, const struct store_filter *filter, const struct person_names *person)
+{
+    return filter_has_only_person(filter) &&
+           (has_name(person, task->responsible) ||
+            (filter->person.len > 0 && (has_name(person, task->agent) || has_name(person, task->requester))));
+}
+
+struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_revocation_entry *entry)
+{
+    struct store *store = apply->store;
+    struct bulk_revocation revocation;
+    bulk_revocation_show(store, entry, &revocation);
+    const struct store_filter *filter = &revocation.filter;
+    const struct person_names person =
+        accounts_names(store, filter->person.len > 0 ? filter->person : filter->responsible);
+    struct stopped_tasks stopped = {0};
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = read_task(object);
+        if (task.ended_ms > 0 || apply->now_ms >= task.deadline_ms ||
+            !(is_of_person(&task, filter, &person) || revokes_root(apply, entry, &task)))
+            continue;
+        stopped.n++;
+        stopped.grants += task_grants_live(store, task.id, NULL);
+        stopped.exceed_filter |= filter->resource.len > 0 && !resource_covers(filter->resource, task.scope);
+        stop(store, &task, revocation.by, revocation.reason);
+    }
+    return stopped;
+}
+
+bool tasks_end_stopped(struct apply *apply, uint32_t count)
+{
+    const uint32_t events_before = apply->outcome->n_events;
+    const uint64_t revision = apply->outcome->revision;
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = read_task(object);
+        if (!is_stopped(&task))
+            continue;
+        if (apply->outcome->n_events - events_before >= count)
+            return false;
+        end(apply, &task, true);
+        apply->outcome->revision = revision;
+    }
+    return true;
+}
+
 /* --- the modules -------------------------------------------------------------------------------------------------- */
 
 /* What has been decided ends by its own deadline, which is the task's at the latest. Open requests are withdrawn. */
@@ -394,12 +480,11 @@ static void end_by_clock(struct apply *apply, struct task *task)
 {
     struct store *store = apply->store;
     uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(store, task->id, slots);
-    bool expires = task->state == TASK_ACTIVE, any_live = false;
-    for (uint32_t i = 0; i < n; i++)
-        any_live = any_live || !grant_state_is_ended(state_at(store, slots[i], apply->now_ms));
+    bool expires = task->state == TASK_ACTIVE;
     if (expires)
         task->state = TASK_EXPIRED;
-    end(apply, task, !expires && any_live);
+    /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed it. */
+    end(apply, task, !expires);
     for (uint32_t i = 0; i < n && expires; i++)
         if (state_at(store, slots[i], apply->now_ms) == GRANT_PENDING)
             transition_end(apply, slots[i], transitions_find(TRANSITION_PARENT_ENDED, GRANT_PENDING), (struct slice){0},

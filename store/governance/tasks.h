@@ -56,6 +56,22 @@ void tasks_note_denial(struct apply *apply, uint32_t slot);
 void tasks_grant_ended(struct apply *apply, uint32_t slot);
 /* Likewise for all tasks: after a restore. */
 void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason);
+/* Returns true if one of the names is responsible for an active task, or for a task whose end is still pending. */
+bool tasks_have_responsible(const struct store *store, const struct person_names *person);
+
+/* The tasks that are stopped: revoked, but their end has not been emitted and their grants may be live. */
+struct stopped_tasks {
+    uint32_t n;
+    uint32_t grants;    /* Number of their live grants. */
+    bool exceed_filter; /* The scope of one of them is not covered by filter.resource. */
+};
+
+/* Stops the tasks that a new bulk revocation covers. It covers a task if it revokes
+ * the root grant, or if the filter consists of the task's person. Emits no event. */
+struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_revocation_entry *entry);
+/* Emits the end of stopped tasks and revokes their grants, until about `count` events have been emitted. Returns true if
+ * no stopped task is left. No barrier may be announced. */
+bool tasks_end_stopped(struct apply *apply, uint32_t count);
 
 /* task_requests.c */
 

@@ -15,9 +15,18 @@ enum bulk_revocation_way {
     BULK_REVOCATION_ALONG = 4     /* + enum index_kind: along that list */
 };
 
+#define BULK_REVOCATION_NAMES_MAX 33u
+
+/* All names of a person when the bulk revocation began. Later changes of accounts must not change its matches. */
+struct bulk_revocation_names {
+    string_id names[BULK_REVOCATION_NAMES_MAX];
+    uint32_t n; /* 0: the filter does not have this member. */
+};
+
 struct bulk_revocation_entry {
     uint64_t id; /* revision */
     string_id subject, resource, requester, approver, ticket, policy, binding, label, person, responsible, by, reason;
+    struct bulk_revocation_names person_names, responsible_names;
     struct grant_id parent, task_id;
     uint32_t states;
     uint64_t policy_version;
@@ -37,8 +46,8 @@ struct bulk_revocation_walk {
 };
 
 struct bulk_revocations {
-    /* By id; the first one is at work. One more for a bulk revocation that is done at once. */
-    struct bulk_revocation_entry entries[LIMIT_BULK_REVOCATIONS + 1];
+    /* By id; the first one is in progress. Two more: for a bulk revocation that is done at once, and for a task that it ends. */
+    struct bulk_revocation_entry entries[LIMIT_BULK_REVOCATIONS + 2];
     uint32_t n;
     struct bulk_revocation_walk walk;
 };

@@ -182,6 +182,28 @@ action.* = write
     def revoke(self, grant, **fields):
         return self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", **fields)
 
+    def test_a_lock_on_one_name_denies_all_names_of_the_person(self):
+        first, second = "user:two-names", "user:two-names-laptop"
+
+        def expect_locked(*locked):
+            for name in (first, second):
+                at_node = self.cluster.grants("proxy1", "Check", subject=name, resource="web/names", action="read")
+                at_point = self.check("web/names", subject=name, revision=at_node.revision)
+                self.assertEqual((at_node.verdict == "LOCKED", at_point["reason"] == "LOCKED"), (name in locked,) * 2, (name, at_point))
+
+        self.cluster.lapse("operator", "account", "add", first, "certificate", second, "--yes")
+        self.cluster.lapse("operator", "lock", "subject", first, "--reason", "laptop lost", "--yes", "--until", "committed")
+        expect_locked(first, second)
+        self.cluster.lapse("operator", "unlock", f"subject:{first}")
+        expect_locked()
+        self.cluster.lapse("operator", "lock", "subject", second, "--reason", "laptop lost", "--yes", "--until", "committed")
+        self.agent.stop()
+        self.agent.start()  # The new process receives the lock in a snapshot.
+        self.wait_deciding()
+        expect_locked(first, second)
+        self.cluster.lapse("operator", "account", "remove", "certificate", second)
+        expect_locked(second)
+
     # --- Proxies
 
     def through(self, port, path, name="dev1", **headers):

@@ -138,21 +138,6 @@ static bool matches(const struct store_filter *filter, const struct known_grant 
             resource_covers(filter->resource, slice_str(grant->resource)));
 }
 
-void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation)
-{
-    struct slice scope = bulk_revocation->filter.resource.len == 0 ? slice_str("*") : bulk_revocation->filter.resource;
-    struct known_barrier *barrier = open_barrier(model, bulk_revocation->id, scope);
-    barrier->is_judged = bulk_revocation->filter.policy.len > 0 || bulk_revocation->hold.len > 0;
-    /* Only the store knows which grants a policy's next version would not allow, or which have lost their basis.
-     * oracle_governance.c checks those that remain under a policy. */
-    for (uint32_t i = 0; i < model->n_grants && !barrier->is_judged; i++) {
-        const struct known_grant *grant = &model->grants[i];
-        if (!grant_state_is_ended(grant->state) && matches(&bulk_revocation->filter, grant)) {
-            barrier_ends(barrier, grant->id);
-        }
-    }
-}
-
 /* It has ended, or its deadline or that of an ancestor has passed. Points deny it already, though the clock's event is
  * still to come. */
 static bool is_over(const struct enforcement_model *model, const struct known_grant *grant, int64_t time_ms)
@@ -165,6 +150,42 @@ static bool is_over(const struct enforcement_model *model, const struct known_gr
         grant = grant_id_is_zero(grant->parent) ? NULL : model_find_grant(model, grant->parent);
     }
     return false;
+}
+
+/* Returns true if the barrier revokes the root grant of a task that has had a grant outside the barrier's scope. */
+static bool ends_wider_task(const struct enforcement_model *model, const struct known_barrier *barrier, int64_t time_ms)
+{
+    for (uint32_t i = 0; i < model->n_grants; i++) {
+        const struct known_grant *grant = &model->grants[i];
+        if (grant_id_is_zero(grant->task) || resource_covers(slice_str(barrier->scope), slice_str(grant->resource))) {
+            continue;
+        }
+        const struct known_grant *root = model_find_grant(model, grant->task);
+        if (root != NULL && root->state != GRANT_PENDING && !is_over(model, root, time_ms) &&
+            is_taken(model, barrier, root->id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
+                                  int64_t time_ms)
+{
+    struct slice scope = bulk_revocation->filter.resource.len == 0 ? slice_str("*") : bulk_revocation->filter.resource;
+    struct known_barrier *barrier = open_barrier(model, bulk_revocation->id, scope);
+    barrier->is_judged = bulk_revocation->filter.policy.len > 0 || bulk_revocation->hold.len > 0;
+    /* Only the store knows which grants a policy's next version would not allow, or which have lost their basis.
+     * oracle_governance.c checks those that remain under a policy. */
+    for (uint32_t i = 0; i < model->n_grants && !barrier->is_judged; i++) {
+        const struct known_grant *grant = &model->grants[i];
+        if (!grant_state_is_ended(grant->state) && matches(&bulk_revocation->filter, grant)) {
+            barrier_ends(barrier, grant->id);
+        }
+    }
+    if (grant_id_is_zero(bulk_revocation->filter.task_id) && ends_wider_task(model, barrier, time_ms)) {
+        CHECK(slice_to_cstr(slice_str("*"), barrier->scope, sizeof(barrier->scope)));
+    }
 }
 
 void model_bulk_revocation_ends(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,

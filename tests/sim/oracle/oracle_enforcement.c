@@ -201,7 +201,7 @@ void enforcement_model_event(struct enforcement_model *model, const struct store
         point_ended(model, event);
         break;
     case STORE_EVENT_SWEEP_BEGAN:
-        model_bulk_revocation_begins(model, event->bulk_revocation);
+        model_bulk_revocation_begins(model, event->bulk_revocation, event->time_ms);
         break;
     case STORE_EVENT_SWEEP_ENDED:
         model_bulk_revocation_ends(model, event->bulk_revocation, event);

@@ -88,7 +88,8 @@ struct known_lock *model_find_lock(const struct enforcement_model *model, enum l
 struct named_barrier model_named_barrier(const struct store_event *event);
 /* The event ended a grant. A revocation must name a barrier; a bulk revocation must be in progress and select it. */
 void model_check_grant_end(struct enforcement_model *model, const struct store_event *event);
-void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation);
+void model_bulk_revocation_begins(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
+                                  int64_t time_ms);
 void model_bulk_revocation_ends(struct enforcement_model *model, const struct bulk_revocation *bulk_revocation,
                                 const struct store_event *event);
 void model_barrier_closes(struct enforcement_model *model, const struct store_event *event);

@@ -43,7 +43,9 @@ static bool any_denies(const struct lapse_lock *from, size_t n, const struct gra
 {
     bool denied = false;
     for (size_t i = 0; i < n; i++) {
-        const struct lock lock = {.kind = (enum lock_kind)from[i].kind, .target = slice_str(from[i].target)};
+        struct lock lock = {.kind = (enum lock_kind)from[i].kind, .target = slice_str(from[i].target)};
+        for (; lock.n_other_names < from[i].n_other_names; lock.n_other_names++)
+            lock.other_names[lock.n_other_names] = slice_str(from[i].other_names[lock.n_other_names]);
         denied = denied || lock_denies(&lock, query, 0);
     }
     return denied;
@@ -55,12 +57,16 @@ Test(guard_locks, say_what_lock_denies_says_of_each_of_them)
     uint32_t n_denied = 0;
     for (int round = 0; round < 3000; round++) {
         struct guard_locks *locks = guard_locks_new();
-        struct lapse_lock made[6];
+        const char *const names[] = {"a", "b", "c", "d", "e", "f"};
+        struct lapse_lock made[ARRAY_LEN(names)];
         size_t n = next_random(&random) % ARRAY_LEN(made);
         for (size_t i = 0; i < n; i++) {
             bool subject = next_random(&random) % 2 == 0;
             made[i] = subject ? make(LAPSE_LOCK_SUBJECT, principals[next_random(&random) % 8], 1)
                               : make(LAPSE_LOCK_RESOURCE, resources[next_random(&random) % ARRAY_LEN(resources)], 1);
+            made[i].name = names[i];
+            made[i].other_names = &principals[next_random(&random) % 6];
+            made[i].n_other_names = subject ? next_random(&random) % 3 : 0;
             expect(guard_locks_put(locks, &made[i]));
         }
         for (int ask = 0; ask < 10; ask++) {

@@ -7,7 +7,7 @@ unit_programs += {
     'governance/power_fixture.c', 'governance/test_store_power_model.c', 'governance/test_store_role_grants.c', 'governance/test_store_role_terms.c',
     'governance/movers_fixture.c', 'governance/test_store_movers.c', 'governance/test_store_movers_random.c',
     'governance/test_store_tokens.c', 'points_fixture.c', 'test_store_use.c', 'store_fixture.c', 'store_model.c', 'test_command.c',
-    'governance/test_store_leavers.c', 'governance/test_store_responsible.c',
+    'governance/test_store_leavers.c', 'governance/test_store_person.c', 'governance/test_store_responsible.c',
     'governance/tasks_fixture.c', 'governance/test_store_task_abuse.c', 'governance/test_store_task_refusals.c', 'governance/test_store_tasks.c',
     'governance/test_store_change_sets.c', 'governance/test_store_presenters.c', 'test_store_offers.c',
     'test_object_table.c', 'test_store.c', 'test_store_barriers.c', 'test_store_bulk_revocations.c', 'test_store_bulk_revocations_random.c',

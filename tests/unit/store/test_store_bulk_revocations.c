@@ -381,10 +381,8 @@ Test(store_bulk_revocations, only_so_many_are_at_work)
     store_free(store);
 }
 
-static struct command offboard(uint32_t number)
+static struct command offboard(const char *who)
 {
-    static char who[32];
-    snprintf(who, sizeof who, "user:gone%u", number);
     return (struct command){.type = COMMAND_OFFBOARD,
                             .principal = slice_str("user:ops"),
                             .member = slice_str(who),
@@ -399,13 +397,14 @@ Test(store_bulk_revocations, offboardings_go_through_when_others_have_reached_th
     for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT; i++)
         (void)tell(store, by_resource("db/*"), T0, &telling);
     for (uint32_t i = 0; i < LIMIT_BULK_REVOCATIONS_KEPT - 1; i++)
-        fixture_must(store, offboard(i), T0);
-    struct store_outcome outcome = fixture_apply(store, offboard(LIMIT_BULK_REVOCATIONS_KEPT - 1), T0);
+        fixture_must(store, offboard("user:dev1"), T0);
+    struct store_outcome outcome = fixture_apply(store, offboard("user:dev1"), T0);
     expect_eq(outcome.error.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_not_null(strstr(outcome.error.message, "lock the subject meanwhile"), "%s", outcome.error.message);
+    fixture_must(store, offboard("user:dev2"), T0); /* A person with few grants needs no place in the queue. */
     struct store *copy = copy_of(store);
     advance_to_end(copy, &telling);
-    fixture_must(copy, offboard(LIMIT_BULK_REVOCATIONS_KEPT - 1), T0);
+    fixture_must(copy, offboard("user:dev1"), T0);
     store_free(copy);
     store_free(store);
 }

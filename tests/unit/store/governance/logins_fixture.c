@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "proto/policy/issuer.h"
+#include "proto/model.h"
 #include "tests/unit/unit.h"
 
 struct slice keep(const struct buf *value)
@@ -97,4 +98,22 @@ void expect_refused(struct store *store, struct command command, enum lapse_code
     struct store_outcome outcome = fixture_apply(store, command, T0);
     expect_eq(outcome.error.code, code, "%s: %s", word, outcome.error.message);
     expect_not_null(strstr(outcome.error.message, word), "%s", outcome.error.message);
+}
+
+struct command scim_disable(struct store *store, const char *person)
+{
+    const struct slice name = slice_str("hr Users 00000000000000000000000000000001");
+    struct buf value;
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&value);
+    scim_sender_write(&writer, &(struct scim_sender){slice_str("hr"), slice_str("corp"), key(1)});
+    fixture_must(
+        store,
+        (struct command){.type = COMMAND_PUT_SCIM_SENDER, .principal = slice_str("user:ops"), .value = keep(&value)},
+        T0);
+    buf_clear(&value);
+    scim_resource_write(&writer, &(struct scim_resource){name, slice_str(person), slice_str(person), true});
+    const struct command command = {.type = COMMAND_SCIM_PUT, .value = keep(&value)};
+    buf_free(&value);
+    return command;
 }

@@ -22,6 +22,9 @@ struct command log_out(const char *by, const char *whom);
 struct command put_account(const char *by, const struct account *account);
 struct command give_roles(const char *member, uint32_t roles);
 
+/* Adds the SCIM sender "hr" for "corp", and returns its command that disables the account with this id. */
+struct command scim_disable(struct store *store, const char *person);
+
 /* fixture_store() with the issuer "corp". */
 struct store *store_with_issuer(void);
 

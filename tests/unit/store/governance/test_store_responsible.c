@@ -226,23 +226,6 @@ Test(store_responsible, their_domain_does_not_become_an_own_one_meanwhile)
     points_finish(store);
 }
 
-static struct command disabling(struct store *store, const char *person)
-{
-    const struct slice name = S("hr Users 00000000000000000000000000000001");
-    struct buf value;
-    buf_init(&value, LIMIT_OBJECT_BYTES);
-    struct wire_writer writer = wire_writer(&value);
-    scim_sender_write(&writer, &(struct scim_sender){S("hr"), S("corp"), key(1)});
-    fixture_must(store,
-                 (struct command){.type = COMMAND_PUT_SCIM_SENDER, .principal = S("user:ops"), .value = keep(&value)},
-                 T0);
-    buf_clear(&value);
-    scim_resource_write(&writer, &(struct scim_resource){name, S(person), S(person), true});
-    const struct command command = {.type = COMMAND_SCIM_PUT, .value = keep(&value)};
-    buf_free(&value);
-    return command;
-}
-
 /* The store is restored first: it has to know again who answers for something. */
 Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_access_under_one_barrier)
 {
@@ -262,7 +245,11 @@ Test(store_responsible, G5_offboarding_disabling_and_a_lock_end_their_agents_acc
         buf_free(&snapshot);
         store_free(before);
 
-        (void)points_told(store, way == 0 ? offboarding(P0) : way == 1 ? lock_of(P0) : disabling(store, P0), T0, &log);
+        (void)points_told(store,
+                          way == 0   ? offboarding(P0)
+                          : way == 1 ? lock_of(P0)
+                                     : scim_disable(store, P0),
+                          T0, &log);
         expect_eq(fixture_state(store, 1), GRANT_REVOKED, "way %d", way);
         expect_eq(fixture_state(store, 2), GRANT_CANCELLED, "way %d", way);
         expect_eq(fixture_state(store, 3), GRANT_ACTIVE, "way %d", way);

@@ -314,9 +314,8 @@ Test(store_tasks, it_ends_when_something_else_revokes_its_root)
     fixture_must(store, task_ask(2, AGENT, HELPER, "db/a"), T0);
     fixture_must(store, matching, T0 + 1);
     store = tasks_restored(store);
-    task_refuses(store, task_use(2, 1), T0 + 1, LAPSE_FAILED_PRECONDITION, "was revoked");
+    task_refuses(store, task_use(2, 1), T0 + 1, LAPSE_FAILED_PRECONDITION, "is REVOKED");
     task_refuses(store, task_ask(3, HELPER, NULL, "db/b"), T0 + 1, LAPSE_FAILED_PRECONDITION, "was revoked");
-    tasks_advance(store, T0 + 1);
     const struct grant grant = fixture_get(store, 2);
     expect(grant.state == GRANT_REVOKED && slice_equal(grant.reason, S("incident")));
     expect(task_numbered(store, 1).barrier_id != 0);
