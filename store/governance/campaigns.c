@@ -180,6 +180,8 @@ static void due(struct apply *apply, const struct object *object)
     if (eligibility != NULL)
         eligibility_end(apply, eligibility, "NOT_CERTIFIED", (struct slice){0});
     campaign.lapsed += eligibility != NULL || role_term_end(apply, term, "NOT_CERTIFIED");
+    if (campaign.items < campaign.lapsed) /* A binding can gain a role in the campaign's scope after it has started. */
+        campaign.items = campaign.lapsed;
     const struct object counted = object_of(store, &campaign);
     governance_touch(store, &counted);
 }

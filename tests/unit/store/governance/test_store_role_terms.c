@@ -260,3 +260,14 @@ Test(role_terms, after_an_outage_past_their_ends_all_operators_by_name_are_there
     catch_up_to(store, T0 + 2 * YEAR_MS);
     expect_eq(counts_at(T0 + 2 * YEAR_MS).kept, 3);
 }
+
+Test(role_terms, a_campaign_counts_a_binding_that_enters_its_scope_later)
+{
+    fixture_must(store, give_roles("user:late", ROLE_APPROVER), T0);
+    fixture_must(store, give_roles("user:later", ROLE_APPROVER), T0);
+    fixture_must(store, start_campaign_on("a", "lapse/roles/auditor", T0 + 1000), T0);
+    fixture_must(store, give_roles("user:late", ROLE_AUDITOR), T0);
+    fixture_must(store, give_roles("user:later", ROLE_AUDITOR), T0);
+    catch_up_to(store, T0 + 1000);
+    expect_eq(power_at(store, "user:late", T0 + 1000) | power_at(store, "user:later", T0 + 1000), 0);
+}
