@@ -11,6 +11,11 @@
 #define LIMIT_POINTS_FOUND 64u
 /* A point is ended when it has had no stream for this long and its promises have run out. */
 #define LIMIT_POINT_ABSENT_MS 60000u
+/* Maximum time by which a node's events may lag behind the cluster's commits before the node closes its watches. */
+#define LIMIT_WATCH_LAG_MS 2000
+/* Maximum number of watches and audit tails on one connection. It is below LIMIT_STREAMS_PER_CONNECTION, at which an
+ * HTTP/2 client queues further calls without an error. */
+#define LIMIT_WATCHES_PER_CONNECTION 112u
 /* Calls that wait for a barrier on one node, and the barriers that it follows for them (8 KiB each). A revocation
  * beyond this takes effect and is answered PENDING at once. */
 #define LIMIT_BARRIER_WAITS 8192u

@@ -87,6 +87,11 @@ static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
     add(arg, &(struct watch_message){.has_snapshot_grant = true, .snapshot_grant = *grant}, 0);
 }
 
+static void on_snapshot_lock(void *arg, const struct lapse_lock *lock)
+{
+    add(arg, &(struct watch_message){.has_snapshot_lock = true, .snapshot_lock = *lock}, 0);
+}
+
 static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
 {
     struct watch *watch = arg;
@@ -114,7 +119,7 @@ static void on_end(void *arg, const struct lapse_error *why)
 }
 
 static const struct lapse_watch_callbacks callbacks = {
-    on_event, on_resync, on_snapshot_grant, on_snapshot_end, on_progress, on_status, on_end};
+    on_event, on_resync, on_snapshot_grant, on_snapshot_lock, on_snapshot_end, on_progress, on_status, on_end};
 
 /* ---- Sharing */
 

@@ -1110,10 +1110,14 @@ struct lapse_watch_callbacks {
     void (*on_resync)(void *arg, const char *reason);
     /* One grant of a snapshot; a later one with the same id replaces it. */
     void (*on_snapshot_grant)(void *arg, const struct lapse_grant *grant);
-    /* The snapshot is complete, and the events after `revision` follow. A grant in the snapshot may already be newer than
-     * `revision`; events up to that grant's own revision change nothing. */
+    /* One lock of a snapshot. A lock denies access that a grant allows, so a program that decides access needs this
+     * callback and the events LOCKED and UNLOCKED. */
+    void (*on_snapshot_lock)(void *arg, const struct lapse_lock *lock);
+    /* The snapshot is complete, and the events after `revision` follow. A grant or lock in the snapshot may already be
+     * newer than `revision`; events up to its own revision change nothing. */
     void (*on_snapshot_end)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
-    /* Everything in scope up to this point has been delivered. Also the first sign of a new watch. */
+    /* Everything in scope up to this point has been delivered, including everything that was committed until 2 s before
+     * `time_ms`. For a watch that starts from now, the first call only reports the starting point. */
     void (*on_progress)(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms);
     void (*on_status)(void *arg, const struct lapse_watch_status *status);
     /* Last, exactly once: `why` is CANCELLED after lapse_watch_stop or lapse_client_free, else what can't be mended by
@@ -1127,12 +1131,14 @@ struct lapse_watch_options {
     uint64_t epoch;
     uint64_t revision;
     bool snapshot;
-    uint32_t progress_ms; /* a sign of life at least this often; 0: 5000; 100 to 60,000 */
+    uint32_t progress_ms; /* Interval between calls of on_progress, from 100 to 60,000; 0 means 5000. */
 };
 
 /* Watches until it is stopped. It reconnects by itself, to any endpoint, and goes on behind the last event delivered,
- * so that none is lost or doubled; if the cluster can't connect the two any more, on_resync and a snapshot come. A node
- * from which nothing is heard for three times progress_ms is left for the next one.
+ * so that none is lost or doubled; if the cluster no longer has those events, on_resync and a snapshot follow.
+ * The watch moves to another node when its node has no quorum, lags by more than 2 s, fails the connection's keepalive
+ * or sends no message for three times progress_ms. on_status reports each such failure, and also RESOURCE_EXHAUSTED,
+ * after which the watch retries.
  * INVALID_ARGUMENT for options that can't be. The handle is released with lapse_watch_stop. */
 lapse_result lapse_watch_start(struct lapse_client *client, const struct lapse_watch_options *options,
                                const struct lapse_watch_callbacks *callbacks, void *arg, struct lapse_watch **watch,

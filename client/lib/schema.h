@@ -20,13 +20,14 @@ struct watch_resync {
 /* lapse.v1.WatchResponse: one of the members is there, as its flag says; none for a kind that a newer cluster added. */
 struct watch_message {
     uint64_t epoch;
-    bool has_event, has_progress, has_resync, has_snapshot_grant, has_snapshot_end, has_created;
+    bool has_event, has_progress, has_resync, has_snapshot_grant, has_snapshot_end, has_created, has_snapshot_lock;
     struct lapse_event event;
     struct watch_mark progress;
     struct watch_resync resync;
     struct lapse_grant snapshot_grant;
     struct watch_mark snapshot_end;
     struct watch_mark created;
+    struct lapse_lock snapshot_lock;
 };
 
 /* lapse.v1.BackupRequest. */

@@ -18,6 +18,7 @@
  * A node that sends anything else, or another epoch without a resync, is left, and the next stream goes on from the
  * position. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -53,7 +54,7 @@ struct lapse_watch {
     bool was_in_place;        /* of any stream */
     bool created;             /* of this stream */
     bool in_snapshot;         /* of this stream: snapshot_end has not come */
-    bool snapshot_partial;    /* grants of a snapshot were delivered that has not ended */
+    bool snapshot_partial;    /* Part of an incomplete snapshot was delivered. */
     uint64_t stream_revision; /* of this stream's latest event */
     int64_t heard_ms;
     struct lapse_error fault; /* why this side leaves the stream; code OK: it doesn't */
@@ -161,15 +162,17 @@ static void take_progress(struct lapse_watch *watch, const struct watch_message 
     tell_progress(watch, message->epoch, &message->progress);
 }
 
-static void take_snapshot_grant(struct lapse_watch *watch, const struct watch_message *message)
+static void take_snapshot_item(struct lapse_watch *watch, const struct watch_message *message)
 {
     if (!watch->in_snapshot) {
         leave(watch, "a snapshot that nobody asked for");
         return;
     }
     watch->snapshot_partial = true;
-    if (watch->callbacks.on_snapshot_grant != NULL)
+    if (message->has_snapshot_grant && watch->callbacks.on_snapshot_grant != NULL)
         watch->callbacks.on_snapshot_grant(watch->arg, &message->snapshot_grant);
+    if (message->has_snapshot_lock && watch->callbacks.on_snapshot_lock != NULL)
+        watch->callbacks.on_snapshot_lock(watch->arg, &message->snapshot_lock);
 }
 
 static void take_snapshot_end(struct lapse_watch *watch, const struct watch_message *message)
@@ -210,8 +213,8 @@ static void take(struct lapse_watch *watch, const struct watch_message *message)
         take_progress(watch, message);
     } else if (message->has_resync) {
         begin_snapshot(watch, message->resync.reason);
-    } else if (message->has_snapshot_grant) {
-        take_snapshot_grant(watch, message);
+    } else if (message->has_snapshot_grant || message->has_snapshot_lock) {
+        take_snapshot_item(watch, message);
     } else if (message->has_snapshot_end) {
         take_snapshot_end(watch, message);
     }
@@ -274,13 +277,20 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     client_look(client);
 }
 
-/* A connection can be alive while the node behind it is cut off from the others: only progress says that it is not. */
-static void on_silence(uv_timer_t *timer)
+/* Leaves the stream if the silence timeout has expired, and otherwise sets the timer to its expiry. A frozen node cannot
+ * close the stream itself, and a proxy in front of it may keep the connection alive. */
+static void check_silence(uv_timer_t *timer)
 {
     struct lapse_watch *watch = timer->data;
-    int64_t allowed = (int64_t)watch->options.progress_ms * SILENCES_MAX;
-    if (watch->running != NULL && clock_boot_ms() - watch->heard_ms >= allowed)
-        leave(watch, "nothing was heard for too long");
+    const int64_t timeout_ms = (int64_t)watch->options.progress_ms * SILENCES_MAX;
+    const int64_t remaining_ms = watch->heard_ms + timeout_ms - clock_boot_ms();
+    if (remaining_ms > 0) {
+        CHECK(uv_timer_start(timer, check_silence, (uint64_t)remaining_ms, 0) == 0);
+        return;
+    }
+    char reason[64];
+    (void)snprintf(reason, sizeof reason, "no message was received for %" PRId64 " ms", timeout_ms);
+    leave(watch, reason);
 }
 
 static const struct grpc_request_handler request_handler = {on_message, on_end, NULL};
@@ -305,7 +315,7 @@ static void start(struct pending *pending)
     }
     CHECK(
         slice_to_cstr(slice_str(link_connection_endpoint(watch->connection)), watch->endpoint, sizeof watch->endpoint));
-    CHECK(uv_timer_start(&watch->silence, on_silence, watch->options.progress_ms, watch->options.progress_ms) == 0);
+    CHECK(uv_timer_start(&watch->silence, check_silence, watch->options.progress_ms, 0) == 0);
 }
 
 static void on_failure(struct pending *pending, const struct lapse_error *why)

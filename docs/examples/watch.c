@@ -1,4 +1,4 @@
-/* Prints the grants below a resource, then each change, for as many events as asked. The client reconnects by itself;
+/* Prints the grants and locks of a resource, then each change, for as many events as asked. The client reconnects by itself;
  * after on_resync what was printed before no longer counts.
  *
  *   cc watch.c $(pkg-config --cflags --libs lapse) -pthread -o watch
@@ -23,7 +23,7 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
     if (w->left == 0)
         return;
     printf("%" PRIu64 "/%" PRIu64 " %s %s %s\n", epoch, event->revision, lapse_event_type_name(event->type),
-           event->grant.id, event->grant.resource);
+           event->grant.id, *event->lock.name != '\0' ? event->lock.name : event->grant.resource);
     fflush(stdout);
     if (--w->left == 0)
         sem_post(&w->done);
@@ -39,6 +39,12 @@ static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
 {
     (void)arg;
     printf("%s is %s: %s on %s\n", grant->id, lapse_grant_state_name(grant->state), grant->subject, grant->resource);
+}
+
+static void on_snapshot_lock(void *arg, const struct lapse_lock *lock)
+{
+    (void)arg;
+    printf("%s is locked\n", lock->name);
 }
 
 static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
@@ -69,6 +75,7 @@ int main(int argc, char **argv)
     static const struct lapse_watch_callbacks callbacks = {.on_event = on_event,
                                                            .on_resync = on_resync,
                                                            .on_snapshot_grant = on_snapshot_grant,
+                                                           .on_snapshot_lock = on_snapshot_lock,
                                                            .on_snapshot_end = on_snapshot_end,
                                                            .on_end = on_end};
     struct lapse_client *client;

@@ -31,10 +31,19 @@ static struct watch *watch_of(struct subscription *subscription)
 static void on_judged(struct subscription *subscription)
 {
     const struct store_filter *filter = &subscription->asked->scan.filter;
-    watch_of(subscription)->wants_all = filter->subject.len == 0 && filter->resource.len == 0 &&
+    watch_of(subscription)->wants_all = filter->subject.len == 0 && subscription->asked->scan.scope.len == 0 &&
                                         filter->requester.len == 0 && filter->person.len == 0 &&
                                         filter->responsible.len == 0 && filter->states == 0 &&
                                         grant_id_is_zero(filter->parent) && core_call_sees_all(subscription->asked);
+}
+
+/* Returns the state by which the filter judges an event. A watch of ACTIVE grants must also receive the events that end
+ * them, or its subscriber would continue to allow access. */
+static enum grant_state state_for_filter(const struct store_filter *filter, const struct ring_event *event)
+{
+    const bool ends_access = event->type == STORE_EVENT_EXPIRED || event->type == STORE_EVENT_REVOKED ||
+                             event->type == STORE_EVENT_COMPLETED || event->type == STORE_EVENT_EXHAUSTED;
+    return ends_access && (filter->states & 1u << GRANT_ACTIVE) != 0 ? GRANT_ACTIVE : event->state;
 }
 
 static bool wants(struct subscription *subscription, const struct ring_event *event)
@@ -44,18 +53,22 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
         return false; /* it names the ways around Lapse */
     if (watch_of(subscription)->wants_all)
         return true;
+    if (event->locks)
+        return core_call_watches_lock(subscription->asked, event->locked_resource);
     if (event->state == 0)
         return false; /* about no grant */
+    const struct core_scan *scan = &subscription->asked->scan;
+    if (scan->scope.len > 0 && !scope_overlaps(scan->scope, event->resource))
+        return false;
     /* store_filter_matches decides, as it does for snapshots, on the members that a scope may have. */
     const struct grant grant = {.id = event->grant,
                                 .parent = event->parent,
-                                .state = event->state,
+                                .state = state_for_filter(&scan->filter, event),
                                 .subject = event->subject,
                                 .resource = event->resource,
                                 .requester = event->requester,
                                 .responsible = event->responsible};
-    return store_filter_matches(&subscription->asked->scan.filter, &grant) &&
-           core_call_may_see(subscription->asked, &grant);
+    return store_filter_matches(&scan->filter, &grant) && core_call_may_see(subscription->asked, &grant);
 }
 
 /* --- opening ------------------------------------------------------------------------------------------------------ */
@@ -94,9 +107,20 @@ static const struct subscription_handler watch_handler = {
     .wants = wants,
     .ended = on_ended,
     .free = free_watch,
+    .locks = true,
     .shutdown_message = "this node is stopping: go on watching on another one, behind the last revision you saw",
     .resyncs = METRIC_RESYNCS,
 };
+
+/* Parses the scope. Its resource selects by overlap, unlike that of a list: a grant on a subtree also allows access to a
+ * narrower scope. */
+static lapse_result parse_watch_scope(struct core_call *call, const lapse_v1_Filter *scope, struct lapse_error *error)
+{
+    lapse_result result = parse_filter(call, scope, error);
+    call->scan.scope = call->scan.filter.resource;
+    call->scan.filter.resource = slice_of(NULL, 0);
+    return result;
+}
 
 static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest *message, struct lapse_error *error)
 {
@@ -111,11 +135,12 @@ static lapse_result parse_terms(struct watch *watch, const lapse_v1_WatchRequest
     if (progress < PROGRESS_MS_MIN || progress > PROGRESS_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "progress_ms %u: from %d to %d", progress, PROGRESS_MS_MIN,
                           PROGRESS_MS_MAX);
+    watch->subscription.asked->is_watch = true;
     watch->subscription.progress_ms = progress;
     watch->subscription.epoch = message->epoch;
     watch->subscription.revision = message->revision;
     watch->wants_snapshot = message->snapshot;
-    return message->has_scope ? parse_filter(watch->subscription.asked, scope, error) : lapse_ok();
+    return message->has_scope ? parse_watch_scope(watch->subscription.asked, scope, error) : lapse_ok();
 }
 
 static lapse_result parse_watch(struct watch *watch, struct slice bytes, struct lapse_error *error)

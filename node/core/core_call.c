@@ -185,6 +185,13 @@ static lapse_result tell_history(struct core_call *call)
     return proto_written(&writer);
 }
 
+static void run_watch_open(struct core_call *call)
+{
+    /* After an outage, this read can complete before the next probe does. */
+    ring_confirm(call->core->ring, call->asked_us / 1000);
+    core_call_answer(call);
+}
+
 static void run_guard_open(struct core_call *call)
 {
     const struct store *store = core_call_store(call);
@@ -313,7 +320,7 @@ static const struct {
     [CORE_ADD_NODE] = {core_cluster_add_node},
     [CORE_REMOVE_NODE] = {core_cluster_remove_node},
     [CORE_UPGRADE] = {core_upgrade},
-    [CORE_WATCH_OPEN] = {core_call_answer, .quorum = true}, /* core_call_run_now has filled in all that it asks for */
+    [CORE_WATCH_OPEN] = {run_watch_open, .quorum = true},
     [CORE_GUARD_OPEN] = {run_guard_open, .quorum = true},
     [CORE_REVOKE_MATCHING] = {.writes = true},
     [CORE_REVOKE_FOLLOW] = {.writes = true},
@@ -377,6 +384,14 @@ static bool has_old_names(const struct core_call *call)
     return call->names != store_own_domains(core_call_store(call))->revision && !ops[call->op].unasked;
 }
 
+/* Returns whether the call belongs to an enforcer's watch while cluster time is unverified. Every check is denied in that
+ * state, which a snapshot cannot express. Operators keep their watches, because they have to set the time. */
+static bool is_watch_suspended(const struct core_call *call)
+{
+    return call->is_watch && (call->roles & (ROLE_ENFORCER | ROLE_OPERATOR)) == ROLE_ENFORCER &&
+           store_cluster_time(core_call_store(call))->in_doubt;
+}
+
 void core_call_run_now(struct core_call *call)
 {
     core_call_set_now(call, call->time_ms);
@@ -391,6 +406,10 @@ void core_call_run_now(struct core_call *call)
     }
     if (!store_serves(core_call_store(call), slice_str(call->principal)) && !ops[call->op].unasked) {
         core_call_refuse(call, LAPSE_FAILED_PRECONDITION, CLUSTER_IS_CLOSED);
+        return;
+    }
+    if (is_watch_suspended(call)) {
+        core_call_refuse(call, LAPSE_UNAVAILABLE, TIME_IN_DOUBT);
         return;
     }
     ops[call->op].run(call);

@@ -57,7 +57,7 @@ enum core_op {
     CORE_BACKUP_READ, /* `backup` -> BackupChunk with data, or without any yet */
     CORE_BACKUP_KEPT, /* `kept_ms` -> ConfirmBackupResponse */
     CORE_SCAN,        /* `scan` -> snapshot_grant messages, one WatchResponse each, length-prefixed */
-    CORE_SCAN_LOCKS,  /* `scan` -> snapshot_lock messages, one SubscribeResponse each, likewise */
+    CORE_SCAN_LOCKS,  /* `scan` -> snapshot_lock messages, each a SubscribeResponse and a WatchResponse, likewise */
     CORE_OPS
 };
 
@@ -139,7 +139,8 @@ struct core_call {
     uint64_t names;                /* the revision of the list by which it, and all names in here, were made */
     const struct own_domains *own; /* that list; valid until core_ask */
     int64_t timeout_ms;
-    bool stale; /* an answer from this node's own store will do, if it only reads */
+    bool stale;    /* an answer from this node's own store will do, if it only reads */
+    bool is_watch; /* The call belongs to a Grants.Watch stream. */
 
     /* The question, by `op`. */
     union {
@@ -221,5 +222,9 @@ void core_call_free(struct core_call *call);
  * its caller. */
 bool core_call_sees_all(const struct core_call *call);
 bool core_call_may_see(const struct core_call *call, const struct grant *grant);
+/* Returns whether a watch receives a lock. `resource` is the target of a resource lock, and empty for a lock on a subject
+ * or a login. Those concern every scope, because they also deny the requester or presenter of another subject's grant.
+ * Only callers that may check the access of other principals receive locks. */
+bool core_call_watches_lock(const struct core_call *call, struct slice resource);
 
 #endif

@@ -15,6 +15,15 @@
 #include "raft/peers/directory_ids.h"
 #include "raft/peers/peers.h"
 
+/* A periodic linearizable read. Its success shows that the node is ready, and how fresh the event ring is. */
+struct core_probe {
+    struct replica_read read;
+    int64_t began_ms; /* Boot time. */
+    bool is_pending;
+};
+/* Maximum number of probes in flight. Probes overlap only if a read is slow, as it is between distant nodes. */
+#define CORE_PROBES 8
+
 struct core {
     uv_loop_t *loop;
     struct config config;
@@ -102,8 +111,7 @@ struct core {
 
     int64_t watchdog_us, watchdog_fed_us; /* systemd's; 0: not asked for */
 
-    struct replica_read probe; /* readiness: a linearizable read every now and then */
-    bool probe_waits;
+    struct core_probe probes[CORE_PROBES];
     bool has_served;        /* since it started: what is applied from now on is new */
     uint32_t silent_rounds; /* rounds of housekeeping since a quorum last answered a probe */
 

@@ -1,18 +1,27 @@
-/* The core's answer about the locks that enforcement points keep: a snapshot of them, slice by slice. */
+/* The core's answer about the locks that enforcement points and watchers keep: a snapshot of them, slice by slice. */
 #include "base/check.h"
 #include "base/wire.h"
 #include "node/core/core_internal.h"
 #include "proto/grant/lock.h"
 #include "proto/lapse/v1/enforcement.pb.h"
+#include "proto/lapse/v1/grants.pb.h"
 
 /* As of a slice of grants; one lock more always fits. */
 #define SLICE_BYTES_MAX (64u * 1024)
+/* Maximum number of locks that one slice visits, whether or not the caller receives them. */
+#define SLICE_LOCKS_MAX 2048u
 
-/* A point's own lock denies no query: the point is ended. */
-static bool is_for_points(const struct object *object)
+_Static_assert(lapse_v1_SubscribeResponse_snapshot_lock_tag == lapse_v1_WatchResponse_snapshot_lock_tag,
+               "one encoding serves enforcement points and watches");
+
+/* Returns whether the caller's snapshot includes the lock. A lock on an enforcement point denies no query. */
+static bool is_in_snapshot(const struct core_call *call, const struct object *object)
 {
-    struct lock lock;
-    return !lapse_is_ok(lock_decode(object->value, &lock, NULL)) || lock.kind != LOCK_POINT;
+    struct lock lock = {0};
+    if (lapse_is_ok(lock_decode(object->value, &lock, NULL)) && lock.kind == LOCK_POINT)
+        return false;
+    return !call->is_watch ||
+           core_call_watches_lock(call, lock.kind == LOCK_RESOURCE ? lock.target : slice_of(NULL, 0));
 }
 
 /* A SubscribeResponse, as field 1 of a list that the edge takes apart again. */
@@ -39,10 +48,10 @@ void core_locks_scan(struct core_call *call)
     const struct store *store = core_call_store(call);
     const struct object *object;
     lapse_result result = lapse_ok();
-    uint32_t i = first_behind(store, call->scan.after);
+    uint32_t i = first_behind(store, call->scan.after), n_visited = 0;
     while ((object = store_object_at(store, OBJECT_LOCK, i)) != NULL && call->response.len < SLICE_BYTES_MAX &&
-           lapse_is_ok(result)) {
-        if (is_for_points(object))
+           n_visited++ < SLICE_LOCKS_MAX && lapse_is_ok(result)) {
+        if (is_in_snapshot(call, object))
             result = add_lock(call, object);
         /* In room of the call's own, where the one before stood. */
         uint8_t *at = call->scan.place != NULL ? call->scan.place : core_call_room(call, LIMIT_OBJECT_NAME);

@@ -18,6 +18,9 @@
  * one of its own to a majority, one that was under way already, and one for what was lost. */
 #define PROBE_TIMEOUT_MS 1000
 #define PROBE_TRIPS 4
+/* The next probe starts when all pending probes are this old. Between distant nodes, two consecutive reads can take
+ * longer than LIMIT_WATCH_LAG_MS. */
+#define PROBE_OVERLAP_MS 200
 /* Calls wait while another leader is elected. Two candidates that come to nothing take four timeouts at most; and each
  * vote is written before it is cast, which can take a second on a busy disk. */
 #define ELECTIONS_MS(config) (4 * (config)->election_timeout_ms)
@@ -33,13 +36,15 @@ void core_set_ready(const struct core *core, bool answered)
 static void on_probe(struct replica_read *read, lapse_result result, int64_t time_ms)
 {
     struct core *core = read->owner;
+    struct core_probe *probe = CONTAINER_OF(read, struct core_probe, read);
     (void)time_ms;
-    core->probe_waits = false;
+    probe->is_pending = false;
     if (lapse_is_ok(result) && !core_has_quorum(core))
         log_info("a quorum answers again: this node serves");
     if (lapse_is_ok(result)) {
         core->silent_rounds = 0;
         core->has_served = true;
+        ring_confirm(core->ring, probe->began_ms);
     }
     core_set_ready(core, lapse_is_ok(result));
 }
@@ -64,15 +69,29 @@ static void look_for_quorum(struct core *core)
     core_sessions_refuse(core);
 }
 
-static void probe(struct core *core)
+/* Returns an unused probe, or NULL if there is none or a pending probe is too recent. */
+static struct core_probe *find_due_probe(struct core *core, int64_t now_ms)
 {
-    if (core->probe_waits || core->fatal.code != LAPSE_OK)
+    struct core_probe *unused = NULL;
+    for (struct core_probe *probe = core->probes; probe < core->probes + CORE_PROBES; probe++) {
+        if (!probe->is_pending)
+            unused = probe;
+        else if (now_ms - probe->began_ms < PROBE_OVERLAP_MS)
+            return NULL;
+    }
+    return unused;
+}
+
+static void start_probe(struct core *core)
+{
+    const int64_t now_ms = clock_boot_ms();
+    struct core_probe *probe = find_due_probe(core, now_ms);
+    if (probe == NULL || core->fatal.code != LAPSE_OK)
         return;
     struct replica_status status;
     replica_get_status(core->replica, &status);
-    core->probe_waits = true;
-    core->probe = (struct replica_read){.done = on_probe, .owner = core};
-    replica_read(core->replica, &core->probe, PROBE_TIMEOUT_MS + PROBE_TRIPS * status.round_trip_us / 1000);
+    *probe = (struct core_probe){.read = {.done = on_probe, .owner = core}, .began_ms = now_ms, .is_pending = true};
+    replica_read(core->replica, &probe->read, PROBE_TIMEOUT_MS + PROBE_TRIPS * status.round_trip_us / 1000);
 }
 
 static int64_t peers_up(const struct core *core)
@@ -182,7 +201,7 @@ static void on_housekeeping(uv_timer_t *timer)
     core_directory_housekeep(core);
     core_join_housekeep(core);
     look_for_quorum(core);
-    probe(core);
+    start_probe(core);
 }
 
 void core_housekeeping_start(struct core *core)

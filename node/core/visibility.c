@@ -79,3 +79,10 @@ bool core_call_may_see(const struct core_call *call, const struct grant *grant)
     return core_call_sees_all(call) || slice_equal(me, grant->subject) || slice_equal(me, grant->requester) ||
            slice_equal(me, grant->responsible) || scope_overlaps(buf_slice(&call->guards), grant->resource);
 }
+
+bool core_call_watches_lock(const struct core_call *call, struct slice resource)
+{
+    if (!core_call_sees_all(call) && (call->roles & ROLE_ENFORCER) == 0)
+        return false;
+    return resource.len == 0 || call->scan.scope.len == 0 || scope_overlaps(call->scan.scope, resource);
+}

@@ -3,11 +3,13 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log_queue.h"
 #include "base/random.h"
+#include "net/grpc/limits.h"
 #include "node/shared/call_metrics.h"
 #include "node/shared/metrics.h"
 #include "proto/api/health.h"
@@ -142,13 +144,36 @@ static lapse_result check_certificate(struct grpc_connection *grpc, struct lapse
                       "the certificate that this connection began with has ended: connect again with the renewed one");
 }
 
+/* Returns whether a call of this method can occupy its HTTP/2 stream indefinitely while it only receives. A revocation
+ * that reports its progress completes by itself, and must not be rejected because of watches. */
+static bool is_watch(const struct grpc_method *method)
+{
+    return method->server_streams && !method->client_streams &&
+           strcmp(method->path, "/lapse.v1.Grants/RevokeAndFollow") != 0;
+}
+
+_Static_assert(LIMIT_WATCHES_PER_CONNECTION < LIMIT_STREAMS_PER_CONNECTION, "other calls need streams, too");
+
+/* Counts a watch until on_end, which is also called for a rejected call. */
+static lapse_result count_watch(struct edge_connection *connection, struct lapse_error *error)
+{
+    if (++connection->watches <= LIMIT_WATCHES_PER_CONNECTION)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                      "cannot open the stream: this connection has reached its limit of %u watches. Use one watch "
+                      "with a wider scope, or open another connection",
+                      LIMIT_WATCHES_PER_CONNECTION);
+}
+
 static lapse_result admit(struct grpc_connection *grpc, const struct grpc_method *method, struct lapse_error *error)
 {
     struct edge_connection *connection = grpc_connection_owner(grpc);
-    lapse_result result = verify(connection) ? check_certificate(grpc, error)
-                                             : lapse_fail(error, LAPSE_UNAVAILABLE,
-                                                          "the certificate that this connection began with is not "
-                                                          "accepted any more: connect again with a new one");
+    lapse_result result = is_watch(method) ? count_watch(connection, error) : lapse_ok();
+    if (lapse_is_ok(result))
+        result = verify(connection) ? check_certificate(grpc, error)
+                                    : lapse_fail(error, LAPSE_UNAVAILABLE,
+                                                 "the certificate that this connection began with is no longer "
+                                                 "accepted: connect again with a new one");
     if (lapse_is_ok(result))
         result = admission_request(connection->edge->admission, connection->entry, clock_boot_ms(), error);
     call_metrics_begun((size_t)(method - connection->edge->methods));
@@ -159,7 +184,8 @@ static lapse_result admit(struct grpc_connection *grpc, const struct grpc_method
 static void on_end(struct grpc_connection *grpc, const struct grpc_method *method, enum lapse_code code,
                    int64_t took_us)
 {
-    const struct edge_connection *connection = grpc_connection_owner(grpc);
+    struct edge_connection *connection = grpc_connection_owner(grpc);
+    connection->watches -= is_watch(method);
     call_metrics_ended((size_t)(method - connection->edge->methods), code, took_us);
 }
 

@@ -33,6 +33,7 @@ struct edge_connection {
     struct grpc_connection *grpc;
     struct admission_entry *entry; /* NULL until the handshake is done */
     uint32_t verified;             /* by which of the edge's `identities` its certificate was judged last */
+    uint32_t watches;              /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
     /* edge_places.c */
     enum place place;
     struct core_call *asked; /* the pending question about its principal's roles; NULL: none */

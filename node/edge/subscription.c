@@ -4,13 +4,19 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "base/wire.h"
+#include "node/limits.h"
 
 /* Events read from the ring at a time. */
 #define PUMP_BATCH 64
 #define SNAPSHOT_PAGE 256
 #define LOOK_MS 1000
 #define FELL_OFF "the events after your revision are no longer held here"
+#define STALE                                                                                                          \
+    "this node may have missed events: it has no quorum or lags by more than 2 s. Resume the watch at another node, "  \
+    "after the last revision that you received"
+_Static_assert(LIMIT_WATCH_LAG_MS == 2000, "the message names the limit");
 
 /* --- sending ------------------------------------------------------------------------------------------------------ */
 
@@ -156,6 +162,8 @@ static bool changes_roles(const struct subscription *subscription, const struct 
     const enum store_event_type type = event->type;
     if (event->gives_role)
         return slice_equal(event->subject, slice_str(subscription->asked->principal));
+    if (type == STORE_EVENT_TIME_DOUBTED && !subscription->handler->is_point)
+        return true; /* The recheck closes the watch of an enforcer. */
     if (type == STORE_EVENT_SWEEP_BEGAN || type == STORE_EVENT_TIME_DOUBTED)
         return subscription->asked->roles_until_us != 0;
     if (type == STORE_EVENT_LOGIN_RENEWED || type == STORE_EVENT_LOGIN_ENDED)
@@ -181,7 +189,8 @@ static void send_batch(struct subscription *subscription, struct ring_event **ev
         oldest_us = sent++ == 0 ? events[i]->applied_us : oldest_us;
     }
     if (sent > 0) {
-        subscription->sent_ms = clock_boot_ms();
+        if (subscription->handler->is_point)
+            subscription->sent_ms = clock_boot_ms();
         metric_add(METRIC_EVENTS_SENT, sent);
         if (oldest_us >= subscription->since_us)
             metric_took(HISTOGRAM_FANOUT, clock_boot_us() - oldest_us);
@@ -330,11 +339,21 @@ void subscription_closed(struct subscription *subscription)
 
 /* --- for the edge ------------------------------------------------------------------------------------------------- */
 
+/* Returns the boot time from which the ring is too stale for this subscription, or INT64_MAX if it has no such time. */
+static int64_t stale_from_ms(const struct subscription *subscription, const struct subscription_progress *progress)
+{
+    const bool is_open = subscription->stage == SUBSCRIPTION_SNAPSHOT || subscription->stage == SUBSCRIPTION_STREAMING;
+    return is_open && !subscription->handler->is_point ? progress->confirmed_ms + LIMIT_WATCH_LAG_MS : INT64_MAX;
+}
+
 void subscription_turn(struct subscription *subscription, const struct subscription_progress *progress)
 {
     if (subscription->stage != SUBSCRIPTION_STREAMING || subscription->revision != progress->revision ||
         subscription->epoch != progress->epoch || subscription->recheck)
         subscription_pump(subscription);
+    if (progress->now_ms >= stale_from_ms(subscription, progress))
+        subscription_end(subscription, LAPSE_UNAVAILABLE, STALE);
+    /* A subscription that is still writable after the pump has reached the end of the ring. */
     if (subscription->stage == SUBSCRIPTION_STREAMING && subscription->writable && !subscription->waits &&
         progress->now_ms - subscription->sent_ms >= subscription->progress_ms)
         subscription_mark(subscription, subscription->revision, proto_encode_watch_progress);
@@ -345,6 +364,7 @@ void subscription_turn(struct subscription *subscription, const struct subscript
     subscription->due_ms = subscription->stage == SUBSCRIPTION_STREAMING && mark_ms < progress->now_ms + LOOK_MS
                                ? mark_ms
                                : progress->now_ms + LOOK_MS;
+    subscription->due_ms = min_i64(subscription->due_ms, stale_from_ms(subscription, progress));
 }
 
 static void end_line(const struct subscription_line *line)

@@ -16,6 +16,9 @@
  * The locks, which are few compared with the grants, follow the grants. A subscriber that gets them must ignore a
  * lock's event if it already knows a newer state of that lock.
  *
+ * A watch has no lease, so its progress marks must prove freshness. It is closed with UNAVAILABLE when the ring has not
+ * been confirmed (ring_confirm) for LIMIT_WATCH_LAG_MS, and gets a mark only when its cursor is at the end of the ring.
+ *
  * A service embeds a subscription and frees it in handler.free: when the stream is closed and every hold is given back.
  * All on the edge's loop. */
 #ifndef LAPSE_NODE_EDGE_SUBSCRIPTION_H
@@ -67,9 +70,9 @@ struct subscription {
     uint64_t epoch, revision; /* the cursor */
     uint64_t told;            /* the highest revision to which this stream has brought the subscriber */
     uint64_t snapshot_revision;
-    uint32_t progress_ms; /* a mark is sent after this long without an event */
+    uint32_t progress_ms; /* Interval between progress marks. For a point, each event restarts it. */
     int64_t since_us;     /* STREAMING since then: earlier events waited for the subscriber */
-    int64_t sent_ms;      /* when the last event or mark went out */
+    int64_t sent_ms;      /* When the current interval began. */
     uint32_t holds;       /* the stream, a question at the core, and whatever the service has under way */
     /* Owned by the edge's scheduler: */
     uint64_t place;
@@ -102,6 +105,7 @@ void subscription_send(struct subscription *subscription, lapse_result encoded, 
 /* How far the ring is, and what time it is, for the subscriptions of one slice (subscription_scheduler.h). */
 struct subscription_progress {
     uint64_t epoch, revision;
+    int64_t confirmed_ms; /* Every event that was committed before this boot time is at or below `revision`. */
     int64_t now_ms;
 };
 /* Its turn: sends what can be sent, and what is due by the clock. */

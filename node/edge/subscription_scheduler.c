@@ -101,6 +101,7 @@ static void on_slice(uv_check_t *check)
     if (scheduler->wakes_core)
         core_points_wake(edge->core);
     scheduler->wakes_core = false;
+    progress.confirmed_ms = ring_confirmed_ms(core_ring(edge->core)); /* Must be read before the bounds. */
     ring_bounds(core_ring(edge->core), &progress.epoch, &oldest, &progress.revision);
     scheduler->left = SLICE_COST;
     while (scheduler->left > 0 && (subscription = first_due(scheduler)) != NULL)

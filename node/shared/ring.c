@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/minmax.h"
 #include "proto/grant/lock.h"
 #include "proto/policy/power.h"
 
@@ -21,6 +22,7 @@ struct ring {
     uint64_t newest;
     uint64_t news_for_points;
     uint64_t news_revision; /* of the newest of those */
+    int64_t confirmed_ms;   /* See ring_confirm. */
 };
 
 static struct slice keep_text(uint8_t **at, struct slice text)
@@ -36,7 +38,12 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
 {
     static const struct grant no_grant;
     const struct grant *grant = event->grant != NULL ? event->grant : &no_grant;
-    size_t text = grant->subject.len + grant->resource.len + grant->requester.len + grant->responsible.len;
+    const bool is_lock = event->object != NULL && event->object->kind == OBJECT_LOCK;
+    struct lock lock = {0}; /* A lock that cannot be decoded has no kind, and is sent to every subscriber of locks. */
+    const bool is_decoded = is_lock && lapse_is_ok(lock_decode(event->object->value, &lock, NULL));
+    const struct slice locked_resource = is_decoded && lock.kind == LOCK_RESOURCE ? lock.target : slice_of(NULL, 0);
+    size_t text =
+        grant->subject.len + grant->resource.len + grant->requester.len + grant->responsible.len + locked_resource.len;
     struct ring_event *entry = mem_alloc(sizeof *entry + text);
     atomic_init(&entry->refs, 1);
     entry->revision = event->revision;
@@ -53,9 +60,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
     entry->gives_role = power_role_of(grant->resource) != 0;
     entry->ends_task = event->type == STORE_EVENT_SWEEP_BEGAN && event->bulk_revocation != NULL &&
                        !grant_id_is_zero(event->bulk_revocation->filter.task_id);
-    struct lock lock;
-    entry->locks = event->object != NULL && event->object->kind == OBJECT_LOCK &&
-                   (!lapse_is_ok(lock_decode(event->object->value, &lock, NULL)) || lock.kind != LOCK_POINT);
+    entry->locks = is_lock && lock.kind != LOCK_POINT;
     if (event->head != NULL)
         entry->head = *event->head;
     entry->payload = payload;
@@ -64,6 +69,7 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
     entry->resource = keep_text(&at, grant->resource);
     entry->requester = keep_text(&at, grant->requester);
     entry->responsible = keep_text(&at, grant->responsible);
+    entry->locked_resource = keep_text(&at, locked_resource);
     return entry;
 }
 
@@ -78,7 +84,7 @@ void ring_event_unref(struct ring_event *event)
 static size_t event_bytes(const struct ring_event *event)
 {
     return sizeof *event + event->subject.len + event->resource.len + event->requester.len + event->responsible.len +
-           event->payload->len;
+           event->locked_resource.len + event->payload->len;
 }
 
 static struct ring_event **slot_of(struct ring *ring, uint64_t revision)
@@ -212,6 +218,21 @@ bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision)
         *revision = ring->newest;
     CHECK(pthread_mutex_unlock(&ring->lock) == 0);
     return skips;
+}
+
+void ring_confirm(struct ring *ring, int64_t boot_ms)
+{
+    CHECK(pthread_mutex_lock(&ring->lock) == 0);
+    ring->confirmed_ms = max_i64(ring->confirmed_ms, boot_ms);
+    CHECK(pthread_mutex_unlock(&ring->lock) == 0);
+}
+
+int64_t ring_confirmed_ms(struct ring *ring)
+{
+    CHECK(pthread_mutex_lock(&ring->lock) == 0);
+    int64_t confirmed_ms = ring->confirmed_ms;
+    CHECK(pthread_mutex_unlock(&ring->lock) == 0);
+    return confirmed_ms;
 }
 
 void ring_bounds(struct ring *ring, uint64_t *epoch, uint64_t *oldest, uint64_t *newest)

@@ -31,7 +31,8 @@ struct ring_event {
     bool gives_role;           /* the grant's resource is that of a role (proto/policy/power.h) */
     struct chain_head head;    /* of the audit chain after this event */
     struct slice subject, resource, requester, responsible; /* lie in `text` */
-    struct blob *payload;                                   /* an encoded lapse.v1.WatchResponse */
+    struct slice locked_resource; /* The target of a resource lock, in `text`; empty for other events. */
+    struct blob *payload;         /* an encoded lapse.v1.WatchResponse */
     uint8_t text[];
 };
 
@@ -70,6 +71,13 @@ uint64_t ring_news_for_points(struct ring *ring);
 /* Moves a point's cursor to the newest event if none of those behind it counts there: else each of n points would read
  * the registrations and receipts of all n. False: the cursor stays, read on with ring_read. */
 bool ring_skip_for_points(struct ring *ring, uint64_t epoch, uint64_t *revision);
+
+/* Records that the ring holds every event that the cluster committed before `boot_ms` (clock_boot_ms). Call it when a
+ * linearizable read that began at `boot_ms` has completed. A time earlier than the recorded one is ignored. */
+void ring_confirm(struct ring *ring, int64_t boot_ms);
+/* Returns the latest time passed to ring_confirm. A cursor that reaches the newest event after this call has passed
+ * every event that was committed before that time. */
+int64_t ring_confirmed_ms(struct ring *ring);
 
 /* The epoch, the earliest cursor that connects, and the newest revision. */
 void ring_bounds(struct ring *ring, uint64_t *epoch, uint64_t *oldest, uint64_t *newest);

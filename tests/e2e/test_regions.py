@@ -5,7 +5,7 @@ import asyncio
 import threading
 import unittest
 
-from harness import Cluster, eventually, free_ports, generated, run
+from harness import Cluster, eventually, free_ports, generated, long_run_only, run
 from point import Point
 
 Cluster.timing = {}  # elections are the subject
@@ -51,10 +51,10 @@ class Relay:
 
 
 class Regions(Cluster):
-    """Three nodes, each `way_ms` from the others. An election timeout of ten round trips, as the manual says."""
+    """Nodes that are each `way_ms` from the others. An election timeout of ten round trips, as the manual says."""
 
-    def __init__(self, way_ms, election_timeout_ms=None):
-        super().__init__(settings={"raft-election-timeout-ms": election_timeout_ms or max(150, 20 * way_ms)})
+    def __init__(self, way_ms, election_timeout_ms=None, nodes=3):
+        super().__init__(nodes, settings={"raft-election-timeout-ms": election_timeout_ms or max(150, 20 * way_ms)})
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
         self.relays = {node: Relay(self, node, way_ms / 1000) for node in self.nodes}
@@ -90,6 +90,15 @@ class FarRegions(unittest.TestCase):
             # A lease is over when it arrives. Operators hear that.
             told = lambda: " ".join(cluster.status(cluster.followers()[0]).warnings)
             eventually("a node says why its enforcement points deny", lambda: "deny everybody: the leader's answers take too long" in told())
+
+    @long_run_only
+    def test_watches_stay_open_with_five_voters_at_the_maximum_distance(self):
+        # Two consecutive reads of a follower take longer than the 2 s by which a watch may lag.
+        with Regions(way_ms=240, nodes=5) as cluster:
+            streams = [cluster.watch("proxy1", node, progress_ms=1000) for node in cluster.nodes]
+            for _ in range(10):
+                for stream in streams:
+                    next(stream)
 
     def test_enforcement_points_permit_in_far_regions(self):
         with Regions(way_ms=150) as cluster:

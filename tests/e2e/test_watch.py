@@ -1,10 +1,20 @@
 #!/usr/bin/python3
 """G7 with real processes: watches resume, move between nodes, and are told to resync; never a silent gap."""
 
+import contextlib
+import itertools
+import json
+import signal
+import subprocess
 import time
 import unittest
 
-from harness import Cluster, eventually, grpc, generated, messages, principal, refused
+from harness import DOMAIN, LAPSE, Cluster, eventually, grpc, generated, messages, principal, refused
+from test_json import Api
+
+LAG_MS, WATCHES_PER_CONNECTION = 2000, 112
+# A stream that should have delivered a message or an error fails its test after this time.
+STREAM_TIMEOUT_S = 60
 
 
 def read_events(stream, until_revision, seen):
@@ -19,6 +29,48 @@ def read_events(stream, until_revision, seen):
             return
         elif kind == "resync":
             raise AssertionError(f"resync: {item.resync.reason}")
+
+
+def open_watch(cluster, user, node=None, **fields):
+    request = messages("grants").WatchRequest(**fields)
+    return cluster.stub(user, "Grants", node).Watch(request, timeout=STREAM_TIMEOUT_S)
+
+
+def covers(pattern, path):
+    return path.startswith(pattern[:-1]) if pattern.endswith("*") else path == pattern
+
+
+class Subscriber:
+    """Decides access from a watch, as docs/watch.md describes."""
+
+    def __init__(self, cluster, user, scope):
+        self.stream = open_watch(cluster, user, scope=scope, snapshot=True, progress_ms=100)
+        self.grants, self.locks, self.revision = {}, {}, 0
+
+    def apply_until(self, revision):
+        g = messages("grant")
+        while self.revision < revision:
+            item = next(self.stream)
+            kind = item.WhichOneof("kind")
+            body = getattr(item, kind)
+            if kind == "snapshot_grant":
+                self.grants[body.id] = body
+            elif kind == "snapshot_lock":
+                self.locks[body.name] = body
+            elif kind == "event" and body.type == g.EVENT_LOCKED:
+                self.locks[body.lock.name] = body.lock
+            elif kind == "event" and body.type == g.EVENT_UNLOCKED:
+                del self.locks[body.lock.name]
+            elif kind == "event":
+                self.grants[body.grant.id] = body.grant
+            if kind in ("event", "progress", "snapshot_end"):
+                self.revision = body.revision
+
+    def allows(self, subject, resource):
+        if any(covers(lock.target, subject) or covers(lock.target, resource) for lock in self.locks.values()):
+            return False
+        return any(grant.state == messages("grant").ACTIVE and grant.subject == subject and covers(grant.resource, resource)
+                   for grant in self.grants.values())
 
 
 class Watch(unittest.TestCase):
@@ -96,6 +148,79 @@ class Watch(unittest.TestCase):
         self.assertEqual({grant for _, grant, _ in seen}, {wanted.id})
         stream.cancel()
 
+    def test_G7_a_scoped_subscriber_decides_as_check_does(self):
+        cluster, subject, resource = self.cluster, principal("dev1"), "web/reports/q1"
+        scopes = [{"resource": "web/reports/*"}, {"subject": subject}, {"resource": resource, "states": ["ACTIVE"]}]
+        early = [Subscriber(cluster, "proxy1", scope) for scope in scopes]
+        grant = cluster.request_active(resource="web/*")
+        steps = [
+            (("lock", "resource", "mail/*", "--yes"), True),
+            (("lock", "subject", subject), False),
+            (("unlock", f"subject:{subject}"), True),
+            (("lock", "resource", "web/*"), False),
+            (("unlock", "resource:web/*"), True),
+            (("revoke", grant.id), False),
+        ]
+        for command, expected in steps:
+            cluster.lapse("operator", *command, "--reason", "test")
+            check = cluster.grants("proxy1", "Check", subject=subject, resource=resource, action="read")
+            self.assertEqual(check.allowed, expected, command)
+            late = [Subscriber(cluster, "proxy1", scope) for scope in scopes]
+            for subscriber, scope in zip(early + late, scopes * 2):
+                subscriber.apply_until(check.revision)
+                with self.subTest(command=command, scope=scope, from_snapshot=subscriber in late):
+                    self.assertEqual(subscriber.allows(subject, resource), expected)
+                    self.assertEqual("resource:mail/*" in subscriber.locks, "resource" not in scope)
+            for subscriber in late:
+                subscriber.stream.cancel()
+        for subscriber in early:
+            subscriber.stream.cancel()
+        cluster.lapse("operator", "unlock", "resource:mail/*", "--reason", "test")
+
+    def test_a_lock_reaches_json_and_the_command_but_no_requester(self):
+        cluster, scope = self.cluster, {"resource": "shop/*"}
+        early = Subscriber(cluster, "dev2", scope)
+        early.apply_until(1)
+        cluster.lapse("operator", "lock", "subject", "user:dev3", "--reason", "laptop stolen", "--yes")
+        self.addCleanup(cluster.lapse, "operator", "unlock", "subject:user:dev3", "--reason", "test")
+        for requester in (early, Subscriber(cluster, "dev2", scope)):
+            requester.apply_until(cluster.grants("operator", "List").revision)
+            requester.stream.cancel()
+            self.assertEqual(requester.locks, {})
+        with Api(cluster, "proxy1").events("Grants/Watch", scope=scope, snapshot=True) as events:
+            snapshot = itertools.takewhile(lambda data: "snapshot_end" not in data, (data for _, data in events))
+            self.assertIn("subject:user:dev3", [data.get("snapshot_lock", {}).get("name") for data in snapshot])
+        command = "watch", "--resource", "shop/*", "--snapshot", "--count", "0"
+        self.assertRegex(cluster.said("proxy1", *command), "is LOCKED +subject:user:dev3  laptop stolen")
+        self.assertEqual(json.loads(cluster.said("proxy1", *command, "--output", "json").splitlines()[0])["snapshot_lock"]["target"], "user:dev3")
+
+    def test_G7_progress_is_sent_while_events_flow(self):
+        stream = open_watch(self.cluster, "proxy1", progress_ms=1000)
+        self.addCleanup(stream.cancel)
+        created = next(stream).created
+        while True:
+            self.cluster.grants("dev1", "Request", subject=principal("dev1"), resource="busy/x", actions=["read"], justification="test",
+                                duration_ms=60_000)
+            item = next(stream)
+            if item.HasField("progress"):
+                return
+            self.assertLess(item.event.time_ms - created.time_ms, 10_000, "no progress message was sent")
+            time.sleep(0.2)
+
+    def test_G8_a_watch_past_the_limit_of_its_connection_is_rejected_and_calls_still_work(self):
+        cluster = self.cluster
+        streams = [open_watch(cluster, "auditor") for _ in range(WATCHES_PER_CONNECTION)]
+        for stream in streams:
+            self.addCleanup(stream.cancel)
+            self.assertTrue(next(stream).HasField("created"))
+        for _ in range(20):
+            with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, f"{WATCHES_PER_CONNECTION} watches", "another connection"):
+                next(open_watch(cluster, "auditor"))
+        cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)
+        streams[0].cancel()
+        cluster.grants("auditor", "List", timeout=STREAM_TIMEOUT_S)  # The node has received the cancellation.
+        self.assertTrue(next(open_watch(cluster, "auditor")).HasField("created"))
+
     def test_a_requester_watches_what_concerns_them_and_a_stranger_nothing(self):
         cluster = self.cluster
         stream = cluster.watch("dev2", cluster.nodes[0], progress_ms=100)
@@ -123,6 +248,112 @@ class Watch(unittest.TestCase):
             next(self.cluster.watch("proxy1", scope={"ticket": "T-1"}))
         with refused(self, grpc.StatusCode.OUT_OF_RANGE, "progress_ms"):
             next(self.cluster.watch("proxy1", progress_ms=1))
+
+
+class NodeFailures(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster()
+        cls.cluster.settings["tls-deny-list"] = cls.cluster.dir / "denied"
+        (cls.cluster.dir / "denied").touch()
+        cls.cluster.__enter__()
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.cluster.__exit__(None, None, None)
+
+    def choose_node(self, is_leader):
+        """Returns the node that will fail, and the other nodes."""
+        self.cluster.wait_ready()
+        node = self.cluster.leader() if is_leader else self.cluster.followers()[0]
+        return node, [other for other in self.cluster.nodes if other is not node]
+
+    def deny(self, identity, nodes):
+        """Makes the nodes close and reject all connections with this identity. An empty identity reverts that."""
+        (self.cluster.dir / "denied").write_text(identity)
+        for node in nodes:
+            node.process.send_signal(signal.SIGHUP)
+
+    def start_command(self, node):
+        """Starts `lapse watch` with all endpoints, repeatedly until it chooses `node`. Returns a function that parses its output."""
+        path = self.cluster.dir / "watch.jsonl"
+
+        def read():
+            return [json.loads(line) for line in path.read_text().split("\n")[:-1]]
+
+        def attempt():
+            eventually("earlier watches are closed", lambda: node.metric("lapse_watchers") == 0)
+            with contextlib.ExitStack() as stack, open(path, "w") as out:
+                process = stack.enter_context(subprocess.Popen([LAPSE, "watch", "--progress", "--output", "json"], stdout=out,
+                                                               stderr=subprocess.DEVNULL, env=self.cluster.environment("proxy1")))
+                stack.callback(process.kill)
+                eventually("the command watches", read)
+                return node.metric("lapse_watchers") == 1 and stack.pop_all()
+
+        self.enterContext(eventually("the command chooses the node", attempt))
+        return read
+
+    def revoke_and_expect_no_gap(self, grant, node, read):
+        """Revokes the grant at `node`, and asserts that the command prints every event up to the revocation once."""
+        revoked = self.cluster.grants("operator", "Revoke", node, grant_id=grant.id, reason="test")
+
+        def revisions():
+            return [int(line["event"]["revision"]) for line in read() if "event" in line]
+
+        eventually("the command prints the revocation", lambda: revoked.revision in revisions())
+        self.assertEqual(revisions(), list(range(int(read()[0]["progress"]["revision"]) + 1, revisions()[-1] + 1)))
+        return revoked
+
+    def check_partition(self, is_leader):
+        cluster = self.cluster
+        node, others = self.choose_node(is_leader)
+        read = self.start_command(node)
+        stream = open_watch(cluster, "proxy1", node, progress_ms=100)
+        next(stream)
+        events = self.enterContext(Api(cluster, "proxy1", node).events("Grants/Watch", progress_ms=60_000))
+        grant = cluster.request_active()
+        self.deny(f"spiffe://{DOMAIN}/lapse/node/{node.id}", others)
+        self.addCleanup(self.deny, "", others)
+        eventually("the node is partitioned", lambda: node.metric("lapse_peers_up") == 0)
+        partitioned_ms = cluster.status(node).time_ms
+        with refused(self, grpc.StatusCode.UNAVAILABLE, "no quorum", "another node"):
+            for item in stream:
+                # The 100 ms allow for the error of the node's estimate of cluster time.
+                self.assertLessEqual(item.progress.time_ms, partitioned_ms + LAG_MS + 100, "a stale node sent progress")
+        self.assertEqual(next(data for id, data in events if id == "end")["code"], "unavailable")
+        self.revoke_and_expect_no_gap(grant, others[0], read)
+
+    def check_freeze(self, is_leader):
+        cluster = self.cluster
+        node, others = self.choose_node(is_leader)
+        read = self.start_command(node)
+        stream = open_watch(cluster, "proxy1", node, progress_ms=100)
+        self.addCleanup(stream.cancel)
+        next(stream)
+        grant = cluster.request_active()
+        node.pause()
+        self.addCleanup(node.resume)
+        revoked = self.revoke_and_expect_no_gap(grant, others[0], read)
+        # The node continues, but cannot catch up: its first action must not be to report progress.
+        for other in others:
+            other.pause()
+            self.addCleanup(other.resume)
+        node.resume()
+        with refused(self, grpc.StatusCode.UNAVAILABLE, "another node"):
+            for item in stream:
+                self.assertLessEqual(item.progress.time_ms, revoked.time_ms + LAG_MS + 100, "a stale node sent progress")
+
+    def test_G7_fresh_a_partitioned_follower_closes_its_watches_and_the_command_resumes(self):
+        self.check_partition(is_leader=False)
+
+    def test_G7_fresh_a_partitioned_leader_closes_its_watches_and_the_command_resumes(self):
+        self.check_partition(is_leader=True)
+
+    def test_G7_fresh_the_command_leaves_a_frozen_follower_which_reports_no_stale_progress(self):
+        self.check_freeze(is_leader=False)
+
+    def test_G7_fresh_the_command_leaves_a_frozen_leader_which_reports_no_stale_progress(self):
+        self.check_freeze(is_leader=True)
 
 
 if __name__ == "__main__":

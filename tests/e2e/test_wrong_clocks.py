@@ -59,6 +59,11 @@ class WrongClocks(unittest.TestCase):
             self.assertTrue(cluster.status(cluster.nodes[0]).cluster_time.in_doubt)
             self.assertRegex(cluster.lapse("operator", "cluster", "check", code=1).stdout, "FAILED +clock .* in doubt")
             self.assertEqual((cluster.check().allowed, cluster.check().verdict), (False, "LOCKED"))
+            with self.assertRaises(grpc.RpcError) as suspended:
+                next(cluster.watch("proxy1", snapshot=True))
+            self.assertEqual(suspended.exception.code(), grpc.StatusCode.UNAVAILABLE)
+            self.assertIn("what time it is", suspended.exception.details())
+            self.assertTrue(next(cluster.watch("operator")).HasField("created"))
             cluster.grants("operator", "Revoke", grant_id=revoked.id, reason="left")
             with self.assertRaises(grpc.RpcError) as refused:
                 cluster.request_active()

@@ -171,10 +171,10 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
         return;
     if (cli_output(w->cli) == CLI_JSON)
         json_line(w, &(struct watch_message){.epoch = epoch, .event = *event});
-    else if (cli_output(w->cli) == CLI_ID)
-        fprintf(w->cli->out, "%s\n", event->grant.id);
-    else
+    else if (cli_output(w->cli) == CLI_TABLE)
         output_event(w->cli->out, event);
+    else if (*event->grant.id != '\0')
+        fprintf(w->cli->out, "%s\n", event->grant.id);
     flush(w);
     bool ended = w->until_id != NULL && strcmp(w->until_id, event->grant.id) == 0 &&
                  lapse_grant_state_is_ended(event->grant.state);
@@ -215,6 +215,24 @@ static void on_snapshot_grant(void *arg, const struct lapse_grant *grant)
         fputs("  ", w->cli->out);
         output_text(w->cli->out, grant->resource);
         fprintf(w->cli->out, "  %s\n", words);
+    }
+}
+
+static void on_snapshot_lock(void *arg, const struct lapse_lock *lock)
+{
+    struct watching *w = arg;
+    if (is_done(w))
+        return;
+    if (cli_output(w->cli) == CLI_JSON) {
+        json_line(w, &(struct watch_message){.snapshot_lock = *lock});
+    } else if (cli_output(w->cli) == CLI_TABLE) {
+        char clock[VALUE_TIME_SIZE];
+        fprintf(w->cli->out, "%s  %8" PRIu64 "  is %-11s ", value_format_moment(lock->locked_ms, false, clock),
+                lock->revision, "LOCKED");
+        output_text(w->cli->out, lock->name);
+        fputs("  ", w->cli->out);
+        output_text(w->cli->out, lock->reason);
+        fputc('\n', w->cli->out);
     }
 }
 
@@ -267,7 +285,7 @@ static void on_end(void *arg, const struct lapse_error *why)
 }
 
 static const struct lapse_watch_callbacks callbacks = {
-    on_event, on_resync, on_snapshot_grant, on_snapshot_end, on_progress, on_status, on_end};
+    on_event, on_resync, on_snapshot_grant, on_snapshot_lock, on_snapshot_end, on_progress, on_status, on_end};
 
 static bool parse_point(const char *text, uint64_t *epoch, uint64_t *revision)
 {
@@ -326,7 +344,7 @@ static int cmd_watch(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag watch_flags[] = {
     FILTER_FLAGS,
-    {.name = "snapshot", .kind = CLI_SWITCH, .help = "begin with the present grants in scope"},
+    {.name = "snapshot", .kind = CLI_SWITCH, .help = "begin with the current grants and locks in scope"},
     {.name = "from", .value = "EPOCH/REVISION", .kind = CLI_TEXT, .help = "resume after this point, the last one seen"},
     {.name = "count", .value = "N", .kind = CLI_NUMBER, .help = "exit after this many events"},
     {.name = "until-ended", .value = GRANT_ID, .kind = CLI_TEXT, .help = "exit after the event that ends this grant"},
@@ -337,6 +355,6 @@ EXAMPLES(watch_examples) = {
      "lapse watch --snapshot --resource 'db/prod/*' --count 0", PROXY, NULL, 0},
     {"resume where a program stopped, with output in JSON", "lapse watch --from 1/1 --count 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_watch = {
-    "watch", "", 0, 0, "print events as they happen", "Reconnects by itself and misses no event. If the cluster can't resume where the watch stopped, the command prints \"resync\" and then all grants in scope again.\n\nWith --snapshot, --count 0 ends after the snapshot.",
+    "watch", "", 0, 0, "print events as they happen", "Reconnects by itself and misses no event. If the cluster can't resume where the watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\nThe command reports on standard error and resumes at another node when its node has no quorum or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\nWith --snapshot, --count 0 ends after the snapshot.",
     watch_flags, watch_examples, cmd_watch, true};
 /* clang-format on */

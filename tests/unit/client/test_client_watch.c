@@ -97,8 +97,8 @@ static void on_end(void *arg, const struct lapse_error *why)
     pthread_mutex_unlock(&seen->lock);
 }
 
-static const struct lapse_watch_callbacks callbacks = {
-    on_event, on_resync, on_snapshot_grant, on_snapshot_end, on_progress, on_status, on_end};
+static const struct lapse_watch_callbacks callbacks = {on_event,        on_resync,   on_snapshot_grant, NULL,
+                                                       on_snapshot_end, on_progress, on_status,         on_end};
 
 #define WAIT_FOR(seen, condition)                                                                                      \
     do {                                                                                                               \
@@ -333,7 +333,7 @@ Test(watch, leaves_a_node_that_falls_silent)
     fake_node_set_mode(f.cluster->nodes[1], FAKE_SILENT);
     start(&f, &(struct lapse_watch_options){.progress_ms = 100});
     WAIT_FOR(&f.seen, f.seen.n_failures >= 2);
-    expect_not_null(strstr(f.seen.failure, "nothing was heard"), "%s", f.seen.failure);
+    expect_not_null(strstr(f.seen.failure, "no message was received for 300 ms"), "%s", f.seen.failure);
     fake_node_set_mode(f.cluster->nodes[0], FAKE_SERVES);
     fake_node_set_mode(f.cluster->nodes[1], FAKE_SERVES);
     WAIT_FOR(&f.seen, f.seen.n_progress > 0);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/wire.h"
 #include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
@@ -188,6 +189,7 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
 static void turn(void)
 {
     f.turn++;
+    ring_confirm(f.ring, clock_boot_ms());
     (void)uv_run(&f.loop, UV_RUN_NOWAIT);
 }
 
