@@ -11,12 +11,16 @@
 
 #define REVISIONS_MAX 65536u
 #define RECENT_GRANTS 80u
+/* Maximum age of a committed event that a progress message omits: the 2 s of G7, and 100 ms for the difference between
+ * two nodes' estimates of cluster time. */
+#define UNDELIVERED_MS_MAX 2100
 
 static struct {
     struct recorded_event {
         struct chain_head head;
         enum store_event_type type;
         int64_t time_ms;
+        int64_t applied_ms; /* Cluster time at which the first node applied it, which is after its commit. */
         const struct known_grant *grant; /* NULL unless the event changes a grant. */
         enum grant_state state;
         int bulk_revocations; /* Number of bulk revocations in progress after it. */
@@ -141,13 +145,16 @@ static void update_grant(const struct store_event *event)
 
 /* --- Events --- */
 
-static void record_event(const struct store_event *event)
+static void record_event(const struct store_event *event, int64_t now_ms)
 {
     CHECK(event->revision == history.revision + 1 && event->revision < REVISIONS_MAX);
     const int change = (event->type == STORE_EVENT_SWEEP_BEGAN) - (event->type == STORE_EVENT_SWEEP_ENDED);
     const int bulk_revocations = history.events[history.revision++].bulk_revocations + change;
-    history.events[event->revision] = (struct recorded_event){
-        .head = *event->head, .type = event->type, .time_ms = event->time_ms, .bulk_revocations = bulk_revocations};
+    history.events[event->revision] = (struct recorded_event){.head = *event->head,
+                                                              .type = event->type,
+                                                              .time_ms = event->time_ms,
+                                                              .applied_ms = max_i64(now_ms, event->time_ms),
+                                                              .bulk_revocations = bulk_revocations};
     history.time_ms = max_i64(history.time_ms, event->time_ms);
     if (event->grant != NULL && event->type != STORE_EVENT_ENFORCED) {
         update_grant(event);
@@ -174,7 +181,7 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
         return;
     history.epoch = store_epoch(replica_store(core->replica));
     if (event->revision > history.revision)
-        record_event(event);
+        record_event(event, core_time_ms(core));
     else if (!chain_head_equal(event->head, &history.events[event->revision].head))
         oracle_report(ONE_HISTORY, NULL, NULL, "revision %" PRIu64 " differs from another node's", event->revision);
 }
@@ -244,6 +251,17 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
     subscriber.revision = event->revision;
 }
 
+static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t time_ms)
+{
+    if (history.is_frozen || epoch != history.epoch || subscriber.revision >= history.revision)
+        return;
+    const int64_t age_ms = time_ms - history.events[subscriber.revision + 1].applied_ms;
+    if (age_ms > UNDELIVERED_MS_MAX)
+        oracle_report(GAPLESS_WATCH, NULL, NULL,
+                      "a progress message omits revision %" PRIu64 ", committed %" PRId64 " ms earlier",
+                      subscriber.revision + 1, age_ms);
+}
+
 static void on_resync(void *arg, const char *reason)
 {
     sim_trace("resynchronizes: %s", reason);
@@ -283,7 +301,8 @@ static void run_subscriber(void *arg)
     static const struct lapse_watch_callbacks callbacks = {.on_event = on_event,
                                                            .on_resync = on_resync,
                                                            .on_snapshot_grant = on_snapshot_grant,
-                                                           .on_snapshot_end = on_snapshot_end};
+                                                           .on_snapshot_end = on_snapshot_end,
+                                                           .on_progress = on_progress};
     const struct lapse_watch_options options = {.snapshot = true, .progress_ms = 1000};
     struct lapse_watch *watch;
     struct lapse_error error;
