@@ -13,7 +13,7 @@ client_lib = static_library('lapse-client',
   'lib/api.c', 'lib/audit_api.c', 'lib/call.c', 'lib/client.c', 'lib/client_thread.c', 'lib/codec.c',
   'lib/link.c', 'lib/link_near.c', 'lib/watch.c'),
   files(
-  'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_find.c',
+  'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_exposures.c', 'guard/guard_find.c',
   'guard/guard_history.c', 'guard/guard_locks.c', 'guard/guard_reaper.c', 'guard/guard_refusals.c', 'guard/guard_reports.c', 'guard/guard_send.c',
   'guard/guard_batches.c', 'guard/guard_session_groups.c', 'guard/guard_tally.c', 'guard/guard_sessions.c',
   'guard/guard_state.c', 'guard/guard_stream.c', 'guard/guard_uses.c'),

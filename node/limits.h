@@ -61,5 +61,7 @@
 #define LIMIT_LOGIN_REQUEST (48u * 1024)
 /* Maximum size of the certificate chain that the login port returns. */
 #define LIMIT_LOGIN_PEM (64u * 1024)
+/* Maximum number of exposures in the response to GetBarrier. */
+#define LIMIT_BARRIER_EXPOSURES 100u
 
 #endif

@@ -58,7 +58,7 @@ model_lib = static_library('lapse-model', model_codecs,
   'grant/catalog.c', 'grant/chain.c', 'grant/door_report.c', 'grant/grant.c', 'grant/identifiers.c', 'grant/lock.c', 'grant/network.c', 'grant/principal.c', 'grant/standing.c', 'grant/terms.c', 'grant/token.c'),
   files('grant/reasons.c', 'grant/use.c', 'grant/use_ledger.c'),
   files(
-  'command/command.c', 'command/event.c', 'command/filter.c', 'command/levels.c', 'command/levels_table.c', 'command/receipts.c'),
+  'command/command.c', 'command/event.c', 'command/exposure.c', 'command/filter.c', 'command/levels.c', 'command/levels_table.c', 'command/receipts.c'),
   files(
   'policy/account.c', 'policy/change_set.c', 'policy/eligibility.c', 'policy/identity_template.c', 'policy/issuer.c', 'policy/issuer_identify.c', 'policy/login.c', 'policy/names.c',
   'policy/policy.c', 'policy/policy_codec.c', 'policy/policy_cover.c',

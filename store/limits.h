@@ -15,8 +15,10 @@
 /* Maximum number of live grants that precede a grant in its chain of extensions. One command revokes the whole
  * chain. */
 #define LIMIT_EXTENSIONS 8u
-/* Maximum number of remembered enforcement points that disappeared while something was still open. */
-#define LIMIT_POINTS_GONE LIMIT_POINTS
+/* Maximum number of exposures. Further ones are merged into one record per principal. */
+#define LIMIT_EXPOSURES 16384u
+/* Maximum number of principals with a merged exposure. Further ones are merged into one record for the cluster. */
+#define LIMIT_EXPOSURES_MERGED 1024u
 /* The newest changes of points that a store remembers for its readers: those of 16 full commands. */
 #define LIMIT_POINT_CHANGES 4096u
 /* Maximum number of enforcement point ids that are reserved for a principal, with or without a registered instance. */

@@ -3,7 +3,7 @@ store_lib = static_library('lapse-store',
   files(
     'memory/item_pool.c', 'memory/order.c', 'memory/slabs.c', 'memory/strings.c', 'memory/table.c'),
   files(
-    'state/barriers.c', 'state/digest.c', 'state/extra_approvals.c', 'state/index.c', 'state/keys.c',
+    'state/barriers.c', 'state/digest.c', 'state/exposure_index.c', 'state/extra_approvals.c', 'state/index.c', 'state/keys.c',
     'state/object_table.c', 'state/parent_index.c', 'state/point_table.c', 'state/records.c', 'state/requesters.c', 'state/roles.c',
     'state/sessions.c', 'state/slots.c', 'state/task_grants.c', 'state/timers.c'),
   files(
@@ -19,7 +19,8 @@ store_lib = static_library('lapse-store',
   files(
     'enforcement/apply_points.c', 'enforcement/barrier_steps.c', 'enforcement/bulk_revocation_match.c',
     'enforcement/bulk_revocation_walk.c', 'enforcement/bulk_revocations.c', 'enforcement/point_owners.c',
-    'enforcement/catalogs.c', 'enforcement/use_records.c'),
+    'enforcement/catalogs.c', 'enforcement/exposure_evidence.c', 'enforcement/exposure_match.c',
+    'enforcement/exposures.c', 'enforcement/use_records.c'),
   files(
     'snapshot/restore.c', 'snapshot/restore_points.c', 'snapshot/snapshot_grant.c', 'snapshot/view.c',
     'snapshot/view_points.c'),

@@ -2,7 +2,7 @@
  *
  *   REGISTER --> LIVE --another instance of its id registers--> FENCED
  *                  \                                              |
- *                   '--END_POINT, or a receipt LAPSED or LEFT-----+--> gone: POINT_ENDED,
+ *                   '--END_POINT----------------------------------+--> gone: POINT_ENDED,
  *                                                                      and LAPSED for all its open barriers
  *
  *   REVOKE, or the end of a bulk revocation --> barrier open: the points in scope are counted
@@ -22,13 +22,13 @@
  *     not in scope, is ignored: leaders may repeat themselves.
  *   - An instance that ended can't register again while a barrier that is kept names it (FAILED_PRECONDITION).
  *   - An instance that ends is taken out of all open barriers with a receipt LAPSED (LEFT after a goodbye), and its
- *     sessions are forgotten.
+ *     sessions are forgotten. If its work may continue, the same command opens an exposure (store/exposures.h).
  *   - Each receipt is in one event RECEIPTS, before the barrier's ENFORCED. Such an event is emitted as soon as it is
  *     full, and the last one when the barrier is done.
  *   - Done barriers are removed with their receipts after the retention of ended grants, or earlier, oldest first, when
  *     LIMIT_RECEIPTS is passed. Past LIMIT_BARRIERS_OPEN, or when the receipts of open barriers would pass their limit, a
  *     revocation still takes effect, but its barrier is `untracked` and never done.
- *   - SESSION_BEGIN needs a registered instance of the caller's and a live grant whose resource overlaps its scope. */
+ *   - SESSION_BEGIN needs a registered instance of the caller's and a grant that has been active in its scope. */
 #ifndef LAPSE_STORE_POINTS_H
 #define LAPSE_STORE_POINTS_H
 
@@ -42,18 +42,16 @@ bool store_point_get(const struct store *store, struct random_id instance, struc
 /* Point `i` in canonical order (id, then revision); false past the end. O(log n). */
 bool store_point_at(const struct store *store, uint32_t i, struct point *point);
 uint32_t store_points(const struct store *store);
-/* Without the points that are GONE, which store_point_at() shows, too. */
-uint32_t store_points_registered(const struct store *store);
 /* The place of the first point behind (id, revision) in that order, whether such a point is there or not. */
 uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision);
-/* The oldest point whose revision is above `revision`; it may be GONE. False: there is none. O(log n). */
+/* The oldest point whose revision is above `revision`. False: there is none. O(log n). */
 bool store_point_after(const struct store *store, uint64_t revision, struct point *point);
 /* A journal of the instances that were fenced or ended, for those who keep tables of points. It is not state: each
  * store counts from 0, also a restored one. `store_point_changes` is the number of the next change. `store_point_change`
  * takes a number below that; false: the journal has forgotten it, so look at all points. */
 uint64_t store_point_changes(const struct store *store);
 bool store_point_change(const struct store *store, uint64_t number, struct random_id *instance);
-/* Visits the points whose scope overlaps `resource`, GONE ones too, in canonical order, until the visitor returns false.
+/* Visits the points whose scope overlaps `resource`, in canonical order, until the visitor returns false.
  * Returns false then. The time depends on the number of these points, not of all. */
 typedef bool (*store_point_cb)(void *arg, const struct point *point);
 bool store_points_over(const struct store *store, struct slice resource, store_point_cb visit, void *arg);
@@ -66,6 +64,7 @@ bool store_guards(const struct store *store, struct slice principal, struct slic
  * there is none. */
 bool store_barrier_next_open(const struct store *store, uint64_t after, struct barrier *barrier);
 uint32_t store_barriers_open(const struct store *store);
+/* This function and the next evaluate an unsuccessful outcome again, against the current exposures. */
 bool store_barrier_get(const struct store *store, uint64_t id, struct barrier *barrier);
 /* The barrier of the command that ended the grant, or ended one above it, while both are kept. The end of a bulk
  * revocation has no barrier for each grant: there is one, whose id is the bulk revocation's. */

@@ -93,7 +93,9 @@ enum store_event_type {
     STORE_EVENT_TASK_ENDED = 67,
     STORE_EVENT_CHANGES_APPLIED = 68,
     STORE_EVENT_LEADER_PREFERRED = 69,
-    STORE_EVENT_LAST = STORE_EVENT_LEADER_PREFERRED
+    STORE_EVENT_EXPOSURE_OPENED = 70,
+    STORE_EVENT_EXPOSURE_RESOLVED = 71,
+    STORE_EVENT_LAST = STORE_EVENT_EXPOSURE_RESOLVED
 };
 const char *store_event_name(enum store_event_type type);
 
@@ -114,6 +116,7 @@ struct store_event {
     const struct bulk_revocation *bulk_revocation;
     const struct object *object; /* a policy, lock, ... as it is right after the event, or was right before its end */
     struct slice receipts;       /* RECEIPTS: encoded lapse.v1.Receipt messages of the event */
+    struct slice exposures;      /* ENFORCED: encoded lapse.v1.Exposure messages of the event */
     struct slice changes;        /* CHANGES_APPLIED: the encoded lapse.v1.ChangeSet */
     /* The barrier of what the event ended: its id (0: there is none) and, once it is known, how many points must
      * confirm. */

@@ -123,8 +123,8 @@ static lapse_result begin(struct agent *agent, bool accept_new_history, struct l
                   .ends = agent->closer != NULL ? LAPSE_POINT_ENDS_SESSIONS : config->ends,
                   .use_share = config->use_share,
                   .end_sessions_when_stale = config->end_when_stale || has_programs(config),
-                  .session_end_ms = end_ms + end_ms / 10, /* so that our own reason comes first */
-                  .unsettled = agent->closer != NULL || has_programs(config) || has_terminals},
+                  .session_end_ms = end_ms + end_ms / 10,
+                  /* so that our own reason comes first */},
         .callbacks = {.guard = {.on_end_session = on_end_session,
                                 .on_move_session = has_terminals ? agent_local_on_move_session : NULL,
                                 .on_warn_session = has_terminals ? agent_local_on_warn_session : NULL},
@@ -144,7 +144,7 @@ static lapse_result open_connections(struct agent *agent, struct lapse_error *er
         return lapse_ok();
     lapse_result result =
         connections_open(closer, &agent->config->ports, agent->point.guard, &agent->connections, error);
-    lapse_guard_settled(agent->point.guard); /* what there was is closed */
+    lapse_guard_scan_complete(agent->point.guard); /* what there was is closed */
     agent_decider_set_connections(agent->decider, agent->connections);
     return result;
 }

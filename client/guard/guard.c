@@ -5,7 +5,7 @@
  *   publish a view          checks that begin now decide from it; what the cache dropped is out of sight already
  *   acknowledge `received`
  *   end sessions            on_end_session, for those whose grants ended, or are past their deadlines
- *   acknowledge `enforced`  up to the first session that is still ending
+ *   acknowledge `enforced`  up to the oldest closing session, if the set of unverified sessions is committed
  *   say the rest, and sleep until something is due */
 #include <openssl/rand.h>
 #include <stdlib.h>
@@ -110,7 +110,7 @@ static bool is_without_grant(void *arg, const struct lapse_guard_session *sessio
     const struct session_tie *tie = SLIST_FIRST(&session->ties);
     while (tie != NULL && !is_missing(arg, tie->group->grant))
         tie = SLIST_NEXT(tie, in_session);
-    return tie != NULL || is_missing(arg, session_grant_of(session));
+    return tie != NULL || is_missing(arg, session->group->grant);
 }
 
 static bool is_locked(void *arg, const struct lapse_guard_session *session)
@@ -169,11 +169,16 @@ void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told)
     guard->former = former;
 }
 
+void guard_request_evidence(struct lapse_guard *guard, bool needs_scan)
+{
+    if (guard->sessions.options.reports_exposures)
+        guard_exposures_request(&guard->sessions.exposures, guard->state.revision,
+                                needs_scan && guard->callbacks.on_scan != NULL);
+}
+
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
 {
-    /* A new instance misses all from 1 on. For the calls of the former one the cluster names that one, as gone. */
-    const struct session_end end = {
-        .reason = "ENDED", .detail = "", .revision = missing_since, .grant_ended = true, .unseen = missing_since > 1};
+    const struct session_end end = {.reason = "ENDED", .detail = "", .revision = missing_since};
     struct guard_cache *old = guard->cache;
     struct guard_use *use;
     guard_cache_share(guard->staging);
@@ -186,6 +191,9 @@ void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
     const struct session_time now = guard_session_time(guard);
     guard_sessions_end_those(&guard->sessions, is_without_grant, guard, &end, &now);
     struct guard_lock_set *old_locks = take_locks(guard, missing_since, 0, "");
+    if (missing_since == 1)
+        session_reports_repeat_starts(&guard->sessions);
+    guard_request_evidence(guard, true); /* an instance may have ended meanwhile */
     for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
         use->ended = use->ended || is_missing(guard, use->grant);
     pthread_mutex_unlock(&guard->lock);
@@ -216,10 +224,7 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
     guard->cache = empty;
     struct guard_lock_set *old_locks = take_locks(guard, 0, 0, "");
     guard_uses_ended_all(guard);
-    session_reports_forget(&guard->sessions);
-    struct lapse_guard_session *failed;
-    TAILQ_FOREACH (failed, &guard->sessions.failed, in_ending)
-        failed->revision = 0; /* the next history may have lower ones */
+    guard_sessions_reset(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
     guard_publish(guard);
     guard_drop_told(guard, old);
@@ -316,6 +321,25 @@ static int64_t look_at_sessions(struct lapse_guard *guard)
     return min_i64(now.us + left_ms * 980, overdue_us);
 }
 
+/* Raises `enforced` as far as rule E2 allows (docs/decisions/0081-exposures.md), and starts a scan if one is due. */
+static void confirm_sessions(struct lapse_guard *guard)
+{
+    struct guard_sessions *sessions = &guard->sessions;
+    pthread_mutex_lock(&guard->lock);
+    sessions->received = guard->state.received;
+    const struct lapse_guard_session *oldest = TAILQ_FIRST(&sessions->ending);
+    guard_exposures_settle_scan(&sessions->exposures, oldest == NULL ? INT64_MAX : oldest->ending_us);
+    const uint64_t enforced = guard_exposures_confirmable(&sessions->exposures, guard_sessions_settled(sessions));
+    const bool starts_scan = guard->told == LAPSE_GUARD_DECIDING && !guard->is_flushing &&
+                             guard_exposures_start_scan(&sessions->exposures, guard->state.received);
+    if (guard->is_flushing)
+        CHECK(pthread_cond_broadcast(&guard->changed) == 0);
+    pthread_mutex_unlock(&guard->lock);
+    guard_state_enforce(&guard->state, enforced);
+    if (starts_scan)
+        guard->callbacks.on_scan(guard->arg);
+}
+
 static void on_timer(uv_timer_t *timer);
 
 static void arm(struct lapse_guard *guard, int64_t due_us)
@@ -343,13 +367,7 @@ static void look(struct lapse_guard *guard)
     guard_state_receive(&guard->state);
     guard_speak_acks(guard, now_us);
     call_sessions(guard);
-    /* Nothing is confirmed as enforced before the application has dealt with what an earlier process left behind. */
-    if (!atomic_load(&guard->unsettled)) {
-        pthread_mutex_lock(&guard->lock);
-        uint64_t enforced = guard_sessions_enforced(&guard->sessions, guard->state.received);
-        pthread_mutex_unlock(&guard->lock);
-        guard_state_enforce(&guard->state, enforced);
-    }
+    confirm_sessions(guard);
     due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);
     due_us = min_i64(due_us, guard_stream_doubt(guard, now_us));
     due_us = min_i64(due_us, guard_speak(guard, now_us));
@@ -450,14 +468,18 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
     bool always = options->ends == LAPSE_POINT_ENDS_ALWAYS;
     settings->ends = options->ends;
     settings->end_sessions_when_stale = options->end_sessions_when_stale || options->ends >= LAPSE_POINT_ENDS_ALWAYS;
-    settings->calls = options->calls;
+    settings->max_work_ms = options->max_work_ms;
     settings->session_end_ms = options->session_end_ms == 0 ? SESSION_END_MS_DEFAULT : options->session_end_ms;
     settings->pause_ms = options->pause_ms;
-    if ((unsigned)options->ends > (options->calls ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_ALWAYS))
+    if ((unsigned)options->ends > LAPSE_POINT_ENDS_ASKS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: %u is not a kind of enforcement point",
                           (unsigned)options->ends);
     if (options->ends != LAPSE_POINT_ENDS_NOTHING && !ends_sessions)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: without on_end_session this point ends nothing");
+    if (options->max_work_ms != 0 &&
+        (options->max_work_ms < LIMIT_MAX_WORK_MS_MIN || options->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "max_work_ms must be 0, or between %u and %u",
+                          LIMIT_MAX_WORK_MS_MIN, LIMIT_MAX_WORK_MS_MAX);
     if (options->pause_ms > LIMIT_POINT_PAUSE_MS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pause_ms: at most %u", LIMIT_POINT_PAUSE_MS);
     if (always && settings->session_end_ms > LIMIT_POINT_END_MS)
@@ -502,6 +524,26 @@ static lapse_result take_options(struct guard_settings *settings, const struct l
     return result;
 }
 
+static lapse_result take_locations(struct guard_settings *settings, const struct lapse_guard_options *options,
+                                   struct lapse_error *error)
+{
+    for (size_t i = 0; i < options->n_locations; i++) {
+        const struct slice pattern = slice_str(options->locations[i].pattern),
+                           name = slice_str(options->locations[i].name);
+        size_t k = 0;
+        while (k < settings->n_scope && !slice_equal(pattern, slice_str(settings->scope[k])))
+            k++;
+        if (k == settings->n_scope || name.len == 0)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "locations: each needs a pattern of the scope and a name");
+        lapse_result result = printable_validate(name, LIMIT_LOCATION_NAME, "locations", error);
+        if (!lapse_is_ok(result))
+            return result;
+        if (!location_append(&settings->locations, pattern, name))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "locations: at most %u bytes in total", LIMIT_LOCATIONS);
+    }
+    return lapse_ok();
+}
+
 static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callbacks *callbacks, void *arg)
 {
     clock_condition_init(&guard->changed);
@@ -511,14 +553,15 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->arg = arg;
     guard->process = guard_process();
     guard_state_init(&guard->state);
-    guard_sessions_init(&guard->sessions, &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
-                                                                    .warned = guard->callbacks.on_warn_session != NULL,
-                                                                    .calls = guard->settings.calls,
-                                                                    .advisory = guard->settings.advisory,
-                                                                    .end_us = guard->settings.session_end_ms * 1000LL,
-                                                                    .find = find_grant,
-                                                                    .moved = on_moved,
-                                                                    .arg = guard});
+    guard_sessions_init(&guard->sessions,
+                        &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
+                                                  .warned = guard->callbacks.on_warn_session != NULL,
+                                                  .reports_exposures = guard->settings.ends != LAPSE_POINT_ENDS_NOTHING,
+                                                  .advisory = guard->settings.advisory,
+                                                  .end_us = guard->settings.session_end_ms * 1000LL,
+                                                  .find = find_grant,
+                                                  .moved = on_moved,
+                                                  .arg = guard});
     TAILQ_INIT(&guard->uses);
     guard->tokens_us = guard_now_us(guard);
     guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
@@ -532,6 +575,7 @@ static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callb
     guard->tally = guard_tally_new();
     guard->domains = domains_new("");
     CHECK(RAND_bytes(guard->instance, sizeof guard->instance) == 1);
+    CHECK(RAND_bytes(guard->process_id, sizeof guard->process_id) == 1);
     guard_batches_init(guard);
 }
 
@@ -550,6 +594,7 @@ static void guard_free(struct lapse_guard *guard)
     guard_cache_free(guard->cache);
     guard_tally_free(guard->tally);
     buf_free(&guard->batches.bytes);
+    buf_free(&guard->settings.locations);
     guard_locks_free(guard->staging_locks);
     guard_locks_free(guard->locks);
     guard_refusals_free(guard->refusals);
@@ -574,8 +619,13 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                             "head: not what on_head has given; leave it out to accept "
                             "whatever history the cluster has");
-    if (!lapse_is_ok(result))
+    buf_init(&settings.locations, LIMIT_LOCATIONS);
+    if (lapse_is_ok(result))
+        result = take_locations(&settings, options, error);
+    if (!lapse_is_ok(result)) {
+        buf_free(&settings.locations);
         return result;
+    }
     size_t size = (sizeof(struct lapse_guard) + 63) / 64 * 64;
     struct lapse_guard *guard = aligned_alloc(64, size);
     CHECK(guard != NULL);
@@ -585,7 +635,6 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
     guard->head = head;
     guard_init(guard, callbacks, arg);
     guard_history_begin(guard, options->history, &head);
-    atomic_store(&guard->unsettled, options->unsettled);
     result = guard_reaper_new(&guard->reaper, error);
     struct lapse_client_options client = options->client;
     /* Its own pings come before: a long lease is there to cost little. */
@@ -634,14 +683,14 @@ static void run_close(struct client_task *task)
     guard->history_due_us = 0;
     (void)guard_history_tell(guard, guard_now_us(guard));
     pthread_mutex_lock(&guard->lock);
-    bool has_failed = !STAILQ_EMPTY(&guard->sessions.failures);
+    const bool leaves_work = guard->sessions.n > 0 || !TAILQ_EMPTY(&guard->sessions.exposures.entries);
     pthread_mutex_unlock(&guard->lock);
     guard_begin_anew(guard, false);
     client_wait_end(guard->client, &guard->pending);
     if (guard->stream.request == NULL) {
         guard_finish(guard);
     } else if (guard->stream.admitted && guard->stream.fault.code == LAPSE_OK) {
-        guard_deregister(guard, has_failed);
+        guard_deregister(guard, leaves_work);
         guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
         arm(guard, guard->close_by_us);
     } else {
@@ -649,12 +698,45 @@ static void run_close(struct client_task *task)
     }
 }
 
+static bool is_abandoned(void *arg, const struct lapse_guard_session *session)
+{
+    (void)arg;
+    return session->is_abandoned;
+}
+
+static bool is_flushed(const struct lapse_guard *guard)
+{
+    const struct guard_sessions *sessions = &guard->sessions;
+    return sessions->n_reports == 0 && TAILQ_EMPTY(&sessions->calls) &&
+           sessions->exposures.committed.version == sessions->exposures.version;
+}
+
+static bool may_flush(const struct lapse_guard *guard)
+{
+    guard_read_begin();
+    const struct guard_view *view = guard_view(guard);
+    const bool may_connect = !view->state.fenced && !view->failed;
+    guard_read_end();
+    return may_connect;
+}
+
 void lapse_guard_close(struct lapse_guard *guard)
 {
     if (guard == NULL || guard_is_forked(guard))
         return;
     CHECK(!client_is_own_thread(guard->client));
+    const struct timespec until = clock_moment_after(LIMIT_USE_CLOSE_MS);
+    /* No later process can know the abandoned sessions, so they become exposures now. */
+    pthread_mutex_lock(&guard->lock);
+    const struct session_time now = guard_session_time(guard);
+    guard_sessions_end_those(&guard->sessions, is_abandoned, NULL, &stale_end, &now);
+    guard->is_flushing = true;
+    pthread_mutex_unlock(&guard->lock);
     guard_batches_send_last(guard);
+    pthread_mutex_lock(&guard->lock);
+    for (int waited = 0; waited == 0 && !is_flushed(guard) && may_flush(guard);)
+        waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
+    pthread_mutex_unlock(&guard->lock);
     guard->close_task.run = run_close;
     (void)client_post(guard->client, &guard->close_task);
     pthread_mutex_lock(&guard->lock);

@@ -177,25 +177,38 @@ void lapse_guard_session_ended(struct lapse_guard_session *session, const struct
     while (guard->calling != NULL && (guard->calling == session || guard->calling == twin) &&
            !client_is_own_thread(guard->client))
         CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
-    int64_t now_us = guard_now_us(guard), time_ms = guard_state_time_ms(&guard->state, now_us);
+    const struct session_time now = guard_session_time(guard);
     if (session->phase != SESSION_OPEN)
-        histogram_add(&guard_ending_times, now_us - session->ending_us);
+        histogram_add(&guard_ending_times, now.us - session->ending_us);
     bool is_told = !session->unrecorded || session->phase != SESSION_OPEN || twin != NULL;
-    time_ms = time_ms == INT64_MAX ? 0 : time_ms;
     if (twin != NULL) {
         session->barrier = twin->barrier = session->barrier != 0 ? session->barrier : twin->barrier;
-        guard_sessions_remove(&guard->sessions, twin, end, time_ms);
+        guard_sessions_remove(&guard->sessions, twin, end, now.ms);
     }
-    guard_sessions_remove(&guard->sessions, session, end, time_ms);
+    guard_sessions_remove(&guard->sessions, session, end, now.ms);
     pthread_mutex_unlock(&guard->lock);
     if (is_told)
         guard_wake(guard);
 }
 
-void lapse_guard_settled(struct lapse_guard *guard)
+void lapse_guard_session_failed(struct lapse_guard_session *session, const char *reason)
 {
-    if (guard_is_forked(guard) || !atomic_exchange(&guard->unsettled, false))
+    struct lapse_guard *guard = session->guard;
+    if (guard_is_forked(guard))
         return;
+    pthread_mutex_lock(&guard->lock);
+    guard_sessions_fail(&guard->sessions, session, reason);
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+}
+
+void lapse_guard_scan_complete(struct lapse_guard *guard)
+{
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    guard_exposures_complete_scan(&guard->sessions.exposures, guard_now_us(guard));
+    pthread_mutex_unlock(&guard->lock);
     guard_wake(guard);
 }
 

@@ -104,7 +104,7 @@ static void finish(struct lapse_guard *guard)
     pthread_mutex_unlock(&guard->lock);
 }
 
-bool guard_batches_result(struct lapse_guard *guard, const struct guard_use_result *result)
+bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_result *result)
 {
     struct guard_batches *batches = &guard->batches;
     char id[LIMIT_REQUEST_ID + 1];

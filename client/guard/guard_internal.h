@@ -6,7 +6,7 @@
  *                                                           locks and cache
  *     view --> state, locks, cache  <--  guard.c            look: publishes a view, then ends sessions, then
  *                                                           confirms
- *   lapse_guard_use        --lock-->     guard_send.c       what is to be said: pings, acks, failures, reports, uses
+ *   lapse_guard_use        --lock-->     guard_send.c       what is to be said: pings, acks, reports, uses
  *   lapse_guard_session_*  --lock-->     guard_sessions.c   sessions, their groups, and how they end
  *   guard_tally_count      --list-->     guard_batches.c    the use of grants, in batches
  *
@@ -78,8 +78,9 @@ struct guard_settings {
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_point_ends ends;
-    bool end_sessions_when_stale, misses_use, calls;
-    uint32_t session_end_ms, pause_ms;
+    bool end_sessions_when_stale, misses_use;
+    uint32_t session_end_ms, pause_ms, max_work_ms;
+    struct buf locations; /* as in lapse.v1.Registration */
     char address[LIMIT_POINT_ADDRESS + 1];
     char advisory[LIMIT_ADVISORY + 1];
 };
@@ -114,7 +115,7 @@ struct guard_stream {
     uint64_t awaited;            /* the newest revision that came in another way than in a pong */
     int64_t unconfirmed_us;      /* since then there are events that are not confirmed as enforced; 0: there are none */
     uint32_t return_ms;          /* of the newest pong */
-    uint32_t reports_left;       /* session reports until the next promise */
+    int64_t reports_retry_us;    /* no session report is sent before this time */
     struct lapse_error fault;    /* why this side leaves it; code OK: it doesn't */
 };
 
@@ -145,7 +146,6 @@ struct lapse_guard {
     void *arg;
     uint32_t process; /* that opened it */
     _Atomic(struct guard_view *) view;
-    _Atomic(bool) unsettled;         /* nothing is confirmed as enforced */
     _Atomic(int64_t) clock_shift_us; /* tests: this machine was suspended for so long */
     struct guard_count counts[GUARD_PLACES];
     struct guard_refusals *refusals;
@@ -181,7 +181,8 @@ struct lapse_guard {
     struct guard_locks *staging_locks;
     struct guard_stream stream;
     struct guard_batches batches;
-    uint8_t instance[16];
+    uint8_t instance[16], process_id[16];
+    bool is_flushing; /* lapse_guard_close waits for the reports; written under the lock */
     int64_t tokens, tokens_us;
     int64_t refusals_due_us;            /* told no earlier */
     struct guard_head head;             /* the newest that was told */
@@ -246,7 +247,8 @@ static inline const struct guard_view *guard_view(const struct lapse_guard *guar
 void guard_publish(struct lapse_guard *guard);
 /* Names are read by this list from now on. What is in the cache keeps its names: none is under a new domain. */
 void guard_publish_domains(struct lapse_guard *guard, const char *domains);
-/* What was staged takes the place of cache and locks. What it lacks ended, or was locked, at that revision or later. */
+/* Replaces the cache and the locks with the staged snapshot. `missing_since` is the first revision that was not received
+ * as an event, and 1 for a new instance. */
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since);
 /* Drops a cache that the application was told of: the next whole snapshot shows what of it is gone. Accepts NULL. */
 void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told);
@@ -274,6 +276,8 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
 struct session_time guard_session_time(const struct lapse_guard *guard);
 /* Any thread, under the lock: sessions whose time is over, by this moment's clock, begin to end. */
 void guard_end_overdue(struct lapse_guard *guard);
+/* Under the lock: requests an exposure report, and with `needs_scan` a scan, as of the current revision. */
+void guard_request_evidence(struct lapse_guard *guard, bool needs_scan);
 /* Something happened: the guard looks after everything in the loop's next turn. Any thread. */
 void guard_wake(struct lapse_guard *guard);
 
@@ -294,8 +298,9 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out);
 /* Says what there is to be said. Returns when there is more; INT64_MAX: when something happens. */
 int64_t guard_speak(struct lapse_guard *guard, int64_t now_us);
 void guard_speak_acks(struct lapse_guard *guard, int64_t now_us);
-/* `has_failed`: a failure was not said. */
-void guard_deregister(struct lapse_guard *guard, bool has_failed);
+void guard_deregister(struct lapse_guard *guard, bool leaves_work);
+/* Takes the result of a session or exposure report. Returns false if the result is for something else. */
+bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result);
 
 /* ---- guard_history.c: the guard's thread */
 
@@ -318,7 +323,7 @@ void guard_batches_drop(struct lapse_guard *guard);
 /* When there is something to do; if that is not after `now_us`, then `batches.bytes` is to be sent. */
 int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us);
 /* False: it isn't the answer to the batch. */
-bool guard_batches_result(struct lapse_guard *guard, const struct guard_use_result *result);
+bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_result *result);
 /* On the thread that closes the guard: returns when all use is recorded, or after LIMIT_USE_CLOSE_MS. */
 void guard_batches_send_last(struct lapse_guard *guard);
 
@@ -328,7 +333,7 @@ void guard_batches_send_last(struct lapse_guard *guard);
 void guard_uses_ended(struct lapse_guard *guard, struct grant_id grant, bool by_uses);
 void guard_uses_ended_all(struct lapse_guard *guard);
 /* The guard's thread. */
-void guard_uses_result(struct lapse_guard *guard, const struct guard_use_result *result);
+void guard_uses_result(struct lapse_guard *guard, const struct guard_write_result *result);
 void guard_uses_new_stream(struct lapse_guard *guard);
 
 #endif

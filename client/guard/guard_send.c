@@ -1,8 +1,9 @@
-/* What a guard says on its stream, in the order of urgency: acks, pings, failures, reports of sessions, uses, batches of use.
+/* Sends a guard's messages, in the order of urgency: acks, exposure reports, pings, session reports, uses, batches of use.
  *
- * A node bounds what it takes from one stream (messages a second, pings a second, reports that wait for the log), so
- * all are counted here: acks and pings may use the last tokens, the others leave some to them. A failure goes out
- * behind the ack that the cache denies and before the one that would say more: the failure must win. */
+ * A node limits the messages of one stream, so a token bucket counts them here. Acks, exposure reports and pings may use
+ * the last tokens. */
+#include <stdlib.h>
+
 #include "base/check.h"
 #include "base/minmax.h"
 #include "base/wire.h"
@@ -14,6 +15,7 @@
 #define TOKENS_MAX (LIMIT_GUARD_MESSAGES_PER_SECOND / 10)
 #define TOKENS_LEFT_TO_ACKS 100
 #define PING_GAP_US 60000 /* a node takes 20 a second */
+#define REPORT_RETRY_US 100000
 #define REFUSALS_PAUSE_US 900000
 
 /* ---- Messages */
@@ -21,7 +23,7 @@
 enum kind {
     MESSAGE_PING = 2,
     MESSAGE_ACK,
-    MESSAGE_FAILURE,
+    MESSAGE_EXPOSURES,
     MESSAGE_BEGAN,
     MESSAGE_ENDED,
     MESSAGE_USE,
@@ -60,8 +62,10 @@ void guard_registration(const struct lapse_guard *guard, struct buf *out)
             wire_put_bytes(&writer, 3, slice_of(guard->state.known.hash, sizeof guard->state.known.hash));
         wire_end(&writer, inner);
     }
-    wire_put_uint(&writer, 13, settings->calls);
+    wire_put_bytes(&writer, 13, slice_of(guard->process_id, sizeof guard->process_id));
     wire_put_bytes(&writer, 14, slice_str(settings->advisory));
+    wire_put_bytes(&writer, 15, buf_slice(&settings->locations));
+    wire_put_uint(&writer, 16, settings->max_work_ms);
     wire_end(&writer, mark);
     CHECK(!writer.failed);
 }
@@ -96,7 +100,7 @@ static bool may_send(const struct lapse_guard *guard)
     return guard->tokens > TOKENS_LEFT_TO_ACKS && !guard->stream.full;
 }
 
-/* ---- Acks and failures */
+/* ---- Acks */
 
 static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enforced)
 {
@@ -111,50 +115,6 @@ static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enfo
         histogram_add(&guard_confirming_times, guard_now_us(guard) - guard->stream.unconfirmed_us);
         guard->stream.unconfirmed_us = 0;
     }
-}
-
-/* Nothing is confirmed from the revision of a failure on that is still to be sent. Under the lock. */
-static uint64_t confirmable(const struct lapse_guard *guard)
-{
-    const struct session_failure *failure;
-    uint64_t enforced = guard->state.enforced;
-    STAILQ_FOREACH (failure, &guard->sessions.failures, entry)
-        enforced = enforced < failure->revision ? enforced : failure->revision - 1;
-    return enforced;
-}
-
-/* A failure lets all revocations return that this point has received and not confirmed. Calls must have their
- * verdicts first: until then their server may not have heard of their end, and could still begin them. */
-static bool is_held(const struct guard_sessions *sessions, struct session_failure *failure, int64_t now_us)
-{
-    if (!sessions->options.calls || TAILQ_EMPTY(&sessions->holding))
-        return false;
-    if (failure->held_us == 0)
-        failure->held_us = now_us;
-    return now_us - failure->held_us < sessions->options.end_us;
-}
-
-/* A failure concerns what was not confirmed before it, and must come before what is confirmed in spite of it.
- * Returns how far may be confirmed now. */
-static uint64_t send_failures(struct lapse_guard *guard, int64_t now_us)
-{
-    struct session_failure *failure;
-    pthread_mutex_lock(&guard->lock);
-    while (guard->tokens > 0 && (failure = session_failures_next(&guard->sessions, guard->state.received)) != NULL &&
-           !is_held(&guard->sessions, failure, now_us)) {
-        uint64_t last = failure->last != 0 ? failure->last : guard->state.received;
-        send_ack(guard, guard->state.received, confirmable(guard));
-        struct message message;
-        send_begin(&message, MESSAGE_FAILURE);
-        wire_put_uint(&message.writer, 1, failure->revision);
-        wire_put_bytes(&message.writer, 2, slice_str(failure->reason));
-        wire_put_uint(&message.writer, 3, last);
-        send_end(guard, &message);
-        session_failures_sent(&guard->sessions, last, guard->state.next_ping, now_us);
-    }
-    uint64_t enforced = confirmable(guard);
-    pthread_mutex_unlock(&guard->lock);
-    return enforced;
 }
 
 /* All that is not confirmed yet are marks of pongs: the next ping does that. */
@@ -191,9 +151,8 @@ void guard_speak_acks(struct lapse_guard *guard, int64_t now_us)
     }
     if (!can_speak(guard) || !can_confirm(guard) || guard->tokens <= 0)
         return;
-    uint64_t enforced = send_failures(guard, now_us);
-    if (!is_quiet(guard) && (guard->state.received != guard->stream.received || enforced != guard->stream.enforced))
-        send_ack(guard, guard->state.received, enforced);
+    if (acks_due(guard))
+        send_ack(guard, guard->state.received, guard->state.enforced);
 }
 
 /* ---- Pings */
@@ -207,11 +166,8 @@ static int64_t ping(struct lapse_guard *guard, int64_t now_us)
     if (now_us < due_us)
         return due_us;
     uint64_t confirmed = can_confirm(guard) ? stream->enforced : 0;
-    if (confirmed != 0 && is_quiet(guard)) {
-        pthread_mutex_lock(&guard->lock);
-        confirmed = confirmable(guard);
-        pthread_mutex_unlock(&guard->lock);
-    }
+    if (confirmed != 0 && is_quiet(guard))
+        confirmed = guard->state.enforced;
     struct message message;
     send_begin(&message, MESSAGE_PING);
     int64_t sent_us = guard_now_us(guard);
@@ -228,14 +184,30 @@ static int64_t ping(struct lapse_guard *guard, int64_t now_us)
 
 /* ---- Sessions */
 
-/* Until the snapshot is complete it isn't known which sessions are still under a grant. Under the lock. */
-static void send_reports(struct lapse_guard *guard)
+/* Returns when a report is due. Under the lock. */
+static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
 {
-    const struct session_report *report;
-    if (!guard->state.complete || guard->state.resyncing)
-        return;
-    while (may_send(guard) && guard->stream.reports_left > 0 &&
-           (report = STAILQ_FIRST(&guard->sessions.reports)) != NULL) {
+    struct guard_exposures *exposures = &guard->sessions.exposures;
+    const uint64_t settled = guard_sessions_settled(&guard->sessions);
+    const int64_t due_us = can_confirm(guard) ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
+    if (due_us > now_us || guard->tokens <= 0)
+        return max_i64(due_us, now_us + 1000);
+    struct message message;
+    send_begin(&message, MESSAGE_EXPOSURES);
+    guard_exposures_write(exposures, settled, &message.writer);
+    send_end(guard, &message);
+    return INT64_MAX;
+}
+
+/* Returns when more reports can be sent. Under the lock. */
+static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_sessions *sessions = &guard->sessions;
+    while (!STAILQ_EMPTY(&sessions->reports) && sessions->n_in_flight < LIMIT_GUARD_REPORTS_IN_FLIGHT &&
+           !guard->stream.full) {
+        if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
+            return max_i64(now_us + 1000, guard->stream.reports_retry_us);
+        const struct session_report *report = session_reports_take(sessions);
         struct message message;
         send_begin(&message, report->ended ? MESSAGE_ENDED : MESSAGE_BEGAN);
         wire_put_bytes(&message.writer, 1, slice_of(report->session, sizeof report->session));
@@ -245,17 +217,42 @@ static void send_reports(struct lapse_guard *guard)
             wire_put_uint(&message.writer, 4, report->call_end);
             wire_put_uint(&message.writer, 5, report->barrier);
             wire_put_bytes(&message.writer, 6, slice_str(report->advisory));
+            wire_put_bytes(&message.writer, 7, slice_str(report->failure));
+            wire_put_uint(&message.writer, 8, report->sequence);
+            wire_put_bytes(&message.writer, 9, slice_str(report->grant));
+            wire_put_bytes(&message.writer, 10, slice_str(report->description));
+            wire_put_uint(&message.writer, 11, (uint64_t)report->began_ms);
         } else {
             wire_put_bytes(&message.writer, 2, slice_str(report->grant));
             wire_put_bytes(&message.writer, 3, slice_str(report->description));
             wire_put_uint(&message.writer, 4, (uint64_t)report->began_ms);
-            wire_put_uint(&message.writer, 5, guard->settings.calls);
+            wire_put_uint(&message.writer, 5, report->sequence);
         }
         send_end(guard, &message);
-        session_reports_sent(&guard->sessions, guard->state.next_ping);
-        if (--guard->stream.reports_left == 0)
-            guard->stream.ping_due_us = 0; /* its promise lets the others go */
     }
+    return INT64_MAX;
+}
+
+bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result)
+{
+    const enum lapse_code code = (enum lapse_code)result->code;
+    const int64_t retry_us = guard_now_us(guard) + REPORT_RETRY_US;
+    const bool is_exposures = strcmp(result->request_id, EXPOSURE_REPORT_ID) == 0;
+    if (!is_exposures && !slice_starts_with(slice_str(result->request_id), slice_str(SESSION_REPORT_ID)))
+        return false;
+    /* These codes reject the report itself, so a retry would fail again. */
+    const bool is_final = code == LAPSE_OK || code == LAPSE_INVALID_ARGUMENT || code == LAPSE_PERMISSION_DENIED ||
+                          code == LAPSE_NOT_FOUND || code == LAPSE_ALREADY_EXISTS || code == LAPSE_FAILED_PRECONDITION;
+    pthread_mutex_lock(&guard->lock);
+    if (is_exposures)
+        guard_exposures_conclude(&guard->sessions.exposures, code == LAPSE_OK, retry_us);
+    else
+        session_reports_conclude(&guard->sessions, strtoull(result->request_id + strlen(SESSION_REPORT_ID), NULL, 10),
+                                 !is_final);
+    pthread_mutex_unlock(&guard->lock);
+    if (!is_exposures && !is_final)
+        guard->stream.reports_retry_us = retry_us;
+    return true;
 }
 
 /* ---- Uses */
@@ -328,17 +325,13 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
 
 /* ---- All of it */
 
-void guard_deregister(struct lapse_guard *guard, bool has_failed)
+void guard_deregister(struct lapse_guard *guard, bool leaves_work)
 {
     struct message message;
-    pthread_mutex_lock(&guard->lock);
-    bool not_ended =
-        has_failed || guard->sessions.n > 0 || guard_sessions_any_asked(&guard->sessions, guard_session_time(guard).ms);
-    pthread_mutex_unlock(&guard->lock);
     guard->refusals_due_us = 0; /* the last word */
     send_refusals(guard, guard_now_us(guard));
     send_begin(&message, MESSAGE_DEREGISTER);
-    wire_put_uint(&message.writer, 1, not_ended);
+    wire_put_uint(&message.writer, 1, leaves_work);
     send_end(guard, &message);
     grpc_request_half_close(guard->stream.request);
     guard->stream.half_closed = true;
@@ -354,14 +347,13 @@ int64_t guard_speak(struct lapse_guard *guard, int64_t now_us)
     if (stream->pinged_us != pinged_us)
         send_refusals(guard, now_us);
     pthread_mutex_lock(&guard->lock);
-    send_reports(guard);
+    due_us = min_i64(due_us, send_exposures(guard, now_us));
+    due_us = min_i64(due_us, send_reports(guard, now_us));
     send_uses(guard, now_us);
     const struct guard_use *use = TAILQ_FIRST(&guard->uses);
     while (use != NULL && (use->sent || use->done))
         use = TAILQ_NEXT(use, entry);
-    bool waits = (use != NULL || (STAILQ_FIRST(&guard->sessions.reports) != NULL && guard->stream.reports_left > 0 &&
-                                  guard->state.complete && !guard->state.resyncing)) &&
-                 !stream->full;
+    bool waits = use != NULL && !stream->full;
     pthread_mutex_unlock(&guard->lock);
     if (stream->ping_due_us < due_us)
         due_us = stream->pinged_us + PING_GAP_US;

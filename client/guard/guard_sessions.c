@@ -2,12 +2,11 @@
 #include "client/guard/guard_sessions.h"
 
 #include <openssl/rand.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/minmax.h"
 #include "client/guard/limits.h"
+#include "proto/model.h"
 
 #define FOLLOWERS_MAX 16 /* grants, each after the other, that a warning looks ahead */
 
@@ -17,18 +16,13 @@ void guard_sessions_init(struct guard_sessions *sessions, const struct session_o
     sessions->options = *options;
     TAILQ_INIT(&sessions->calls);
     TAILQ_INIT(&sessions->ending);
-    TAILQ_INIT(&sessions->failed);
-    TAILQ_INIT(&sessions->holding);
-    TAILQ_INIT(&sessions->asked);
-    session_reports_init(sessions);
+    STAILQ_INIT(&sessions->reports);
+    STAILQ_INIT(&sessions->reports_in_flight);
+    guard_exposures_init(&sessions->exposures);
 }
 
-static void forget_asked(struct guard_sessions *sessions, struct lapse_guard_session *session)
-{
-    TAILQ_REMOVE(&sessions->asked, session, in_ending);
-    sessions->n_asked--;
-    free(session);
-}
+static void free_session(struct guard_sessions *sessions, struct lapse_guard_session *session);
+static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session);
 
 void guard_sessions_free(struct guard_sessions *sessions)
 {
@@ -36,12 +30,10 @@ void guard_sessions_free(struct guard_sessions *sessions)
         while (sessions->buckets[i] != NULL) {
             /* One that is in it, or was. */
             struct lapse_guard_session *session = TAILQ_FIRST(&sessions->buckets[i]->sessions);
-            guard_sessions_remove(
-                sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->ties)->session, NULL, 0);
+            free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->ties)->session);
         }
-    while (!TAILQ_EMPTY(&sessions->asked))
-        forget_asked(sessions, TAILQ_FIRST(&sessions->asked));
-    session_reports_forget(sessions);
+    session_reports_free(sessions);
+    guard_exposures_free(&sessions->exposures);
     free(sessions->heap);
 }
 
@@ -64,7 +56,12 @@ static void forget_calls(struct guard_sessions *sessions, struct lapse_guard_ses
 /* Takes the next session that the application has to hear of. One that has to end hears nothing else. */
 struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call)
 {
-    struct lapse_guard_session *session = TAILQ_FIRST(&sessions->calls);
+    struct lapse_guard_session *session;
+    /* An abandoned session has no owner to call. */
+    while ((session = TAILQ_FIRST(&sessions->calls)) != NULL && session->is_abandoned) {
+        mark_unverified(sessions, session);
+        free_session(sessions, session);
+    }
     if (session == NULL)
         return NULL;
     unsigned calls = session->calls;
@@ -115,18 +112,6 @@ static void warn_group(struct guard_sessions *sessions, struct session_group *gr
 
 /* ---- Ending */
 
-static void stop_waiting_for(struct guard_sessions *sessions, struct lapse_guard_session *session)
-{
-    if (session->phase == SESSION_ENDING)
-        TAILQ_REMOVE(&sessions->ending, session, in_ending);
-    else if (session->phase == SESSION_FAILED)
-        TAILQ_REMOVE(&sessions->failed, session, in_ending);
-    if (session->holds)
-        TAILQ_REMOVE(&sessions->holding, session, in_holding);
-    session->holds = false;
-    forget_calls(sessions, session);
-}
-
 /* One open session fewer. When a group has none left, nothing waits for its deadline. */
 static void count_out(struct guard_sessions *sessions, struct session_group *group)
 {
@@ -134,167 +119,80 @@ static void count_out(struct guard_sessions *sessions, struct session_group *gro
         session_group_rest(sessions, group);
 }
 
-static void report_overdue(struct guard_sessions *sessions, const struct lapse_guard_session *session)
-{
-    char reason[LIMIT_SESSION_DESCRIPTION + 40];
-    const char *description = session->description;
-    (void)snprintf(reason, sizeof reason, "a session was not ended in time%s%s", *description == '\0' ? "" : ": ",
-                   description);
-    session_report_failure(sessions, session->revision, reason);
-}
-
-/* Another end concerns a FAILED session. What has ended it stays the same. */
-static void report_again(struct guard_sessions *sessions, struct lapse_guard_session *session, uint64_t revision)
-{
-    if (revision <= session->revision)
-        return;
-    session->revision = revision;
-    report_overdue(sessions, session);
-}
-
-/* `grant` has ended: the session's own, or the one above that. */
-static void note_end(struct lapse_guard_session *session, struct grant_id grant, const struct session_end *end)
-{
-    if (!end->grant_ended)
-        return;
-    if (!session->grant_ended || grant_id_compare(session->above, grant) == 0)
-        session->above = end->above;
-    if (grant_id_compare(session_grant_of(session), grant) == 0 && !grant_id_is_zero(end->task))
-        session->task = end->task;
-    session->unseen |= end->unseen && (!session->grant_ended || !grant_id_is_zero(session->above));
-    session->grant_ended = true;
-}
-
 static void end_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                        const struct session_end *end, struct grant_id grant, int64_t now_us)
+                        const struct session_end *end, struct grant_id grant, const struct session_time *now)
 {
     atomic_store(&session->until_ms, 0);
-    if (grant_id_compare(grant, session->group->grant) == 0)
-        note_end(session, grant, end);
-    if (!sessions->options.awaited)
+    if (session->revision == 0) {
+        session->revision = end->revision;
+        session->barrier = end->barrier;
+    }
+    if (!sessions->options.awaited || session->phase != SESSION_OPEN)
         return;
-    if (session->phase == SESSION_OPEN) {
-        count_out(sessions, session->group);
-        session->reason = end->reason;
-        session->detail = mem_strdup(end->detail);
-        session->ended_grant = grant;
-        session->ending_us = now_us;
-        session->phase = SESSION_ENDING;
-        TAILQ_INSERT_TAIL(&sessions->ending, session, in_ending);
-        call_for(sessions, session, SESSION_CALL_END);
-    }
-    /* The cluster's word has come: what is still inside holds `enforced` back, or has failed already. A second word
-     * (the grant is revoked after a lock has ended the session) is news only of one that has failed: it is still
-     * inside. */
-    bool failed = session->phase == SESSION_FAILED;
-    if (end->revision == 0 || (failed ? session->revision >= end->revision : session->revision != 0))
+    count_out(sessions, session->group);
+    session->reason = end->reason;
+    session->detail = mem_strdup(end->detail);
+    session->ended_grant = grant;
+    session->ending_us = now->us;
+    session->ending_ms = now->ms;
+    session->settled = sessions->received;
+    session->phase = SESSION_ENDING;
+    TAILQ_INSERT_TAIL(&sessions->ending, session, in_ending);
+    call_for(sessions, session, SESSION_CALL_END);
+}
+
+/* Puts a session that is not OPEN into the set, or updates its entry. */
+static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    if (session->phase == SESSION_ENDING)
+        TAILQ_REMOVE(&sessions->ending, session, in_ending);
+    session->phase = SESSION_UNVERIFIED;
+    if (!sessions->options.reports_exposures)
         return;
-    session->revision = end->revision;
-    session->barrier = end->barrier;
-    if (failed) {
-        report_overdue(sessions, session);
-    } else {
-        session->holds = true;
-        TAILQ_INSERT_TAIL(&sessions->holding, session, in_holding);
-    }
+    struct buf grants;
+    buf_init(&grants, LIMIT_EXPOSURE_REPORT_BYTES);
+    struct wire_writer writer = wire_writer(&grants);
+    const struct session_tie *tie = SLIST_FIRST(&session->ties);
+    exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->group->grant});
+    if (grant_id_compare(session->ended_grant, session->group->grant) != 0)
+        exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->ended_grant});
+    for (uint32_t n = 2; tie != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, tie = SLIST_NEXT(tie, in_session))
+        exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){tie->group->grant});
+    const struct grant_query *query = &session->query;
+    struct unverified_session unverified = {
+        .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0}, /* too many count as unknown */
+        .subject = query->subject,
+        .resource = query->resource,
+        .presenter = query->spiffe_id,
+        .requester = query->requester,
+        .login_key = query->key.len == LOGIN_KEY_BYTES ? query->key : (struct slice){0},
+        .description = slice_str(session->description),
+        .reason = slice_str(session->failure != NULL ? session->failure : "the session was not terminated in time"),
+        .since_ms = session->ending_ms,
+        .abandoned = session->is_abandoned,
+    };
+    memcpy(unverified.id.bytes, session->id, sizeof session->id);
+    session->unverified = guard_exposures_put(&sessions->exposures, session->unverified, &unverified);
+    buf_free(&grants);
 }
 
-/* ---- Calls that were only asked to stop */
-
-static void report_asked(struct guard_sessions *sessions, uint64_t revision, const char *description)
+/* Returns true if the reason is new. */
+static bool set_failure(struct lapse_guard_session *session, const char *reason)
 {
-    char reason[LIMIT_SESSION_DESCRIPTION + 40];
-    (void)snprintf(reason, sizeof reason, "asked to stop: %s", description);
-    session_report_failure(sessions, revision, reason);
+    struct slice text = session_text(reason, LIMIT_RECEIPT_REASON, false);
+    if (text.len == 0)
+        text = slice_str("the session could not be terminated");
+    if (slice_equal(text, slice_str(session->failure)))
+        return false;
+    session->failure = mem_realloc(session->failure, text.len + 1);
+    CHECK(slice_to_cstr(text, session->failure, text.len + 1));
+    return true;
 }
 
-/* Takes over a session that has left its group. One of each grant and question is enough. */
-static void keep_asked(struct guard_sessions *sessions, struct lapse_guard_session *session)
+void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason)
 {
-    const struct lapse_guard_session *kept;
-    TAILQ_FOREACH (kept, &sessions->asked, in_ending) {
-        if (grant_id_compare(kept->ended_grant, session->ended_grant) == 0 &&
-            slice_equal(kept->query.resource, session->query.resource) &&
-            slice_equal(kept->query.key, session->query.key)) {
-            free(session);
-            return;
-        }
-    }
-    if (sessions->n_asked == LIMIT_GUARD_ASKED_CALLS) {
-        sessions->asked_until_ms = max_i64(sessions->asked_until_ms, session->end_ms + LIMIT_GUARD_ASKED_MS);
-        free(session);
-        return;
-    }
-    session->phase = SESSION_ASKED;
-    session->group = NULL;
-    TAILQ_INSERT_TAIL(&sessions->asked, session, in_ending);
-    sessions->n_asked++;
-}
-
-/* `grant`: the one that has ended; zero if the end is not about one grant. */
-static void end_asked(struct guard_sessions *sessions,
-                      bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
-                      struct grant_id grant, const struct session_end *end, int64_t time_ms)
-{
-    /* No barrier waits for a grant that has expired. */
-    const bool is_awaited = end->barrier != 0 || (end->revision != 0 && strcmp(end->reason, "EXPIRED") != 0);
-    for (struct lapse_guard_session *next, *session = TAILQ_FIRST(&sessions->asked); session != NULL; session = next) {
-        next = TAILQ_NEXT(session, in_ending);
-        if (time_ms >= session->end_ms + LIMIT_GUARD_ASKED_MS) {
-            forget_asked(sessions, session);
-            continue;
-        }
-        const bool is_meant = ends(arg, session);
-        if (is_awaited && (is_meant || (session->unseen && end->barrier != 0)))
-            report_asked(sessions, end->revision, session->description);
-        if (is_meant && end->grant_ended) {
-            session->end_ms = min_i64(session->end_ms, time_ms);
-            note_end(session, grant, end);
-        }
-    }
-    if (is_awaited && time_ms < sessions->asked_until_ms)
-        report_asked(sessions, end->revision, "more calls than this point can remember");
-}
-
-static bool is_under(void *arg, const struct lapse_guard_session *session)
-{
-    const struct grant_id *grant = arg;
-    return grant_id_compare(session_grant_of(session), *grant) == 0 || grant_id_compare(session->above, *grant) == 0;
-}
-
-struct ended_task {
-    struct grant_id id;
-    int64_t time_ms;
-};
-
-/* Only the event of a grant's end names its task. After a deadline that event may be still to come. */
-static bool may_be_in(void *arg, const struct lapse_guard_session *session)
-{
-    const struct ended_task *task = arg;
-    return session->grant_ended ? grant_id_compare(session->task, task->id) == 0 : session->end_ms <= task->time_ms;
-}
-
-void guard_sessions_end_task(struct guard_sessions *sessions, struct grant_id task, uint64_t revision,
-                             const struct session_time *now)
-{
-    const struct session_end end = {.reason = "REVOKED", .detail = "", .revision = revision, .barrier = revision};
-    struct lapse_guard_session *session;
-    end_asked(sessions, may_be_in, &(struct ended_task){task, now->ms}, (struct grant_id){{0}}, &end, now->ms);
-    TAILQ_FOREACH (session, &sessions->ending, in_ending)
-        if (session->group->deadline_ms <= now->ms)
-            end_session(sessions, session, &(struct session_end){.revision = revision}, session->group->grant, now->us);
-    TAILQ_FOREACH (session, &sessions->failed, in_ending)
-        if (session->grant_ended ? grant_id_compare(session->task, task) == 0 : session->group->deadline_ms <= now->ms)
-            report_again(sessions, session, revision);
-}
-
-bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms)
-{
-    const struct lapse_guard_session *session;
-    TAILQ_FOREACH (session, &sessions->asked, in_ending)
-        if (time_ms < session->end_ms + LIMIT_GUARD_ASKED_MS)
-            return true;
-    return time_ms < sessions->asked_until_ms;
+    if (session->phase != SESSION_OPEN && set_failure(session, reason))
+        mark_unverified(sessions, session);
 }
 
 /* ---- Moving */
@@ -332,7 +230,7 @@ static void end_group(struct guard_sessions *sessions, struct session_group *gro
     for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = next) {
         next = TAILQ_NEXT(session, in_group);
         if (!move(sessions, session, end, now->ms))
-            end_session(sessions, session, end, group->grant, now->us);
+            end_session(sessions, session, end, group->grant, now);
     }
     session_group_rest(sessions, group);
     session_group_drop(sessions, group);
@@ -342,29 +240,13 @@ void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id g
                               const struct session_time *now)
 {
     struct session_group *group = session_group_find(sessions, grant);
-    struct lapse_guard_session *session;
-    end_asked(sessions, is_under, &grant, grant, end, now->ms);
-    /* Those that are ending may become ASKED or FAILED. */
-    if (sessions->options.calls || !grant_id_is_zero(end->above)) {
-        TAILQ_FOREACH (session, &sessions->ending, in_ending)
-            if (grant_id_compare(session->above, grant) == 0)
-                note_end(session, grant, end);
-    }
-    /* Their own grant has left the cache, so this end would not find them. */
-    TAILQ_FOREACH (session, &sessions->failed, in_ending) {
-        const bool is_above = grant_id_compare(session->above, grant) == 0;
-        if (is_above)
-            note_end(session, grant, end);
-        if (is_above || (session->unseen && end->barrier != 0))
-            report_again(sessions, session, end->revision);
-    }
     if (group == NULL)
         return;
     /* The event of the grant's end has come: it decides about those that have moved away from it. */
     struct session_tie *tie;
     while ((tie = LIST_FIRST(&group->ties)) != NULL) {
         if (!end->moves)
-            end_session(sessions, tie->session, end, group->grant, now->us);
+            end_session(sessions, tie->session, end, group->grant, now);
         session_tie_drop(tie);
     }
     end_group(sessions, group, end, now);
@@ -374,13 +256,12 @@ void guard_sessions_end_those(struct guard_sessions *sessions,
                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
                               const struct session_end *end, const struct session_time *now)
 {
-    end_asked(sessions, ends, arg, (struct grant_id){{0}}, end, now->ms);
     for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
         for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {
             struct lapse_guard_session *session;
             for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = TAILQ_NEXT(session, in_group))
                 if (ends(arg, session))
-                    end_session(sessions, session, end, group->grant, now->us);
+                    end_session(sessions, session, end, group->grant, now);
         }
 }
 
@@ -409,19 +290,24 @@ int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us)
     while ((session = TAILQ_FIRST(&sessions->ending)) != NULL) {
         if (now_us < session->ending_us + sessions->options.end_us)
             return session->ending_us + sessions->options.end_us;
-        stop_waiting_for(sessions, session);
-        session->phase = SESSION_FAILED;
-        TAILQ_INSERT_TAIL(&sessions->failed, session, in_ending);
-        if (session->revision != 0)
-            report_overdue(sessions, session);
+        mark_unverified(sessions, session);
     }
     return INT64_MAX;
 }
 
-uint64_t guard_sessions_enforced(const struct guard_sessions *sessions, uint64_t received)
+uint64_t guard_sessions_settled(const struct guard_sessions *sessions)
 {
-    const struct lapse_guard_session *first = TAILQ_FIRST(&sessions->holding);
-    return first == NULL || first->revision > received ? received : first->revision - 1;
+    const struct lapse_guard_session *oldest = TAILQ_FIRST(&sessions->ending);
+    return oldest == NULL ? sessions->received : oldest->settled;
+}
+
+void guard_sessions_reset(struct guard_sessions *sessions)
+{
+    struct lapse_guard_session *session;
+    sessions->received = 0;
+    TAILQ_FOREACH (session, &sessions->ending, in_ending)
+        session->settled = 0;
+    guard_exposures_reset(&sessions->exposures);
 }
 
 /* ---- Beginning and leaving */
@@ -471,7 +357,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     keep_texts(session, terms);
     session->data = terms->data;
     session->stays = terms->stays;
-    session->began_ms = sessions->options.calls ? time_ms : 0;
+    session->began_ms = time_ms;
     session->unrecorded = terms->unrecorded;
     session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);
     SLIST_INIT(&session->ties);
@@ -483,31 +369,67 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     return session;
 }
 
-void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
-                           const struct lapse_guard_session_end *end, int64_t time_ms)
+static void free_session(struct guard_sessions *sessions, struct lapse_guard_session *session)
 {
     struct session_group *group = session->group;
-    static const struct lapse_guard_session_end no_more;
-    end = end == NULL ? &no_more : end;
-    const bool asked = sessions->options.calls && end->call_end == LAPSE_CALL_ASKED;
-    if (session->holds && end->failure != NULL)
-        session_report_failure(sessions, session->revision, end->failure);
-    else if (session->holds && asked)
-        report_asked(sessions, session->revision, session->description);
-    session->ended_grant = group->grant;
-    session->end_ms = session->grant_ended && time_ms != 0 ? time_ms : group->deadline_ms;
-    stop_waiting_for(sessions, session);
     if (session->phase == SESSION_OPEN)
         count_out(sessions, group);
-    session_report_end(sessions, session, end, time_ms);
+    else if (session->phase == SESSION_ENDING)
+        TAILQ_REMOVE(&sessions->ending, session, in_ending);
+    if (session->unverified != NULL)
+        guard_exposures_remove(&sessions->exposures, session->unverified);
+    forget_calls(sessions, session);
+    session_report_unlink(session);
     session_ties_drop(sessions, session);
     TAILQ_REMOVE(&group->sessions, session, in_group);
     session_group_drop(sessions, group);
     sessions->n--;
-    sessions->n_recorded -= !session->unrecorded;
     free(session->detail);
-    if (asked)
-        keep_asked(sessions, session);
-    else
-        free(session);
+    free(session->failure);
+    free(session);
+}
+
+/* Returns true if another abandoned session of the same grant ends whenever this one would. */
+static bool is_represented(struct lapse_guard_session *session)
+{
+    const struct grant_query *own = &session->query;
+    const struct lapse_guard_session *other;
+    uint32_t n = 0;
+    TAILQ_FOREACH (other, &session->group->sessions, in_group) {
+        const struct grant_query *query = &other->query;
+        if (other == session || !other->is_abandoned || !slice_equal(query->key, own->key) ||
+            !slice_equal(query->spiffe_id, own->spiffe_id) || !slice_equal(query->requester, own->requester))
+            continue;
+        if (resource_covers(query->resource, own->resource) && SLIST_EMPTY(&session->ties))
+            return true;
+        n++;
+    }
+    if (n >= LIMIT_GUARD_ABANDONED_PER_GRANT)
+        session->query.resource = slice_str("*");
+    return false;
+}
+
+void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                           const struct lapse_guard_session_end *end, int64_t time_ms)
+{
+    static const struct lapse_guard_session_end verified;
+    end = end == NULL ? &verified : end;
+    const bool has_failed = end->failure != NULL || end->call_end == LAPSE_CALL_ASKED;
+    if (has_failed)
+        (void)set_failure(session, end->failure != NULL
+                                       ? end->failure
+                                       : "cancellation was requested, but the server did not confirm it");
+    session_report_end(sessions, session, end, slice_str(has_failed ? session->failure : ""), time_ms);
+    sessions->n_recorded -= !session->unrecorded;
+    session->is_abandoned = has_failed && sessions->options.reports_exposures;
+    if (session->is_abandoned && session->phase != SESSION_OPEN) {
+        mark_unverified(sessions, session);
+    } else if (session->is_abandoned && !is_represented(session)) {
+        forget_calls(sessions, session);
+        session->data = NULL;
+        session->stays = session->unrecorded = true;
+        session->warn_ms = INT64_MAX;
+        return;
+    }
+    free_session(sessions, session);
 }

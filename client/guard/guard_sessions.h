@@ -1,34 +1,35 @@
-/* The uses of grants that last: who is still inside, who has to leave, and what of it the cluster was told.
+/* The sessions of a guard: which are open, which must be terminated, and their reports to the cluster.
  *
- *   OPEN --the grant ends, its deadline, stale--> ENDING --session_ended--> gone
- *    | ^ \                                          | not in time
- *    '-'  '--session_ended--> gone                  '--> FAILED --session_ended--> gone
- *   it expires or is completed, and another grant allows the same: the session *moves* there
+ *   OPEN --the grant ends, a lock, the lease expires--> ENDING --session_ended--> freed
+ *    | ^ \                                                | a timeout, or session_failed
+ *    '-'  '--session_ended--> freed                       '--> UNVERIFIED --session_ended--> freed
+ *   its grant expires or is completed, and another grant allows the same: the session *moves* there
  *
  * A session that moves at its deadline, by our clock, is *tied* to the grant that it leaves: a revocation may have been
  * committed just before, and its event be still to come. The event of that grant's end decides: REVOKED ends the
  * session, and a snapshot without the event, too.
  *
- * A call that was only asked to stop may go on at its server. Its session is over for the application, but stays here
- * as ASKED, outside its group, until LIMIT_GUARD_ASKED_MS after its grant's end. Each lock that would have ended it gets
- * a failure, and so does each revocation of its grant, of a grant above that, and of its task. The same goes for a
- * FAILED session, until it ends.
+ * An ENDING session holds back the confirmation of all revisions that arrive after it has started to end. An UNVERIFIED
+ * session is in the set that the guard reports (guard_exposures.h). Neither depends on what a command covers.
  *
- * Sessions of one grant form a group; groups stand in a heap by when there is something to do. An ENDING session holds
- * back `enforced` below the revision that ended its grant. All functions run under the guard's lock; none calls back to
- * the application. */
+ * A session that the application releases with a failure is *abandoned*. If it is still allowed, it stays OPEN without
+ * an owner, and enters the set when its access ends.
+ *
+ * The sessions of one grant form a group, and a heap orders the groups by their next deadline or warning. All functions
+ * run under the guard's lock. None calls the application. */
 #ifndef LAPSE_CLIENT_GUARD_GUARD_SESSIONS_H
 #define LAPSE_CLIENT_GUARD_GUARD_SESSIONS_H
 
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "client/guard/guard_exposures.h"
 #include "client/include/lapse_guard.h"
 #include "proto/grant/grant.h"
 
 #define SESSION_ID_SIZE 16
 
-enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_FAILED, SESSION_ASKED };
+enum session_phase { SESSION_OPEN, SESSION_ENDING, SESSION_UNVERIFIED };
 
 struct session_group {
     struct session_group *next; /* in its bucket */
@@ -54,12 +55,7 @@ struct session_end {
     const char *detail; /* copied */
     uint64_t revision;  /* at which the cluster said so; 0: it has not (a deadline, or stale) */
     uint64_t barrier;   /* that the event names; 0: none */
-    bool grant_ended;   /* the cluster has nothing more to say of the grant */
     bool moves;         /* the grant's time is over, nobody has taken it away: another may carry its sessions on */
-    /* With `grant_ended`. Zero: there is none. */
-    struct grant_id above; /* the nearest grant above that has not ended with it */
-    struct grant_id task;
-    bool unseen; /* events were missed, so neither is known */
 };
 
 /* A moment on both clocks. */
@@ -90,66 +86,54 @@ struct lapse_guard_session {
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_tie) ties;
-    int64_t began_ms; /* cluster time at which it came under its grant; 0: it began there, and is not a call */
+    int64_t began_ms; /* cluster time at which it came under its grant */
     int64_t warn_ms;  /* when to look whether a warning is due; INT64_MAX: not any more */
-    int64_t end_ms;   /* what it is warned of; ASKED: when its grant ends, or has ended */
+    int64_t end_ms;   /* what it is warned of */
     enum session_phase phase;
     struct grant_id ended_grant; /* whose end it is, from ENDING on */
     const char *reason;
-    char *detail;             /* NULL until it is ENDING */
-    int64_t ending_us;        /* since when it is ENDING */
-    uint64_t revision;        /* that ended its grant, or locked it; 0: none yet (its deadline, or stale) */
-    uint64_t barrier;         /* of that revision; 0: none is known */
-    bool grant_ended, unseen; /* these four as in struct session_end */
-    struct grant_id above, task;
-    unsigned calls; /* enum session_call: in `calls` */
+    char *detail;      /* NULL until it is ENDING */
+    int64_t ending_us; /* since when it is ENDING */
+    uint64_t revision; /* that ended its grant, or locked it; 0: none yet (its deadline, or stale) */
+    uint64_t barrier;  /* of that revision; 0: none is known */
+    uint64_t settled;  /* ENDING: the revision that the guard had received before */
+    int64_t ending_ms; /* the cluster time of `ending_us` */
+    char *failure;     /* why its termination is not verified; NULL: no reason is known */
+    bool is_abandoned;
+    struct unverified_entry *unverified; /* NULL: it is not in the set */
+    struct session_report *last_report;  /* NULL: all of its reports are committed */
+    unsigned calls;                      /* enum session_call: in `calls` */
     TAILQ_ENTRY(lapse_guard_session) in_calls;
-    TAILQ_ENTRY(lapse_guard_session) in_ending; /* ENDING, oldest first; or FAILED; or ASKED */
-    bool holds;                                 /* in `holding` */
-    TAILQ_ENTRY(lapse_guard_session) in_holding;
+    TAILQ_ENTRY(lapse_guard_session) in_ending;
     char texts[];
 };
 
-static inline struct grant_id session_grant_of(const struct lapse_guard_session *session)
-{
-    return session->phase == SESSION_ASKED ? session->ended_grant : session->group->grant;
-}
-
-/* What the cluster is to be told, in order. Kept until the node has answered a ping that was sent behind it. */
+/* A lapse.v1.SessionBegan or SessionEnded. It is kept until the cluster has committed or rejected it. */
 struct session_report {
     STAILQ_ENTRY(session_report) entry;
+    struct session_report *successor;  /* the same session's next report, which is in no list yet */
+    struct lapse_guard_session *owner; /* the session whose `last_report` this is, or NULL */
+    uint64_t sequence;
     bool ended;
     int64_t began_ms, ended_ms; /* cluster time; 0: now */
     uint8_t session[SESSION_ID_SIZE];
     char grant[GRANT_ID_TEXT_SIZE];
-    uint64_t ping; /* the first one behind it; once it is sent */
     enum lapse_call_verdict call_end;
     uint64_t barrier;
-    const char *record, *advisory; /* behind the description */
-    char description[];
+    const char *description, *record, *advisory, *failure; /* point into `texts` */
+    char texts[];
 };
 STAILQ_HEAD(session_reports, session_report);
-
-struct session_failure {
-    STAILQ_ENTRY(session_failure) entry;
-    uint64_t revision;
-    uint64_t last; /* what was received when it was said first: later ends get failures of their own. 0: not said yet */
-    int64_t held_us; /* since when it waits for the verdicts of calls; 0: it doesn't */
-    uint64_t ping;
-    int64_t said_us;
-    char reason[LIMIT_RECEIPT_REASON + 1];
-};
-STAILQ_HEAD(session_failures, session_failure);
 
 #define SESSION_BUCKETS 4096u
 
 /* What they do differs with the application. */
 struct session_options {
-    bool awaited;         /* somebody ends sessions; otherwise they count as ended at once */
-    bool warned;          /* somebody wants to hear before */
-    bool calls;           /* the sessions are calls */
-    const char *advisory; /* of calls that have none of their own; borrowed; "": none */
-    int64_t end_us;       /* how long an end may take */
+    bool awaited;           /* somebody ends sessions; otherwise they count as ended at once */
+    bool warned;            /* somebody wants to hear before */
+    bool reports_exposures; /* false for a check-only point */
+    const char *advisory;   /* of calls that have none of their own; borrowed; "": none */
+    int64_t end_us;         /* how long an end may take */
     session_find find;
     void (*moved)(void *arg, struct grant_id grant, int64_t time_ms); /* a session has; may be NULL */
     void *arg;                                                        /* of both */
@@ -162,17 +146,12 @@ struct guard_sessions {
     struct session_group **heap; /* 1-based */
     size_t heap_n, heap_capacity;
     TAILQ_HEAD(, lapse_guard_session) calls;
-    TAILQ_HEAD(, lapse_guard_session) ending, failed;
-    TAILQ_HEAD(, lapse_guard_session) holding; /* ENDING with a revision, which ascend */
-    TAILQ_HEAD(, lapse_guard_session) asked;
-    uint32_t n_asked;
-    int64_t asked_until_ms; /* until when those count for which `asked` had no room */
-    struct session_reports reports, reports_sent;
-    struct session_failures failures, failures_sent;
-    uint32_t n_reports;
-    uint32_t n_failures;
-    uint64_t failed_revision;          /* of the newest failure, until one is said */
-    uint64_t said_revision, said_last; /* of the one that was said last */
+    TAILQ_HEAD(, lapse_guard_session) ending; /* oldest first */
+    uint64_t received;                        /* as in guard_state */
+    struct guard_exposures exposures;
+    struct session_reports reports, reports_in_flight;
+    uint32_t n_reports, n_in_flight;
+    uint64_t last_sequence;
 };
 
 void guard_sessions_init(struct guard_sessions *sessions, const struct session_options *options);
@@ -188,16 +167,15 @@ struct session_terms {
 /* NULL when there are too many, or too many to be told of. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms);
-/* It is over at this cluster time (0: not known): frees it. `end` may be NULL. */
+/* The application releases the session. `end` may be NULL. */
 void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
                            const struct lapse_guard_session_end *end, int64_t time_ms);
+/* An attempt to terminate the session has failed. Does nothing for an OPEN session. */
+void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason);
 
 /* The cluster says that a grant has ended: those under it, and those that were. */
 void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id grant, const struct session_end *end,
                               const struct session_time *now);
-/* A task is revoked at this revision: about the calls whose grants have ended before. */
-void guard_sessions_end_task(struct guard_sessions *sessions, struct grant_id task, uint64_t revision,
-                             const struct session_time *now);
 /* Those that `ends` is true of. */
 void guard_sessions_end_those(struct guard_sessions *sessions,
                               bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
@@ -209,13 +187,12 @@ void guard_sessions_end_due(struct guard_sessions *sessions, const struct sessio
 /* The cluster time at which the next of those comes; INT64_MAX: none. */
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions);
 
-/* Whether a call that may go on is still remembered at this cluster time. */
-bool guard_sessions_any_asked(const struct guard_sessions *sessions, int64_t time_ms);
-
-/* Those that did not end in time become FAILED. Returns when to look again; INT64_MAX: never. */
+/* Moves the sessions that were not terminated in time to UNVERIFIED. Returns the next such time, or INT64_MAX. */
 int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us);
-/* All sessions under grants that ended up to here are ended, or reported as failed. */
-uint64_t guard_sessions_enforced(const struct guard_sessions *sessions, uint64_t received);
+/* Returns the newest revision at whose arrival all closing sessions are now terminated or UNVERIFIED. */
+uint64_t guard_sessions_settled(const struct guard_sessions *sessions);
+/* Call it for a new instance, whose history may have lower revisions. */
+void guard_sessions_reset(struct guard_sessions *sessions);
 /* The next session of which the application is to be told something, and what (not any more when this returns it); or
  * NULL. */
 struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call);
@@ -235,24 +212,24 @@ void session_tie_add(struct lapse_guard_session *session, struct session_group *
 void session_tie_drop(struct session_tie *tie);
 void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_session *session);
 
-/* ---- What to tell (guard_reports.c) */
+/* ---- Reports (guard_reports.c) */
 
-void session_reports_init(struct guard_sessions *sessions);
-void session_report_begin(struct guard_sessions *sessions, const struct lapse_guard_session *session);
-void session_report_end(struct guard_sessions *sessions, const struct lapse_guard_session *session,
-                        const struct lapse_guard_session_end *end, int64_t time_ms);
-void session_report_failure(struct guard_sessions *sessions, uint64_t revision, const char *reason);
-
-/* The next failure to say, after those are dropped that say nothing new; NULL: none. */
-struct session_failure *session_failures_next(struct guard_sessions *sessions, uint64_t received);
-/* The first of `reports`, or of `failures`, was sent, in front of that ping. */
-void session_reports_sent(struct guard_sessions *sessions, uint64_t next_ping);
-void session_failures_sent(struct guard_sessions *sessions, uint64_t last, uint64_t next_ping, int64_t now_us);
-/* The node has answered this ping: it has all that was sent before it. */
-void session_reports_confirm(struct guard_sessions *sessions, uint64_t ping, int64_t now_us);
-/* A new stream: what is not confirmed is sent again, and that each open session has begun. */
-void session_reports_again(struct guard_sessions *sessions);
-/* Frees them. For a new instance, too: the cluster has forgotten all about the former one. */
-void session_reports_forget(struct guard_sessions *sessions);
+/* Returns the longest prefix of `text` that a node accepts, with at most `max` bytes. `text` may be NULL. */
+struct slice session_text(const char *text, size_t max, bool is_prose);
+/* These queue a report, unless the session is unrecorded. */
+void session_report_begin(struct guard_sessions *sessions, struct lapse_guard_session *session);
+void session_report_end(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                        const struct lapse_guard_session_end *end, struct slice failure, int64_t time_ms);
+/* Lets the session's reports outlive the session. */
+void session_report_unlink(struct lapse_guard_session *session);
+/* Returns the first of `reports`, which must exist, and marks it as in flight. */
+const struct session_report *session_reports_take(struct guard_sessions *sessions);
+/* Frees the report in flight with this sequence number, or queues it again. */
+void session_reports_conclude(struct guard_sessions *sessions, uint64_t sequence, bool must_retry);
+/* Call it for a new stream: queues the reports in flight again. */
+void session_reports_requeue(struct guard_sessions *sessions);
+/* Call it for a new instance: reports the open sessions again, because the cluster forgets them with their instance. */
+void session_reports_repeat_starts(struct guard_sessions *sessions);
+void session_reports_free(struct guard_sessions *sessions);
 
 #endif

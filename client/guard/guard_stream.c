@@ -24,7 +24,6 @@
 #define FULL_REFUSALS 8      /* in a row, within some seconds: the node is not just busy for a moment */
 #define PING_AGAIN_US 100000 /* after an answer without a promise, */
 #define PING_AGAIN_PART 12   /* or this part of the lease that is left */
-#define REPORTS_AT_ONCE 256u /* a node holds 1024 that wait for the log; a promise shows that it moves on */
 
 static int64_t lease_us(const struct lapse_guard *guard)
 {
@@ -52,7 +51,6 @@ static void take_registered(struct lapse_guard *guard, uint64_t epoch, const str
         guard->lease_ms = registered->lease_ms;
     stream->promised_us = guard_now_us(guard);
     guard->patience = (struct guard_patience){.took_us = stream->promised_us - stream->opened_us};
-    stream->reports_left = REPORTS_AT_ONCE;
     guard->pending.attempts = 0;
     guard->failed = false;
     guard_state_connected(&guard->state);
@@ -61,7 +59,8 @@ static void take_registered(struct lapse_guard *guard, uint64_t epoch, const str
     guard_publish_domains(guard, registered->domains);
     pthread_mutex_lock(&guard->lock);
     guard->registrations += !guard->state.complete;
-    session_reports_again(&guard->sessions);
+    session_reports_requeue(&guard->sessions);
+    guard_exposures_conclude(&guard->sessions.exposures, false, 0);
     guard_uses_new_stream(guard);
     pthread_mutex_unlock(&guard->lock);
 }
@@ -71,7 +70,7 @@ static void take_registered(struct lapse_guard *guard, uint64_t epoch, const str
 struct ending {
     struct lapse_guard *guard;
     const struct lapse_grant *grant; /* that ended, perhaps with others below it */
-    struct grant_id id, parent, task;
+    struct grant_id id;
     uint64_t revision, barrier;
     struct session_time now;
 };
@@ -86,9 +85,6 @@ static void on_ended(void *arg, struct grant_id id)
                                     .detail = ending->grant->reason,
                                     .revision = ending->revision,
                                     .barrier = ending->barrier,
-                                    .grant_ended = true,
-                                    .above = ending->parent,
-                                    .task = ending->task,
                                     .moves = expired || (itself && state == LAPSE_STATE_COMPLETED)};
     guard_sessions_end_grant(&ending->guard->sessions, id, &end, &ending->now);
     guard_uses_ended(ending->guard, id, itself && ending->grant->state == LAPSE_STATE_EXHAUSTED);
@@ -108,19 +104,11 @@ static void take_grant_event(struct lapse_guard *guard, const struct lapse_event
     const struct lapse_grant *grant = &event->grant;
     struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
     bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &ending.id));
-    if (*grant->parent != '\0')
-        taken = taken && lapse_is_ok(grant_id_parse(slice_str(grant->parent), &ending.parent));
-    if (*grant->task_id != '\0')
-        taken = taken && lapse_is_ok(grant_id_parse(slice_str(grant->task_id), &ending.task));
     pthread_mutex_lock(&guard->lock);
     ending.now = guard_session_time(guard);
     taken = taken && guard_cache_put(guard->cache, grant, on_ended, &ending);
     if (taken && grant->state != LAPSE_STATE_ACTIVE)
         on_ended(&ending, ending.id);
-    /* Whatever revokes a task's first grant stops the task. */
-    if (taken && guard->settings.calls && grant->state == LAPSE_STATE_REVOKED &&
-        grant_id_compare(ending.id, ending.task) == 0)
-        guard_sessions_end_task(&guard->sessions, ending.task, event->revision, &ending.now);
     pthread_mutex_unlock(&guard->lock);
     if (!taken)
         refuse_event(guard, "an event with a grant that can't be");
@@ -128,14 +116,11 @@ static void take_grant_event(struct lapse_guard *guard, const struct lapse_event
         guard->callbacks.on_grant(guard->arg, grant);
 }
 
-static void take_task_end(struct lapse_guard *guard, const struct lapse_event *event)
+/* A node sends these events only if a report of this guard may resolve an exposure. */
+static void take_exposure_event(struct lapse_guard *guard, const struct lapse_event *event)
 {
-    struct grant_id task;
-    if (!lapse_is_ok(grant_id_parse(slice_str(event->sweep.task_id), &task)))
-        return;
     pthread_mutex_lock(&guard->lock);
-    const struct session_time now = guard_session_time(guard);
-    guard_sessions_end_task(&guard->sessions, task, event->revision, &now);
+    guard_request_evidence(guard, event->type == LAPSE_EVENT_POINT_ENDED);
     pthread_mutex_unlock(&guard->lock);
 }
 
@@ -187,8 +172,8 @@ static void take_event(struct lapse_guard *guard, const struct guard_message *me
         take_lock_event(guard, event);
     else if (event->type == LAPSE_EVENT_SESSION_ENDING)
         take_session_ending(guard, &event->session);
-    else if (event->type == LAPSE_EVENT_SWEEP_BEGAN)
-        take_task_end(guard, event);
+    else if (event->type == LAPSE_EVENT_POINT_ENDED || event->type == LAPSE_EVENT_EXPOSURE_OPENED)
+        take_exposure_event(guard, event);
     else if (*event->grant.id != '\0')
         take_grant_event(guard, event);
 }
@@ -286,7 +271,6 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
         if (stream->promised_us < guard->state.heard_us)
             stream->promised_us = guard->state.heard_us;
         stream->promise_by_us = stream->late_us = 0;
-        stream->reports_left = REPORTS_AT_ONCE;
     } else {
         /* All points of a node hear this at once, when it is busiest: those that have time ask seldom. */
         int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_AGAIN_PART;
@@ -297,7 +281,6 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
         guard->clock.time_us = guard->state.time_us;
         guard->clock.at_us = guard->state.time_at_us;
     }
-    session_reports_confirm(&guard->sessions, pong->sequence, guard_now_us(guard));
     pthread_mutex_unlock(&guard->lock);
 }
 
@@ -371,8 +354,9 @@ static void take(struct lapse_guard *guard, const struct guard_message *message)
         take_head(guard, message->head);
     else if (message->has_pong)
         take_pong(guard, message);
-    else if (message->has_use_result && !guard_batches_result(guard, &message->use_result))
-        guard_uses_result(guard, &message->use_result);
+    else if (message->has_write_result && !guard_batches_result(guard, &message->write_result) &&
+             !guard_reports_result(guard, &message->write_result))
+        guard_uses_result(guard, &message->write_result);
     if (message->has_event || message->has_progress || message->has_snapshot_end)
         guard->stream.awaited = guard->state.revision;
 }

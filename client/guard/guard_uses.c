@@ -1,7 +1,7 @@
 /* Grants that count their uses: the store decides (max_uses), so each use, or a share of several, costs a round trip.
  *
  *   lapse_guard_use: a share left? take one of it
- *                    none: wait in `uses` --> guard_speak sends it --> UseResult --> the caller goes on
+ *                    none: wait in `uses` --> guard_speak sends it --> WriteResult --> the caller goes on
  *
  * A share lies in the cache's entry, where callers take from it without the lock. A use that was spent is permitted
  * although the grant may have ended meanwhile, if it ended of its uses: this was one of them. After any other end it
@@ -211,7 +211,7 @@ void guard_uses_new_stream(struct lapse_guard *guard)
         use->sent = false;
 }
 
-static void take_result(struct lapse_guard *guard, struct guard_use *use, const struct guard_use_result *result)
+static void take_result(struct lapse_guard *guard, struct guard_use *use, const struct guard_write_result *result)
 {
     if (client_is_transient((enum lapse_code)result->code)) {
         use->sent = false; /* the same request_id: spent at most once */
@@ -232,7 +232,7 @@ static void take_result(struct lapse_guard *guard, struct guard_use *use, const 
     CHECK(pthread_cond_signal(&use->changed) == 0);
 }
 
-void guard_uses_result(struct lapse_guard *guard, const struct guard_use_result *result)
+void guard_uses_result(struct lapse_guard *guard, const struct guard_write_result *result)
 {
     pthread_mutex_lock(&guard->lock);
     struct guard_use *use = TAILQ_FIRST(&guard->uses);

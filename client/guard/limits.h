@@ -4,11 +4,11 @@
 
 /* Open sessions in one process, including those that the cluster isn't told of: about 500 bytes each. */
 #define LIMIT_GUARD_SESSIONS 1048576u
-/* Maximum number of calls that a guard tracks as possibly still running at a server, one for each grant and resource.
- * Beyond it, every revocation names the enforcement point until the grants of the untracked calls have ended. */
-#define LIMIT_GUARD_ASKED_CALLS 1024u
-/* How long after its grant has ended revocations still report a call that may be running at a server. */
-#define LIMIT_GUARD_ASKED_MS (60 * 60 * 1000)
+/* Number of resources for which a guard keeps abandoned sessions under one active grant. One further session represents
+ * all other resources. */
+#define LIMIT_GUARD_ABANDONED_PER_GRANT 16u
+/* Maximum number of session reports that await their result on a stream. It is below what a node queues. */
+#define LIMIT_GUARD_REPORTS_IN_FLIGHT 256u
 /* The size of a guard's cache, unless its application sets another bound: about 400 bytes each. */
 #define LIMIT_GUARD_GRANTS_DEFAULT 1000000u
 /* Calls of lapse_guard_use that wait for the cluster at once in one process. */

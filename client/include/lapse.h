@@ -833,7 +833,8 @@ struct lapse_point_list {
 void lapse_point_list_free(struct lapse_point_list *list);
 typedef void (*lapse_list_points_cb)(void *arg, const struct lapse_point_list *result, const struct lapse_error *error);
 
-/* The enforcement points that are registered, by id. By an operator or auditor. */
+/* Lists the registered enforcement points by ID. The last page also has absent points with an exposure (`gone_ms`), up to
+ * the page size. Requires the role operator or auditor. */
 lapse_result lapse_list_points(struct lapse_client *client, const struct lapse_list_points_args *args,
                                uint32_t timeout_ms, struct lapse_point_list *result,
                                struct lapse_error *error) LAPSE_MUST_USE;
@@ -1077,7 +1078,9 @@ struct lapse_barrier_view {
     struct lapse_barrier barrier;
     const struct lapse_receipt *receipts; /* those that wait, then all others that are not ENFORCED; at most 1000 */
     size_t n_receipts;
-    uint32_t omitted; /* how many more there are */
+    uint32_t omitted;                       /* how many more there are */
+    const struct lapse_exposure *exposures; /* summaries of at most 100 exposures that match now */
+    size_t n_exposures;
 };
 void lapse_barrier_view_free(struct lapse_barrier_view *view);
 typedef void (*lapse_get_barrier_cb)(void *arg, const struct lapse_barrier_view *result,
@@ -1090,6 +1093,55 @@ lapse_result lapse_get_barrier(struct lapse_client *client, const struct lapse_g
 lapse_result lapse_get_barrier_async(struct lapse_client *client, const struct lapse_get_barrier_args *args,
                                      uint32_t timeout_ms, lapse_get_barrier_cb callback, void *arg,
                                      struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* Selects exposures. Set at most one of the first three members; NULL: not set. */
+struct lapse_exposure_selector {
+    const char *grant_id; /* a grant with its extensions and descendants, or a task */
+    const char *subject;  /* a person or workload, with everything that an offboarding covers */
+    const char *resource;
+    const char *point; /* an enforcement point's ID */
+};
+
+struct lapse_list_exposures_args {
+    struct lapse_exposure_selector selector; /* all NULL: all exposures */
+    uint32_t page_size;                      /* 0: 100; at most 1000 */
+    const char *page_token;                  /* from the previous page; NULL: the first */
+};
+
+struct lapse_exposure_list {
+    uint64_t epoch, revision;
+    int64_t time_ms;
+    const struct lapse_exposure *exposures; /* grouped by principal and enforcement point */
+    size_t n_exposures;
+    const char *next_page_token; /* "" after the last page */
+};
+void lapse_exposure_list_free(struct lapse_exposure_list *list);
+typedef void (*lapse_list_exposures_cb)(void *arg, const struct lapse_exposure_list *result,
+                                        const struct lapse_error *error);
+
+/* Lists the open exposures with a linearizable read. Requires the role operator or auditor (PERMISSION_DENIED). */
+lapse_result lapse_list_exposures(struct lapse_client *client, const struct lapse_list_exposures_args *args,
+                                  uint32_t timeout_ms, struct lapse_exposure_list *result,
+                                  struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_list_exposures_async(struct lapse_client *client, const struct lapse_list_exposures_args *args,
+                                        uint32_t timeout_ms, lapse_list_exposures_cb callback, void *arg,
+                                        struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
+
+struct lapse_resolve_exposure_args {
+    const char *request_id; /* NULL: one is generated */
+    uint64_t id;
+    const char *reason; /* how the operator verified that the access has ended; required, at most 512 bytes */
+    struct lapse_exposure_selector selector; /* attests only this part; all NULL: the whole exposure */
+};
+
+/* Attests that the access of an exposure has ended. The audit log records the caller and the reason. Requires the role
+ * operator. NOT_FOUND: the exposure is not open. FAILED_PRECONDITION: the selector does not match it, or cannot divide it. */
+lapse_result lapse_resolve_exposure(struct lapse_client *client, const struct lapse_resolve_exposure_args *args,
+                                    uint32_t timeout_ms, struct lapse_roles_change *result,
+                                    struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result lapse_resolve_exposure_async(struct lapse_client *client, const struct lapse_resolve_exposure_args *args,
+                                          uint32_t timeout_ms, lapse_set_roles_cb callback, void *arg,
+                                          struct lapse_call **call, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* ---- Watching -------------------------------------------------------------------------------------------------- */
 

@@ -52,6 +52,14 @@ struct lapse_guard_history {
     uint8_t recovery_key[32]; /* the public half; all zero: the cluster has none */
 };
 
+/* A location where an enforcement point's work runs, and where a later process can find that work. */
+struct lapse_guard_location {
+    const char *pattern; /* one of the patterns in `scope` */
+    /* For example a host and state directory, or a database server and role; one line of at most 256 bytes. Two processes
+     * may use the same name only if each of them can find all work of the other one. */
+    const char *name;
+};
+
 struct lapse_guard_options {
     /* calls_max is not used; keepalive_ms 0: 2000, and two fifths of a lease that is longer than 5 s */
     struct lapse_client_options client;
@@ -63,15 +71,19 @@ struct lapse_guard_options {
     uint32_t grants_max; /* in the cache; past it the guard denies and says so; 0: 1,000,000 */
     uint32_t use_share;  /* uses of a grant with max_uses that are taken at a time; 0: 1. What is left of a share when
                             the grant ends is lost */
-    /* What this point ends of all that it lets in, when access ends: a promise that revocations count on. All but
-     * NOTHING need on_end_session. With ALWAYS the application ends its sessions with its process, too, and asks
-     * lapse_guard_session_may_pass before each piece that it passes on. */
+    /* The sessions that this point terminates when access ends. All values but NOTHING need on_end_session. Use ALWAYS only
+     * if no work can continue while this process is dead or frozen: the application only forwards data, and calls
+     * lapse_guard_session_may_pass before each write. With SESSIONS and ASKS, the point's absence opens an exposure. */
     enum lapse_point_ends ends;
     bool end_sessions_when_stale; /* also end all sessions when the guard's lease runs out; ALWAYS and ASKS imply it */
-    /* An earlier process of this id may have left sessions behind: nothing is confirmed as enforced before
-     * lapse_guard_settled says that each has been ended, or begun anew here. */
-    bool unsettled;
-    /* A session that is not ended so long after on_end_session is reported as FAILED; 0: 2000. With ALWAYS at most
+    /* The locations that on_scan covers; copied. A scan resolves an absent instance's exposure only for the patterns whose
+     * locations it shares with that instance. */
+    const struct lapse_guard_location *locations;
+    size_t n_locations;
+    /* No work lasts longer than this after the point has lost control of it. The cluster attests an exposure when this time
+     * has passed. 0: there is no limit; otherwise 1 s to 30 days. */
+    uint32_t max_work_ms;
+    /* A session that is not terminated this long after on_end_session becomes an exposure; 0: 2000. With ALWAYS at most
      * 10,000: a revocation waits so much longer for this point when it is silent. */
     uint32_t session_end_ms;
     /* The longest time for which this machine may be stopped together with all its clocks (moved to another host, saved
@@ -90,11 +102,8 @@ struct lapse_guard_options {
     /* People get in without this guard being asked, so it doesn't see all use: no grant in its scope is ever reported
      * as never used. */
     bool misses_use;
-    /* Its sessions are calls to a server: each is recorded with its own time, also when its grant has ended before the
-     * cluster hears of it, and ends with a verdict. ASKS needs this. */
-    bool calls;
-    /* With `calls`: why those whom it guards can get past it, for the evidence; one line of at most 128 bytes. Implies
-     * `misses_use`. NULL: it knows of no way. */
+    /* Why users can bypass this point, for the evidence; one line of at most 128 bytes. Implies `misses_use`. NULL: no way
+     * is known. */
     const char *advisory;
 };
 
@@ -144,16 +153,19 @@ struct lapse_guard_callbacks {
     void (*on_head)(void *arg, struct lapse_bytes head);
     /* The history goes on: to be kept in the same way. Once a second at most, and when the guard is closed. */
     void (*on_history)(void *arg, const struct lapse_guard_history *history);
+    /* Start a scan of all `locations` for the work of other instances, and call lapse_guard_scan_complete when it has
+     * succeeded. Only what the application observes after this callback is evidence. The guard requests a scan after each
+     * snapshot and when a related instance has ended, one at a time, and only while it is DECIDING. */
+    void (*on_scan)(void *arg);
 };
 
 /* INVALID_ARGUMENT (an option), UNAUTHENTICATED (a certificate that can't be used). Returns at once; the guard is
  * STARTING until its cache is complete: lapse_guard_wait_ready. */
 lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
                               void *arg, struct lapse_guard **guard, struct lapse_error *error) LAPSE_MUST_USE;
-/* Reports the last uses (waits three seconds at most for that), denies from then on, says goodbye (so that no revocation has to wait for this guard; waits a second at most for the
- * answer), and frees. No other call may be under way or follow. End the sessions before: those that are still open go
- * on without anybody who would end them, so that later revocations name this point; their handles are gone. Accepts
- * NULL. Not from a callback. */
+/* Sends the last reports (waits at most three seconds), denies from then on, deregisters (waits at most one second), and
+ * frees the guard. No other call may be in progress or follow. Release all sessions first: otherwise the cluster opens an
+ * exposure, and their handles become invalid. Accepts NULL. Do not call it from a callback. */
 void lapse_guard_close(struct lapse_guard *guard);
 /* Certificate, key and authorities were renewed: a new connection is made with them. They are read again for every new
  * connection anyway, so also when a node ends the old one because its certificate has expired; this tells at once
@@ -250,13 +262,14 @@ void *lapse_guard_session_data(const struct lapse_guard_session *session);
 bool lapse_guard_session_may_pass(struct lapse_guard_session *session);
 
 struct lapse_guard_session_end {
-    const char *failure; /* why it could not be ended; NULL: it is over */
+    /* NULL: the application has verified that the session is terminated. Otherwise it abandons the session for this reason
+     * (one line; cut off at 256 bytes). When the session's access ends, the cluster opens an exposure that only an operator
+     * or `max_work_ms` resolves. If a retry can succeed, call lapse_guard_session_failed instead. */
+    const char *failure;
     /* For the record, which is kept for good: what was done, or where that stands. Text of at most 512 bytes; more is cut
      * off. NULL: nothing. */
     const char *record;
-    /* The rest is for a guard with `calls`. With LAPSE_CALL_ASKED a revocation that waits for the call names this point,
-     * and so does each later one of its grant, of a grant above that or of its task, and each lock: the guard remembers
-     * the call until an hour after its grant's end. */
+    /* The rest is for sessions that are calls to a server. LAPSE_CALL_ASKED abandons the session, as `failure` does. */
     enum lapse_call_verdict call_end;
     const char *advisory; /* why this caller can get past the point; cut off at 128 bytes. NULL: no way is known */
     /* Another session of the same call, under another grant. It ends in the same step, with the same verdict. */
@@ -266,8 +279,13 @@ struct lapse_guard_session_end {
  * once. While the guard's thread is in a callback about it this waits for that to return, so that `data` may be freed
  * afterwards: don't hold a lock here that such a callback takes. */
 void lapse_guard_session_ended(struct lapse_guard_session *session, const struct lapse_guard_session_end *end);
-/* With `unsettled`: what an earlier process had left behind is dealt with. Any thread. */
-void lapse_guard_settled(struct lapse_guard *guard);
+/* Reports that an attempt to terminate the session has failed, after on_end_session. The cluster opens an exposure with this
+ * reason (one line; cut off at 256 bytes). The handle stays valid: keep retrying, and call lapse_guard_session_ended
+ * once the termination is verified, which resolves the exposure. Any thread; does not wait for callbacks. */
+void lapse_guard_session_failed(struct lapse_guard_session *session, const char *reason);
+/* Completes the scan that on_scan has requested. Call it only if each piece of other instances' work at all locations is
+ * verified as terminated, or has become a session of this guard. Does nothing if no scan is running. Any thread. */
+void lapse_guard_scan_complete(struct lapse_guard *guard);
 
 struct lapse_guard_status {
     enum lapse_guard_state state;

@@ -181,7 +181,9 @@ struct lapse_point {
      * is known, unless `use_complete`: it has sent its last batch, and nothing was used here afterwards. */
     int64_t use_through_ms, use_lost_ms;
     bool use_complete;
-    const char *advisory; /* in the event POINT_REGISTERED: why callers can get past it; "": it knows of no way */
+    const char *advisory;  /* in the event POINT_REGISTERED: why callers can get past it; "": it knows of no way */
+    const char *locations; /* as in struct lapse_exposure */
+    uint32_t max_work_ms;  /* its maximum duration of work; 0: there is none */
 };
 
 /* How one grant was used at one place since the last record of it. */
@@ -200,6 +202,75 @@ struct lapse_point_address {
     const char *address;   /* "postgresql://HOST:PORT" */
 };
 
+/* The result of a command that ends access (docs/revocations.md). */
+enum lapse_outcome {
+    LAPSE_OUTCOME_PENDING = 0,   /* the barrier is not complete */
+    LAPSE_OUTCOME_ENFORCED = 1,  /* the barrier is complete, and no exposure matches */
+    LAPSE_OUTCOME_NOT_ENDED = 2, /* a point is absent, can only request cancellation, or only answers checks */
+    LAPSE_OUTCOME_FAILED = 3     /* a point failed to terminate a session */
+};
+
+enum lapse_exposure_kind {
+    LAPSE_EXPOSURE_SESSION = 1,          /* the termination of `session` is not verified */
+    LAPSE_EXPOSURE_CANCEL_REQUESTED = 2, /* the same at a point that can only request cancellation */
+    LAPSE_EXPOSURE_TRUNCATED = 3,        /* the point has more such sessions than a report can hold */
+    LAPSE_EXPOSURE_UNCONFIRMED = 4,      /* the point did not confirm a revocation within its lease */
+    LAPSE_EXPOSURE_ABSENT = 5,           /* an instance has ended, and its work may continue */
+    LAPSE_EXPOSURE_RESTORE = 6,          /* points may have registered after the backup that was restored */
+    LAPSE_EXPOSURE_MERGED = 7,           /* several exposures were merged at a limit */
+    LAPSE_EXPOSURE_CHECK_ONLY = 8        /* only in barriers: a check-only point left within the last hour */
+};
+/* Returns "SESSION", ...; "UNKNOWN" for an unknown number. Never NULL. */
+const char *lapse_exposure_kind_name(enum lapse_exposure_kind kind);
+
+/* How an exposure was resolved; 0: it is open. */
+enum lapse_resolution {
+    LAPSE_RESOLUTION_VERIFIED = 1, /* by an enforcement point */
+    LAPSE_RESOLUTION_ATTESTED = 2, /* by an operator */
+    LAPSE_RESOLUTION_MAX_WORK = 3, /* the point's maximum duration of work has passed; this counts as an attestation */
+    LAPSE_RESOLUTION_REPLACED = 4  /* another exposure takes its place */
+};
+/* Returns "VERIFIED", ...; "UNKNOWN" for an unknown number. Never NULL. */
+const char *lapse_resolution_name(enum lapse_resolution resolution);
+
+struct lapse_exposed_grant {
+    const char *grant_id, *subject;
+    const char *task_id; /* "": none */
+};
+
+/* A session that no grant allows, and whose termination is not verified. */
+struct lapse_unverified_session {
+    struct lapse_bytes id; /* 16 bytes; empty: the exposure is not about one session */
+    const char *subject, *resource, *presenter, *requester;
+    struct lapse_bytes login_key;
+    const char *description;
+    bool abandoned; /* the point will never verify the termination */
+};
+
+/* A committed record that access may still be usable although no grant allows it. Times are cluster time in Unix
+ * milliseconds. Barriers and the event ENFORCED have summaries, without `grants` and `locations`. */
+struct lapse_exposure {
+    uint64_t id;
+    enum lapse_exposure_kind kind;
+    const char *point; /* "" for RESTORE and MERGED */
+    struct lapse_bytes instance;
+    const char *principal;
+    const char *scope; /* resource patterns, separated by spaces */
+    const char *reason;
+    int64_t since_ms;
+    int64_t until_ms; /* access that began later is not affected; 0: there is no such time */
+    const struct lapse_exposed_grant *grants;
+    size_t n_grants;
+    bool widened; /* the grants are unknown or too many, so it matches its whole scope */
+    struct lapse_unverified_session session;
+    const char *locations; /* that a scan must cover: lines with a pattern, a space and a name */
+    uint64_t revision;     /* evidence counts from here on; 0: the instance is registered */
+    int64_t attest_ms;     /* when the point's maximum duration of work will have passed; 0: never */
+    /* These two are set only in the event EXPOSURE_RESOLVED. */
+    enum lapse_resolution resolution;
+    const char *resolution_reason;
+};
+
 /* How far a revocation has reached the enforcement points in its scope. */
 struct lapse_barrier {
     uint64_t id;       /* the revision of the revocation's answer; 0: there is none */
@@ -212,6 +283,11 @@ struct lapse_barrier {
     int64_t time_ms, done_ms;
     bool untracked;  /* past the cluster's limits: nothing is known of its enforcement */
     uint64_t grants; /* that it ended */
+    /* The only member that decides whether the command succeeded. ENFORCED is final. The other outcomes change when
+     * exposures are resolved. */
+    enum lapse_outcome outcome;
+    enum lapse_outcome first_outcome; /* at `done_ms` */
+    uint32_t exposures;               /* that match now */
 };
 
 enum lapse_receipt_level {
@@ -260,6 +336,7 @@ struct lapse_session {
     enum lapse_call_verdict call_end;
     uint64_t barrier;     /* the revocation or lock that has cut it short; 0: none, or the point has missed its event */
     const char *advisory; /* why its caller can get past the point; "": the point knows of no way */
+    const char *failure;  /* SESSION_ENDED: why the point abandoned the session; "": its termination is verified */
 };
 
 /* A revocation of all grants that match. */
@@ -840,7 +917,9 @@ enum lapse_event_type {
     LAPSE_EVENT_TASK_REFUSED = 66, /* the last one of the task's refusals */
     LAPSE_EVENT_TASK_ENDED = 67,
     LAPSE_EVENT_CHANGES_APPLIED = 68, /* behind the events of its items */
-    LAPSE_EVENT_LEADER_PREFERRED = 69
+    LAPSE_EVENT_LEADER_PREFERRED = 69,
+    LAPSE_EVENT_EXPOSURE_OPENED = 70,
+    LAPSE_EVENT_EXPOSURE_RESOLVED = 71
 };
 
 /* "REVOKED", ...; "UNKNOWN" for an unknown number. Never NULL. */
@@ -889,6 +968,9 @@ struct lapse_event {
     struct lapse_task task;
     struct lapse_change_set changes;
     struct lapse_leader_preference preference;
+    struct lapse_exposure exposure;
+    const struct lapse_exposure *exposures; /* ENFORCED: at most 8 of those that match */
+    size_t n_exposures;
 };
 
 #ifdef __cplusplus

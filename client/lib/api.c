@@ -71,6 +71,9 @@ CALL_THAT_WAITS(revoke_matching, GRANTS "RevokeMatching", schema_revoke_matching
      offsetof(struct lapse_revoke_matching_args, request_id))
 READ(list_points, ENFORCEMENT "ListPoints", list_points_args, point_list, lapse_list_points_cb)
 READ(get_barrier, ENFORCEMENT "GetBarrier", get_barrier_args, barrier_view, lapse_get_barrier_cb)
+READ(list_exposures, ENFORCEMENT "ListExposures", list_exposures_args, exposure_list, lapse_list_exposures_cb)
+CALL(resolve_exposure, ENFORCEMENT "ResolveExposure", schema_resolve_exposure_args, lapse_resolve_exposure_args,
+     schema_roles_change, lapse_roles_change, lapse_set_roles_cb, offsetof(struct lapse_resolve_exposure_args, request_id))
 READ(list_sessions, ENFORCEMENT "ListSessions", list_sessions_args, session_list, lapse_list_sessions_cb)
 CALL_THAT_WAITS(end_session, ENFORCEMENT "EndSession", schema_end_session_args, lapse_end_session_args,
      schema_session_end, lapse_session_end, lapse_end_session_cb, offsetof(struct lapse_end_session_args, request_id))
@@ -177,6 +180,7 @@ FREE(role_list)
 FREE(found)
 FREE(matching_revocation)
 FREE(point_list)
+FREE(exposure_list)
 FREE(session_list)
 FREE(preview)
 FREE(offer_list)
@@ -196,6 +200,8 @@ void lapse_grant_copy(const struct lapse_grant *grant, struct lapse_grant *copy)
 NAME(grant_state)
 NAME(event_type)
 NAME(receipt_level)
+NAME(exposure_kind)
+NAME(resolution)
 /* clang-format on */
 
 bool lapse_grant_state_is_ended(enum lapse_grant_state state)

@@ -53,7 +53,7 @@ struct guard_pong {
     uint32_t return_ms;
 };
 
-struct guard_use_result {
+struct guard_write_result {
     const char *request_id;
     uint32_t code;
     const char *message;
@@ -70,7 +70,7 @@ struct guard_ended {
 struct guard_message {
     uint64_t epoch;
     bool has_event, has_progress, has_resync, has_snapshot_grant, has_snapshot_end;
-    bool has_registered, has_pong, has_use_result, has_ended, has_snapshot_lock;
+    bool has_registered, has_pong, has_write_result, has_ended, has_snapshot_lock;
     struct lapse_event event;
     struct watch_mark progress;
     struct watch_resync resync;
@@ -78,7 +78,7 @@ struct guard_message {
     struct watch_mark snapshot_end;
     struct guard_registered registered;
     struct guard_pong pong;
-    struct guard_use_result use_result;
+    struct guard_write_result write_result;
     struct guard_ended ended;
     struct lapse_lock snapshot_lock;
     struct lapse_bytes head; /* a SignedHead as it came; empty: the message is malformed */

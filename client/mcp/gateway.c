@@ -194,7 +194,6 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
                                                     .n_scope = 1,
                                                     .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_ALWAYS,
                                                     .advisory = advisory,
-                                                    .calls = true,
                                                     .session_end_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
                                           .callbacks = {.guard = {.on_end_session = on_end_session},
                                                         .reload = reload,

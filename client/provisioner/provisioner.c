@@ -114,7 +114,6 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                   .n_scope = config->n_databases,
                   .ends = LAPSE_POINT_ENDS_SESSIONS,
                   .end_sessions_when_stale = true,
-                  .unsettled = true,
                   .misses_use = true, /* people log in at the server, which is only looked at from time to time */
                   /* Less than the lease, after which the cluster records a failure by itself, without our reason. */
                   .session_end_ms = (uint32_t)min_i64(config->point.lease_ms * 5 / 6, REPORT_MS_MAX)},
@@ -139,7 +138,7 @@ static void on_settled(void *arg)
     if (atomic_fetch_sub(&provisioner->unsettled, 1) != 1)
         return;
     log_info("what an earlier process had left behind is dealt with");
-    lapse_guard_settled(provisioner->point.guard);
+    lapse_guard_scan_complete(provisioner->point.guard);
 }
 
 lapse_result provisioner_run(const char *file, struct provisioner_config *config, bool accept_new_history,

@@ -71,7 +71,7 @@ static void look_whether_settled(struct proxy *proxy)
     if (!all)
         return;
     proxy->settled = true;
-    lapse_guard_settled(proxy->point.guard);
+    lapse_guard_scan_complete(proxy->point.guard);
     proxy_check_aside(config_of(proxy), proxy->host.upstreams[0].logins);
 }
 
@@ -258,7 +258,6 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                   .address = config->address[0] == '\0' ? NULL : config->address,
                   .ends = ends,
                   .end_sessions_when_stale = true,
-                  .unsettled = true,
                   .session_end_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
         .callbacks = {.guard = {.on_end_session = session_on_end,
                                 .on_move_session = on_move_session,

@@ -15,7 +15,9 @@
 #include "store/operations/command_validate.h"
 
 /* "\1" and a word, so that no request_id of the principal is the same; and 16 bytes in hexadecimal. */
-#define KEY_TEXT_SIZE 80
+#define KEY_TEXT_SIZE 112
+/* The number of the field lapse.v1.Registration.locations. */
+#define REGISTRATION_LOCATIONS 15
 
 static struct request_key key_of(const struct point_stream *stream, const char *what, const struct random_id *id)
 {
@@ -63,7 +65,7 @@ static lapse_result take_lease(struct point_stream *stream, uint32_t wanted_ms, 
 }
 
 static lapse_result parse_registration(struct point_stream *stream, const lapse_v1_Registration *registration,
-                                       struct point_write *write, struct lapse_error *error)
+                                       struct slice bytes, struct point_write *write, struct lapse_error *error)
 {
     struct slice scope = {0};
     lapse_result result =
@@ -72,6 +74,19 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         result = parse_scope(stream->subscription.asked, registration->scope, registration->scope_count, &scope, error);
     if (lapse_is_ok(result))
         result = take_lease(stream, registration->lease_ms, registration->grace_ms, error);
+    struct random_id process = {{0}};
+    if (lapse_is_ok(result) && registration->process.size > 0)
+        result = random_id_of("process", registration->process.bytes, registration->process.size, &process, error);
+    /* nanopb skips this field, because every message on the stream would need space for it. */
+    struct wire_field field;
+    for (struct wire_reader reader = wire_reader(bytes); wire_next(&reader, &field);)
+        if (field.number == REGISTRATION_LOCATIONS && field.type == WIRE_BYTES)
+            stream->locations = field.bytes;
+    if (lapse_is_ok(result))
+        result = locations_validate(stream->locations, scope, error);
+    if (lapse_is_ok(result))
+        stream->locations =
+            core_call_keep(stream->subscription.asked, (const char *)stream->locations.data, stream->locations.len);
     const struct command command = {.type = COMMAND_REGISTER,
                                     .key = key_of(stream, "register", &stream->instance),
                                     .principal = slice_str(stream->subscription.asked->principal),
@@ -84,7 +99,9 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
                                     .ends = (enum point_ends)registration->ends,
                                     .grace_ms = registration->grace_ms,
                                     .address = slice_str(registration->address),
-                                    .calls = registration->calls,
+                                    .process = process,
+                                    .locations = stream->locations,
+                                    .max_work_ms = registration->max_work_ms,
                                     .advisory = slice_str(registration->advisory),
                                     .count = registration->level};
     if (lapse_is_ok(result))
@@ -97,7 +114,6 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
         struct subscription *subscription = &stream->subscription;
         subscription->asked->scan.scope = scope;
         subscription->asked->scan.filter.states = 1u << GRANT_ACTIVE;
-        stream->calls = registration->calls;
         subscription->epoch = registration->epoch;
         subscription->revision = registration->revision;
         (void)snprintf(stream->id, sizeof stream->id, "%s", registration->id);
@@ -119,7 +135,9 @@ lapse_result point_parse_registration(struct point_stream *stream, struct slice 
     if (lapse_is_ok(result) && message.which_kind != lapse_v1_SubscribeRequest_registration_tag)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the first message must be the point's registration");
     if (lapse_is_ok(result))
-        result = parse_registration(stream, &message.kind.registration, write, error);
+        result = parse_nested(bytes, lapse_v1_SubscribeRequest_registration_tag, "registration", &bytes, error);
+    if (lapse_is_ok(result))
+        result = parse_registration(stream, &message.kind.registration, bytes, write, error);
     return result;
 }
 
@@ -202,25 +220,6 @@ static lapse_result count_request(const struct point_stream *stream, struct laps
     return admission_request(stream->subscription.edge->admission, stream->subscription.entry, clock_boot_ms(), error);
 }
 
-static lapse_result handle_failure(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
-                                   struct lapse_error *error)
-{
-    const lapse_v1_Failure *failure = &message->kind.failure;
-    struct core_point_tell tell = {.word = POINT_FAILURE, .revision = failure->revision, .last = failure->last};
-    lapse_result result = check_revision(stream, failure->revision, error);
-    if (lapse_is_ok(result))
-        result = count_request(stream, error);
-    if (!lapse_is_ok(result))
-        return result;
-    /* A receipt's reason is one line. */
-    (void)snprintf(tell.reason, LIMIT_RECEIPT_REASON + 1, "%s", failure->reason);
-    for (char *at = tell.reason; *at != '\0'; at++)
-        if (*at == '\n' || *at == '\t')
-            *at = ' ';
-    (void)point_tell(stream, &tell);
-    return result;
-}
-
 static lapse_result handle_deregister(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                       struct lapse_error *error)
 {
@@ -251,6 +250,15 @@ static void begin_report(struct point_stream *stream, struct point_write *write,
     point_write_begin(stream, write);
 }
 
+static struct point_write *new_session_write(struct point_stream *stream, struct random_id session, uint64_t sequence)
+{
+    struct point_write *write = point_write_new(stream, POINT_WRITE_SESSION);
+    write->session = session;
+    if (sequence != 0)
+        (void)snprintf(write->request_id, sizeof write->request_id, SESSION_REPORT_ID "%" PRIu64, sequence);
+    return write;
+}
+
 static lapse_result handle_session_began(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                                          struct lapse_error *error)
 {
@@ -259,8 +267,10 @@ static lapse_result handle_session_began(struct point_stream *stream, const laps
     lapse_result result = random_id_of("session", began->session.bytes, began->session.size, &session, error);
     if (!lapse_is_ok(result))
         return result;
-    char what[sizeof "began " + GRANT_ID_TEXT_SIZE];
-    (void)snprintf(what, sizeof what, "began %s", began->grant_id); /* once under each grant */
+    /* A session starts once under each grant and instance. */
+    char instance[2 * sizeof stream->instance.bytes + 1], what[sizeof "began " + GRANT_ID_TEXT_SIZE + sizeof instance];
+    slice_to_hex(slice_of(stream->instance.bytes, sizeof stream->instance.bytes), instance);
+    (void)snprintf(what, sizeof what, "began %s %s", began->grant_id, instance);
     struct command command = {.type = COMMAND_SESSION_BEGIN,
                               .key = key_of(stream, what, &session),
                               .principal = slice_str(stream->subscription.asked->principal),
@@ -269,11 +279,9 @@ static lapse_result handle_session_began(struct point_stream *stream, const laps
                               .text = slice_str(began->description),
                               .instance = stream->instance,
                               .session = session,
-                              .calls = began->call,
                               .until_ms = began->began_ms < 0 ? 0 : began->began_ms};
-    struct point_write *write = point_write_new(stream, POINT_WRITE_SESSION);
-    write->session = session;
-    begin_report(stream, write, &command, parse_grant_id(began->grant_id, &command.grant, error), error);
+    begin_report(stream, new_session_write(stream, session, began->sequence), &command,
+                 parse_grant_id(began->grant_id, &command.grant, error), error);
     return result;
 }
 
@@ -285,22 +293,24 @@ static lapse_result handle_session_ended(struct point_stream *stream, const laps
     lapse_result result = random_id_of("session", ended->session.bytes, ended->session.size, &session, error);
     if (!lapse_is_ok(result))
         return result;
-    const struct command command = {.type = COMMAND_SESSION_END,
-                                    .key = key_of(stream, "ended", &session),
-                                    .principal = slice_str(stream->subscription.asked->principal),
-                                    .login = core_call_login(stream->subscription.asked),
-                                    .names = stream->subscription.asked->names,
-                                    .text = slice_str(ended->record),
-                                    .instance = stream->instance,
-                                    .session = session,
-                                    .calls = ended->call_end != 0,
-                                    .count = (uint32_t)ended->call_end,
-                                    .barrier = ended->barrier,
-                                    .advisory = slice_str(ended->advisory),
-                                    .until_ms = ended->ended_ms < 0 ? 0 : ended->ended_ms};
-    struct point_write *write = point_write_new(stream, POINT_WRITE_SESSION);
-    write->session = session;
-    begin_report(stream, write, &command, lapse_ok(), error);
+    struct command command = {.type = COMMAND_SESSION_END,
+                              .key = key_of(stream, "ended", &session),
+                              .principal = slice_str(stream->subscription.asked->principal),
+                              .login = core_call_login(stream->subscription.asked),
+                              .names = stream->subscription.asked->names,
+                              .text = slice_str(ended->record),
+                              .instance = stream->instance,
+                              .session = session,
+                              .count = (uint32_t)ended->call_end,
+                              .barrier = ended->barrier,
+                              .advisory = slice_str(ended->advisory),
+                              .failure = slice_str(ended->failure),
+                              .description = slice_str(ended->description),
+                              .began_ms = ended->began_ms,
+                              .until_ms = ended->ended_ms < 0 ? 0 : ended->ended_ms};
+    begin_report(stream, new_session_write(stream, session, ended->sequence), &command,
+                 ended->grant_id[0] == '\0' ? lapse_ok() : parse_grant_id(ended->grant_id, &command.grant, error),
+                 error);
     return result;
 }
 
@@ -352,6 +362,29 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     return result;
 }
 
+/* A stream has one exposure report at a time, so the report is not charged to the principal's budget. */
+static lapse_result handle_exposures(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
+{
+    struct command command = {.type = COMMAND_REPORT_EXPOSURES,
+                              .principal = slice_str(stream->subscription.asked->principal),
+                              .login = core_call_login(stream->subscription.asked),
+                              .names = stream->subscription.asked->names,
+                              .instance = stream->instance};
+    if (stream->has_report)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "exposures: wait for the result of the previous report");
+    lapse_result result =
+        parse_nested(bytes, lapse_v1_SubscribeRequest_exposures_tag, "exposures", &command.value, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct point_write *write = point_write_new(stream, POINT_WRITE_EXPOSURES);
+    memcpy(write->request_id, EXPOSURE_REPORT_ID, sizeof EXPOSURE_REPORT_ID);
+    if (!lapse_is_ok(fill_write(write, &command, error)))
+        write->outcome = *error;
+    stream->has_report = true;
+    point_write_begin(stream, write);
+    return result;
+}
+
 /* The core has a better one for a moment that can't be. */
 static int64_t moment_of(int64_t told_ms)
 {
@@ -394,14 +427,17 @@ static const struct {
     lapse_result (*handle)(struct point_stream *stream, const lapse_v1_SubscribeRequest *message,
                            struct lapse_error *error);
     bool any_time; /* also before the point is told that it is registered */
+    /* Instead of `handle`, for a message that enters the log as it was encoded. */
+    lapse_result (*handle_encoded)(struct point_stream *stream, struct slice bytes, struct lapse_error *error);
 } handlers[] = {
     [lapse_v1_SubscribeRequest_registration_tag] = {handle_registration, .any_time = true},
     [lapse_v1_SubscribeRequest_ping_tag] = {handle_ping, .any_time = true},
     [lapse_v1_SubscribeRequest_ack_tag] = {handle_ack},
-    [lapse_v1_SubscribeRequest_failure_tag] = {handle_failure},
     [lapse_v1_SubscribeRequest_session_began_tag] = {handle_session_began},
     [lapse_v1_SubscribeRequest_session_ended_tag] = {handle_session_ended},
     [lapse_v1_SubscribeRequest_use_tag] = {handle_use},
+    [lapse_v1_SubscribeRequest_use_batch_tag] = {.handle_encoded = handle_use_batch},
+    [lapse_v1_SubscribeRequest_exposures_tag] = {.handle_encoded = handle_exposures},
     [lapse_v1_SubscribeRequest_refusal_tag] = {handle_refusal},
     [lapse_v1_SubscribeRequest_goodbye_tag] = {handle_deregister, .any_time = true},
 };
@@ -414,20 +450,22 @@ void point_handle(struct point_stream *stream, struct slice bytes)
     pb_size_t kind = 0;
     if (stream->subscription.stage == SUBSCRIPTION_ENDED || stream->left)
         return;
-    if (!h2_budget_take(&stream->messages, clock_boot_ms()))
+    stream->heard_ms = clock_boot_ms();
+    if (!h2_budget_take(&stream->messages, stream->heard_ms))
         result = lapse_fail(&error, LAPSE_RESOURCE_EXHAUSTED, "more than %u messages in a second: send fewer",
                             LIMIT_POINT_MESSAGES_PER_SECOND);
     if (lapse_is_ok(result))
         result = proto_decode(lapse_v1_SubscribeRequest_fields, bytes, &message, &error);
     if (lapse_is_ok(result))
         kind = message.which_kind;
-    const bool is_batch = kind == lapse_v1_SubscribeRequest_use_batch_tag; /* it goes into the log as it came */
-    if (lapse_is_ok(result) && !is_batch && (kind >= ARRAY_LEN(handlers) || handlers[kind].handle == NULL))
+    if (lapse_is_ok(result) &&
+        (kind >= ARRAY_LEN(handlers) || (handlers[kind].handle == NULL && handlers[kind].handle_encoded == NULL)))
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "a message of no kind that this node knows");
-    else if (lapse_is_ok(result) && !stream->served && (is_batch || !handlers[kind].any_time))
+    else if (lapse_is_ok(result) && !stream->served && !handlers[kind].any_time)
         result = lapse_fail(&error, LAPSE_INVALID_ARGUMENT, "wait for `registered` before anything else is said");
     if (lapse_is_ok(result))
-        result = is_batch ? handle_use_batch(stream, bytes, &error) : handlers[kind].handle(stream, &message, &error);
+        result = handlers[kind].handle == NULL ? handlers[kind].handle_encoded(stream, bytes, &error)
+                                               : handlers[kind].handle(stream, &message, &error);
     if (lapse_is_ok(result))
         return;
     point_complain(stream, "an enforcement point's stream was ended", error.message);

@@ -11,7 +11,13 @@
 #include "proto/lapse/v1/enforcement.pb.h"
 
 /* Something that the point reported and the store decides. */
-enum point_write_kind { POINT_WRITE_REGISTER, POINT_WRITE_SESSION, POINT_WRITE_USE, POINT_WRITE_USE_BATCH };
+enum point_write_kind {
+    POINT_WRITE_REGISTER,
+    POINT_WRITE_SESSION,
+    POINT_WRITE_USE,
+    POINT_WRITE_USE_BATCH,
+    POINT_WRITE_EXPOSURES
+};
 struct point_write {
     struct point_write *next;
     struct point_stream *stream;
@@ -20,8 +26,8 @@ struct point_write {
     struct buf command;                    /* encoded */
     uint64_t held;                         /* memory that its principal is charged for */
     struct random_id session;              /* SESSION */
-    char request_id[LIMIT_REQUEST_ID + 1]; /* USE, USE_BATCH */
-    struct lapse_error outcome;            /* likewise, once it is known */
+    char request_id[LIMIT_REQUEST_ID + 1]; /* of its WriteResult; empty: none is sent */
+    struct lapse_error outcome;            /* once it is known */
 };
 
 struct point_write_list {
@@ -34,7 +40,9 @@ struct point_stream {
     struct random_id instance;
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms;
-    bool calls;                       /* its sessions are calls */
+    struct slice locations;           /* as in its registration */
+    int64_t heard_ms;                 /* when its last message arrived */
+    bool has_report;                  /* an ExposureReport awaits its result */
     struct point_write *registration; /* until it is begun */
     struct core_point *core;          /* from its registration to the stream's end */
     bool admitted;                    /* at `admitted_revision` */
@@ -114,7 +122,7 @@ bool point_tell(struct point_stream *stream, const struct core_point_tell *tell)
 /* point_writes.c */
 struct point_write *point_write_new(struct point_stream *stream, enum point_write_kind kind);
 void point_write_free(struct point_write *write);
-/* Takes over `write` and sends it to the core in its turn. The outcome goes to the point (USE), to point_registered
+/* Takes over `write` and sends it to the core in its turn. The outcome goes to the point, to point_registered
  * (REGISTER; a refusal ends the stream) or to the log. Ends the stream when too many writes wait. */
 void point_write_begin(struct point_stream *stream, struct point_write *write);
 /* The stream is writable: sends the outcomes of uses, and goes on with what waited for that. */

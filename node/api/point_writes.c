@@ -81,15 +81,16 @@ static void send_results(struct point_stream *stream)
         struct point_write *write = stream->results.head;
         take_out(&stream->results, write);
         stream->has_batch = stream->has_batch && write->kind != POINT_WRITE_USE_BATCH;
+        stream->has_report = stream->has_report && write->kind != POINT_WRITE_EXPOSURES;
         struct buf bytes;
         buf_init(&bytes, LIMIT_MESSAGE_OUT);
         bool spent = write->outcome.code == LAPSE_OK;
         subscription_send(
             &stream->subscription,
             PROTO_ENCODE(&bytes, subscribe_response, .epoch = stream->subscription.epoch,
-                         .use_result =
-                             &(struct point_use_result){slice_str(write->request_id), (uint32_t)write->outcome.code,
-                                                        slice_str(spent ? "" : write->outcome.message)}),
+                         .write_result =
+                             &(struct point_write_result){slice_str(write->request_id), (uint32_t)write->outcome.code,
+                                                          slice_str(spent ? "" : write->outcome.message)}),
             &bytes);
         point_write_free(write);
     }
@@ -99,7 +100,11 @@ static void send_results(struct point_stream *stream)
 static void conclude(struct point_stream *stream, struct point_write *write, const struct lapse_error *outcome,
                      uint64_t revision)
 {
-    if (write->kind == POINT_WRITE_USE || write->kind == POINT_WRITE_USE_BATCH) {
+    if (write->kind == POINT_WRITE_SESSION && outcome->code != LAPSE_OK) {
+        metric_add(METRIC_POINT_REPORTS_REFUSED, 1);
+        point_complain(stream, "a session was not recorded", outcome->message);
+    }
+    if (write->request_id[0] != '\0') {
         write->outcome = *outcome;
         push(&stream->results, write);
         send_results(stream);
@@ -110,9 +115,6 @@ static void conclude(struct point_stream *stream, struct point_write *write, con
             point_registered(stream, revision);
         else
             point_not_registered(stream, outcome);
-    } else if (outcome->code != LAPSE_OK) {
-        metric_add(METRIC_POINT_REPORTS_REFUSED, 1);
-        point_complain(stream, "a session was not recorded", outcome->message);
     }
     point_write_free(write);
 }
@@ -267,6 +269,11 @@ void point_write_begin(struct point_stream *stream, struct point_write *write)
         point_write_free(write);
         subscription_end(&stream->subscription, LAPSE_RESOURCE_EXHAUSTED,
                          "too many sessions and uses are reported at once: connect again, and report fewer at a time");
+        return;
+    }
+    /* Revocations wait for an exposure report, so it overtakes the other reports. A stream has one at a time. */
+    if (write->kind == POINT_WRITE_EXPOSURES && write->outcome.code == LAPSE_OK) {
+        ask(stream, write);
         return;
     }
     push(&stream->waiting, write);

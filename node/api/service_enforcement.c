@@ -64,14 +64,21 @@ static bool is_about_use(const struct ring_event *event)
     }
 }
 
+/* Returns true if a report of this point may resolve the exposures of the instance that has ended. */
+static bool may_resolve(const struct point_stream *stream, const struct ring_event *ended)
+{
+    return slice_equal(ended->principal, slice_str(stream->subscription.asked->principal)) &&
+           (slice_equal(ended->point, slice_str(stream->id)) || locations_overlap(ended->locations, stream->locations));
+}
+
 static bool wants(struct subscription *subscription, const struct ring_event *event)
 {
     struct point_stream *stream = stream_of(subscription);
     bool is_mine = memcmp(&event->instance, &stream->instance, sizeof event->instance) == 0;
-    /* A call may go on although its task has no live grant at this point any more. */
-    bool concerns = event->locks || (event->ends_task && stream->calls) ||
-                    (event->type == STORE_EVENT_SESSION_ENDING && is_mine) ||
-                    (is_about_use(event) && scope_overlaps(subscription->asked->scan.scope, event->resource));
+    bool concerns =
+        event->locks || (event->type == STORE_EVENT_POINT_ENDED && !is_mine && may_resolve(stream, event)) ||
+        ((event->type == STORE_EVENT_SESSION_ENDING || event->type == STORE_EVENT_EXPOSURE_OPENED) && is_mine) ||
+        (is_about_use(event) && scope_overlaps(subscription->asked->scan.scope, event->resource));
     bool wanted = !stream->left && concerns;
     if (event->type == STORE_EVENT_POINT_ENDED)
         stream->gone = stream->gone || is_mine;
@@ -142,6 +149,7 @@ static void serve(struct point_stream *stream)
     /* What it holds it may acknowledge again: another node may not have told the leader. */
     subscription->told = epoch == subscription->epoch ? subscription->revision : 0;
     stream->served = true;
+    stream->heard_ms = clock_boot_ms();
     tls_stream_probe_after(grpc_connection_stream(grpc_call_connection(subscription->grpc)), stream->lease_ms / 2);
     metric_add(METRIC_POINT_STREAMS, 1);
     metric_add(METRIC_POINT_REGISTRATIONS, 1);
@@ -310,6 +318,10 @@ static void on_tick(struct subscription *subscription, int64_t now_ms)
     point_send_head(stream, now_ms);
     if (stream->left && now_ms - stream->left_ms >= LIMIT_POINT_LEAVE_MS)
         subscription_end(subscription, LAPSE_OK, NULL);
+    /* A frozen point keeps its connection. Without a stream it becomes absent, and its work gets an exposure. */
+    else if (stream->served && now_ms - stream->heard_ms >= stream->lease_ms + LIMIT_POINT_SILENT_MS)
+        subscription_end(subscription, LAPSE_UNAVAILABLE,
+                         "the point has sent no ping for longer than its lease; reconnect");
 }
 
 /* From here on the node promises nothing to this point, and the leader hears that its stream is gone. */

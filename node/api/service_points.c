@@ -1,4 +1,5 @@
 /* lapse.v1.Enforcement except for Subscribe: who is registered, who is connected, and what became of a revocation. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -7,6 +8,7 @@
 #include "node/api/services.h"
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/enforcement.pb.h"
+#include "proto/model.h"
 
 /* The point that the page before ended with: the revision of its registration, and its id. */
 static lapse_result parse_token(struct core_call *call, const char *token, struct lapse_error *error)
@@ -123,12 +125,73 @@ static lapse_result prepare_set_catalog(const struct unary_request *request, str
     return result;
 }
 
+/* Encodes the selector and fills the call's `grant` and `scan`, with the subject in its canonical form. */
+static lapse_result parse_selector(struct core_call *call, const lapse_v1_ExposureSelector *message,
+                                   struct buf *encoded, struct lapse_error *error)
+{
+    lapse_v1_Filter filter = {0};
+    struct exposure_selector selector;
+    (void)snprintf(filter.person, sizeof filter.person, "%s", message->subject);
+    (void)snprintf(filter.resource, sizeof filter.resource, "%s", message->resource);
+    call->scan.point = core_call_keep(call, message->point, strlen(message->point));
+    lapse_result result = parse_filter(call, &filter, error);
+    if (lapse_is_ok(result) && message->grant_id[0] != '\0')
+        result = parse_grant_id(message->grant_id, &call->grant, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct wire_writer writer = wire_writer(encoded);
+    exposure_selector_write(&writer, &(struct exposure_selector){call->grant, call->scan.filter.person,
+                                                                 call->scan.filter.resource, call->scan.point});
+    CHECK(!writer.failed);
+    return exposure_selector_decode(buf_slice(encoded), &selector, error);
+}
+
+static lapse_result prepare_list_exposures(const struct unary_request *request, struct core_call *call,
+                                           struct lapse_error *error)
+{
+    struct buf selector;
+    buf_init(&selector, LIMIT_OBJECT_BYTES);
+    DECODE(lapse_v1_ListExposuresRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result = parse_page_size(message->page_size, &call->scan.page, error);
+    if (lapse_is_ok(result))
+        result = parse_selector(call, &message->selector, &selector, error);
+    if (lapse_is_ok(result))
+        call->scan.after = core_call_keep(call, message->page_token, strlen(message->page_token));
+    buf_free(&selector);
+    free(message);
+    return result;
+}
+
+static lapse_result prepare_resolve_exposure(const struct unary_request *request, struct core_call *call,
+                                             struct lapse_error *error)
+{
+    struct buf selector;
+    buf_init(&selector, LIMIT_OBJECT_BYTES);
+    DECODE(lapse_v1_ResolveExposureRequest, message, request->bytes, error);
+    if (lapse_is_ok(result))
+        result = parse_selector(call, &message->selector, &selector, error);
+    if (lapse_is_ok(result)) {
+        struct command command = {.type = COMMAND_RESOLVE_EXPOSURE,
+                                  .revision = message->id,
+                                  .text = slice_str(message->reason),
+                                  .value = buf_slice(&selector)};
+        result = parse_command(call, &command, message->request_id, NULL, error);
+    }
+    buf_free(&selector);
+    free(message);
+    return result;
+}
+
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Enforcement/ListPoints", CORE_POINTS, prepare_list_points),
     UNARY_METHOD("/lapse.v1.Enforcement/FindPoints", CORE_FIND_POINTS, prepare_find_points),
     UNARY_METHOD("/lapse.v1.Enforcement/ListSessions", CORE_SESSIONS, prepare_list_sessions),
     UNARY_METHOD("/lapse.v1.Enforcement/EndSession", CORE_END_SESSION, prepare_end_session, .takes_turns = true),
     UNARY_METHOD("/lapse.v1.Enforcement/GetBarrier", CORE_BARRIER, prepare_get_barrier),
+    UNARY_METHOD("/lapse.v1.Enforcement/ListExposures", CORE_EXPOSURES, prepare_list_exposures),
+    UNARY_METHOD("/lapse.v1.Enforcement/ResolveExposure", CORE_SET_ROLES, prepare_resolve_exposure,
+                 .takes_turns = true),
     UNARY_METHOD("/lapse.v1.Enforcement/SetCatalog", CORE_SET_ROLES, prepare_set_catalog, .takes_turns = true),
 };
 

@@ -35,8 +35,8 @@ static void release(struct unary_call *call)
 /* An answer is as long as it is only once it has been made: until then its longest is held, if it may be long. */
 static lapse_result hold(struct unary_call *call, enum core_op op, struct lapse_error *error)
 {
-    bool is_page =
-        op == CORE_LIST || op == CORE_POINTS || op == CORE_SESSIONS || op == CORE_BARRIER || op == CORE_OBJECTS;
+    bool is_page = op == CORE_LIST || op == CORE_POINTS || op == CORE_SESSIONS || op == CORE_BARRIER ||
+                   op == CORE_OBJECTS || op == CORE_EXPOSURES;
     uint64_t longest = is_page                  ? LIMIT_PAGE_BYTES + LIMIT_SNAPSHOT_RECORD
                        : op == CORE_BACKUP_READ ? STORAGE_BACKUP_PIECE + LIMIT_SNAPSHOT_RECORD
                                                 : 0;

@@ -48,7 +48,8 @@ static enum grant_state state_for_filter(const struct store_filter *filter, cons
 
 static bool wants(struct subscription *subscription, const struct ring_event *event)
 {
-    if (event->type == STORE_EVENT_STANDING_SCANNED &&
+    if ((event->type == STORE_EVENT_STANDING_SCANNED || event->type == STORE_EVENT_EXPOSURE_OPENED ||
+         event->type == STORE_EVENT_EXPOSURE_RESOLVED) &&
         (subscription->asked->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0)
         return false; /* it names the ways around Lapse */
     if (watch_of(subscription)->wants_all)

@@ -82,7 +82,7 @@ static void count_event(const struct core *core, const struct store_event *event
         metric_took(HISTOGRAM_EXPIRY_LATENESS, (event->time_ms - event->grant->deadline_ms) * 1000);
     } else if (event->type == STORE_EVENT_REVOKED) {
         metric_add(METRIC_REVOKED, 1);
-    } else if (event->type == STORE_EVENT_ENFORCED) {
+    } else if (event->type == STORE_EVENT_ENFORCED && event->barrier->points > 0) {
         metric_took(HISTOGRAM_ENFORCEMENT, (event->time_ms - event->barrier->time_ms) * 1000);
     }
 }

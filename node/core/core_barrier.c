@@ -209,10 +209,8 @@ static bool decide(struct core_call *call, const struct tracked *tracked, int64_
         return true;
     }
     if (is_reached(call, &barrier, tracked)) {
-        if (barrier.failed > 0 && call->wait == lapse_v1_WaitLevel_ENFORCED)
-            answer_failed(call, &barrier);
-        else if (barrier.not_ended > 0 && call->wait == lapse_v1_WaitLevel_ENFORCED)
-            answer_not_ended(call, &barrier);
+        if (barrier.outcome != OUTCOME_ENFORCED && call->wait == lapse_v1_WaitLevel_ENFORCED)
+            answer_exposed(call, &barrier);
     } else if (barrier.untracked) {
         answer_untracked(call);
     } else if (now_us >= call->wait_until_us) {

@@ -6,11 +6,11 @@
 #include "base/check.h"
 #include "node/core/core_barrier_internal.h"
 #include "proto/lapse/v1/grant.pb.h"
+#include "store/exposures.h"
 
 /* What a list of names leaves of a message: for what stands before it, "and N more", and what to do. */
-#define FAILED_REST_BYTES 90u
+#define EXPOSED_REST_BYTES 140u
 #define REASON_BYTES 120u /* of one that doesn't fit: `lapse barrier` has it whole */
-#define NOT_ENDED_REST_BYTES 130u
 #define PENDING_REST_BYTES 165u
 
 /* --- names in a message ------------------------------------------------------------------------------------------- */
@@ -45,7 +45,7 @@ static const char *end_names(struct names *names, uint32_t more, char rest[32])
     return (const char *)names->text.data;
 }
 
-/* --- FAILED ------------------------------------------------------------------------------------------------------- */
+/* --- FAILED and NOT ENDED ----------------------------------------------------------------------------------------- */
 
 /* The beginning of a reason that is too long for a message; whole characters. */
 static struct slice beginning(struct slice reason)
@@ -56,64 +56,58 @@ static struct slice beginning(struct slice reason)
     return slice_of(reason.data, len);
 }
 
-static lapse_result add_failed(struct names *names, struct slice point, struct slice reason)
-{
-    return buf_printf(&names->text, "%s%.*s: %.*s", separator(names, "; "), (int)point.len, (const char *)point.data,
-                      (int)reason.len, (const char *)reason.data);
-}
-
-static void name_failed(void *arg, const struct receipt *receipt, struct slice point)
-{
-    struct names *names = arg;
-    if (receipt->level != RECEIPT_FAILED)
-        return;
-    lapse_result named = add_failed(names, point, receipt->reason);
-    if (!lapse_is_ok(named))
-        named = add_failed(names, point, beginning(receipt->reason));
-    if (!lapse_is_ok(named))
-        named = buf_printf(&names->text, "%s%.*s", separator(names, "; "), (int)point.len, (const char *)point.data);
-    names->left_out += !lapse_is_ok(named);
-}
-
-void answer_failed(struct core_call *call, const struct barrier *barrier)
-{
+struct exposed_points {
     struct names names;
-    char rest[32];
-    begin_names(&names, FAILED_REST_BYTES);
-    (void)store_barrier_receipts(core_call_store(call), barrier->id, name_failed, &names);
-    const char *text = end_names(&names, names.left_out, rest);
-    (void)lapse_fail(&call->error, LAPSE_ABORTED, "FAILED: %s%s (access is denied there; end these sessions by hand)",
-                     text, rest);
-    buf_free(&names.text);
+    enum outcome outcome; /* only points with this outcome are named */
+    struct slice last;    /* a point is named once */
+};
+
+static void name_point(struct exposed_points *points, struct slice point, struct slice reason)
+{
+    struct names *names = &points->names;
+    if (slice_equal(point, points->last))
+        return;
+    points->last = point;
+    const char *between = separator(names, "; ");
+    const struct slice reasons[] = {reason, beginning(reason)};
+    for (size_t i = 0; i < ARRAY_LEN(reasons) && reason.len > 0; i++)
+        if (lapse_is_ok(buf_printf(&names->text, "%s%.*s: %.*s", between, (int)point.len, point.data,
+                                   (int)reasons[i].len, reasons[i].data)))
+            return;
+    names->left_out += !lapse_is_ok(buf_printf(&names->text, "%s%.*s", between, (int)point.len, point.data));
 }
 
-/* --- NOT ENDED ---------------------------------------------------------------------------------------------------- */
-
-static void name_not_ended(void *arg, const struct receipt *receipt, struct slice point)
+static bool name_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
 {
-    struct names *names = arg;
-    if (!receipt->not_ended)
-        return;
-    const struct slice reason = beginning(receipt->reason);
-    const char *between = separator(names, ", ");
-    if (reason.len > 0 && lapse_is_ok(buf_printf(&names->text, "%s%.*s (%.*s)", between, (int)point.len, point.data,
-                                                 (int)reason.len, reason.data)))
-        return;
-    lapse_result named = buf_printf(&names->text, "%s%.*s", between, (int)point.len, point.data);
-    names->left_out += !lapse_is_ok(named);
+    (void)cursor;
+    struct exposed_points *points = arg;
+    if (exposure_outcome(exposure->kind) == points->outcome)
+        name_point(points, exposure->point.len > 0 ? exposure->point : exposure->principal, exposure->reason);
+    return true;
 }
 
-void answer_not_ended(struct core_call *call, const struct barrier *barrier)
+/* Only the receipt of a check-only point is marked without a reason. */
+static void name_check_only(void *arg, const struct receipt *receipt, struct slice point)
 {
-    struct names names;
+    if (receipt->not_ended && receipt->reason.len == 0 && receipt->level == RECEIPT_RECEIVED)
+        name_point(arg, point, slice_str("the point only answers checks and terminates nothing"));
+}
+
+void answer_exposed(struct core_call *call, const struct barrier *barrier)
+{
+    const struct store *store = core_call_store(call);
+    struct exposed_points points = {.outcome = barrier->outcome};
     char rest[32];
-    begin_names(&names, NOT_ENDED_REST_BYTES);
-    (void)store_barrier_receipts(core_call_store(call), barrier->id, name_not_ended, &names);
-    const char *text = end_names(&names, names.left_out, rest);
+    begin_names(&points.names, EXPOSED_REST_BYTES);
+    store_barrier_exposures(store, barrier->id, name_exposure, &points);
+    if (barrier->outcome == OUTCOME_NOT_ENDED)
+        (void)store_barrier_receipts(store, barrier->id, name_check_only, &points);
+    const char *text = end_names(&points.names, points.names.left_out, rest);
     (void)lapse_fail(&call->error, LAPSE_ABORTED,
-                     "NOT ENDED: access has ended everywhere but at %s%s, where what was open before may go on", text,
-                     rest);
-    buf_free(&names.text);
+                     "%s: %s%s. New access is denied, but existing sessions may be open: see `lapse barrier %" PRIu64
+                     "`",
+                     barrier->outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED", text, rest, barrier->id);
+    buf_free(&points.names.text);
 }
 
 /* --- PENDING ------------------------------------------------------------------------------------------------------ */

@@ -28,8 +28,7 @@ struct tracked {
 };
 
 /* Each sets call->error. `barrier` as the store has it; `tracked` may be NULL. */
-void answer_failed(struct core_call *call, const struct barrier *barrier);
-void answer_not_ended(struct core_call *call, const struct barrier *barrier);
+void answer_exposed(struct core_call *call, const struct barrier *barrier);
 void answer_pending(struct core_call *call, const struct barrier *barrier, const struct tracked *tracked,
                     int64_t now_us);
 void answer_untracked(struct core_call *call);

@@ -326,6 +326,7 @@ static const struct {
     [CORE_REVOKE_FOLLOW] = {.writes = true},
     [CORE_FOLLOW] = {core_barrier_follow, .unasked = true}, /* its revocation was allowed */
     [CORE_POINTS] = {core_points_list, .quorum = true, .stale = true, .is_long = true},
+    [CORE_EXPOSURES] = {core_exposures_list, .quorum = true, .is_long = true},
     [CORE_FIND_POINTS] = {core_points_find, .quorum = true, .is_long = true},
     [CORE_SESSIONS] = {core_sessions_list, .quorum = true, .stale = true, .is_long = true},
     [CORE_END_SESSION] = {.writes = true},

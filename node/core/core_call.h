@@ -40,6 +40,7 @@ enum core_op {
     CORE_REVOKE_FOLLOW,   /* `command` of a revocation -> its first RevokeProgress, `barrier` and `version` */
     CORE_FOLLOW, /* `barrier`, `version` -> a newer RevokeProgress when there is one, or the `last`: core_barrier.h */
     CORE_POINTS, /* `scan` -> ListPointsResponse */
+    CORE_EXPOSURES,   /* `grant`, `scan` -> ListExposuresResponse */
     CORE_FIND_POINTS, /* `grant`, `scan.filter.resource` -> FindPointsResponse */
     CORE_SESSIONS,    /* `scan`; `scan.point`: only at that one -> ListSessionsResponse */
     CORE_END_SESSION, /* `command`, `ending.session` -> EndSessionResponse, when it is over */

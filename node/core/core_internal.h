@@ -219,6 +219,7 @@ void core_call_look_up_caller(struct core_call *call);
 
 /* core_points.c: who is registered, where they are reached, and what became of a revocation. */
 void core_points_list(struct core_call *call);
+void core_exposures_list(struct core_call *call);
 void core_points_barrier(struct core_call *call);
 void core_points_find(struct core_call *call);
 

@@ -1,4 +1,5 @@
 #include "node/core/core_lease.h"
+#include "store/exposures.h"
 
 #include <stdlib.h>
 
@@ -8,6 +9,7 @@
 #include "node/leases/lease_frame.h"
 #include "node/leases/lease_leader.h"
 #include "node/shared/metrics.h"
+#include "store/exposures.h"
 
 /* A proposal that is not applied by then counts as lost: the leader decides again. */
 #define PROPOSAL_TIMEOUT_MS 5000
@@ -297,7 +299,8 @@ void core_lease_set_gauges(struct core *core)
     lease_leader_get_status(core->lease->leader, now_us, &leader);
     tell_of_lack(core, &node, now_us);
     metric_set(METRIC_NODE_LEASE, node.holds_lease);
-    metric_set(METRIC_POINTS, store_points_registered(store));
+    metric_set(METRIC_POINTS, store_points(store));
+    metric_set(METRIC_EXPOSURES, store_exposures_open(store));
     metric_set(METRIC_PROMISES, (int64_t)node.promises);
     metric_set(METRIC_PROMISES_REFUSED, (int64_t)node.refused_promises);
     metric_set(METRIC_BARRIERS_OPEN, store_barriers_open(store));

@@ -2,7 +2,7 @@
  *
  *   edge                                   core
  *   open  --open_mail-------------------->  lease_node_open, linked
- *   tell  --told (allocated)------------->  ack, failure, goodbye: freed; ping: goes back as the pong
+ *   tell  --told (allocated)------------->  ack, goodbye: freed; ping: goes back as the pong
  *         <--admitted (allocated)---------  held back until the store has applied its revision
  *         <--ended_mail-------------------  unlinked, once
  *   close --close_mail------------------->  lease_node_close, unlinked
@@ -251,8 +251,6 @@ static void run_told(struct mail *mail)
     }
     if (stream != NULL && tell->word == POINT_ACK)
         lease_node_ack(node, stream, tell->received, tell->enforced);
-    else if (stream != NULL && tell->word == POINT_FAILURE)
-        lease_node_fail(node, stream, tell->revision, tell->last, slice_str(tell->reason));
     else if (stream != NULL)
         lease_node_deregister(node, stream, tell->not_ended);
     atomic_fetch_sub(&told->point->under_way, 1);

@@ -6,7 +6,7 @@
  *                       <-------- admitted(revision)     lease_node's on_admitted
  *     snapshot or events from the ring, after `revision`
  *     core_point_promise: most pings end here            lease_node opens and closes the stream's gate
- *     core_point_tell(ping | ack | failure | goodbye) ->  lease_node_promise, _ack, ...
+ *     core_point_tell(ping | ack | goodbye) ----------->  lease_node_promise, _ack, ...
  *                       <-------- pong(sequence, ttl, cluster time)
  *                       <-------- ended(why)             then only core_point_close is left to do
  *     core_point_close ------------------------------>   freed by the core after it; no callback any more
@@ -35,14 +35,12 @@ struct core_point *core_point_open(struct core *core, struct mailbox *reply_to, 
  * that was told is still on its way, since a pong shows the point that all before its ping has been taken. */
 struct promise core_point_promise(struct core_point *point);
 
-enum core_point_word { POINT_PING, POINT_ACK, POINT_FAILURE, POINT_DEREGISTER };
+enum core_point_word { POINT_PING, POINT_ACK, POINT_DEREGISTER };
 struct core_point_tell {
     enum core_point_word word;
     uint64_t sequence;           /* PING */
     uint64_t received, enforced; /* ACK */
-    uint64_t revision, last;     /* FAILURE */
-    char reason[LIMIT_RECEIPT_REASON + 1];
-    bool not_ended; /* DEREGISTER */
+    bool not_ended;              /* DEREGISTER */
 };
 /* False when the core has too much waiting: end the stream. The core may sleep on until core_points_wake. */
 bool core_point_tell(struct core_point *point, const struct core_point_tell *tell);

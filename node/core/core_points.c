@@ -9,6 +9,7 @@
 #include "node/limits.h"
 #include "proto/lapse/v1/grant.pb.h"
 #include "proto/model.h"
+#include "store/exposures.h"
 
 /* --- who is registered -------------------------------------------------------------------------------------------- */
 
@@ -34,6 +35,26 @@ static lapse_result add_points(struct core_call *call, char token[TOKEN_SIZE])
     return result;
 }
 
+static bool add_absent_point(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    struct core_page *page = arg;
+    const struct store *store = core_call_store(page->call);
+    struct point point;
+    if (exposure->kind != EXPOSURE_ABSENT ||
+        (store_point_at(store, store_point_behind(store, exposure->point, 0), &point) &&
+         slice_equal(point.id, exposure->point)))
+        return true;
+    point = (struct point){.instance = exposure->instance,
+                           .id = exposure->point,
+                           .principal = exposure->principal,
+                           .scope = exposure->scope,
+                           .ends = POINT_ENDS_SESSIONS,
+                           .gone_ms = exposure->since_ms};
+    page->result = PROTO_ENCODE_ITEM(&page->call->response, point, ANSWER_LIST_POINTS_RESPONSE_POINTS, &point);
+    return core_page_takes_more(page);
+}
+
 void core_points_list(struct core_call *call)
 {
     struct position position = core_call_position(call);
@@ -45,9 +66,50 @@ void core_points_list(struct core_call *call)
     lapse_result result = PROTO_ENCODE(&call->response, list_points_response, PROTO_PLACE(position));
     if (lapse_is_ok(result))
         result = add_points(call, token);
+    if (lapse_is_ok(result) && token[0] == '\0') {
+        struct core_page page = {.call = call};
+        store_exposure_list(core_call_store(call), &(struct exposure_selector){0}, (struct slice){0}, add_absent_point,
+                            &page);
+        result = page.result;
+    }
     if (lapse_is_ok(result))
         result = PROTO_ENCODE(&call->response, list_points_response, .next_page_token = slice_str(token));
     core_call_finish(call, result);
+}
+
+/* --- exposures ---------------------------------------------------------------------------------------------------- */
+
+struct exposure_page {
+    struct core_page page;
+    struct slice cursor; /* of the last exposure, if the page is full */
+};
+
+static bool add_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    struct exposure_page *list = arg;
+    list->page.result =
+        PROTO_ENCODE_ITEM(&list->page.call->response, exposure, ANSWER_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
+    if (!core_page_takes_more(&list->page))
+        list->cursor = cursor;
+    return list->cursor.len == 0;
+}
+
+void core_exposures_list(struct core_call *call)
+{
+    struct position position = core_call_position(call);
+    if ((call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
+        core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list exposures");
+        return;
+    }
+    const struct exposure_selector selector = {call->grant, call->scan.filter.person, call->scan.filter.resource,
+                                               call->scan.point};
+    struct exposure_page list = {.page.call = call};
+    list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, PROTO_POINT(position));
+    if (lapse_is_ok(list.page.result))
+        store_exposure_list(core_call_store(call), &selector, call->scan.after, add_exposure, &list);
+    if (lapse_is_ok(list.page.result))
+        list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, .next_page_token = list.cursor);
+    core_call_finish(call, list.page.result);
 }
 
 /* --- where they are reached --------------------------------------------------------------------------------------- */
@@ -83,7 +145,7 @@ struct found {
 static bool add_address(void *arg, const struct point *point)
 {
     struct found *found = arg;
-    if (point->address.len == 0 || point->fenced || point->gone_ms != 0)
+    if (point->address.len == 0 || point->fenced)
         return true;
     found->result = PROTO_ENCODE_ITEM(&found->call->response, point_address, ANSWER_FIND_POINTS_RESPONSE_POINTS, point);
     return lapse_is_ok(found->result) && ++found->n < LIMIT_POINTS_FOUND;
@@ -159,6 +221,17 @@ static void add_waiting(struct receipts *receipts, const struct barrier *barrier
     }
 }
 
+static bool add_summary(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    struct core_page *page = arg;
+    struct wire_writer writer = wire_writer(&page->call->response);
+    exposure_put_summary(&writer, ANSWER_GET_BARRIER_RESPONSE_EXPOSURES, exposure);
+    page->result = proto_written(&writer);
+    return ++page->n < LIMIT_BARRIER_EXPOSURES && lapse_is_ok(page->result) &&
+           page->call->response.len < LIMIT_PAGE_BYTES;
+}
+
 static lapse_result encode_barrier(struct core_call *call, const struct barrier *barrier)
 {
     struct position position = core_call_position(call);
@@ -174,8 +247,12 @@ static lapse_result encode_barrier(struct core_call *call, const struct barrier 
     (void)store_barrier_receipts(core_call_store(call), barrier->id, add_receipt, &receipts);
     if (!lapse_is_ok(receipts.result))
         return receipts.result;
-    return PROTO_ENCODE(&call->response, get_barrier_response,
-                        .omitted = barrier->points > LIMIT_PAGE ? barrier->points - LIMIT_PAGE : 0);
+    struct core_page page = {.call = call};
+    page.result = PROTO_ENCODE(&call->response, get_barrier_response,
+                               .omitted = barrier->points > LIMIT_PAGE ? barrier->points - LIMIT_PAGE : 0);
+    if (lapse_is_ok(page.result))
+        store_barrier_exposures(core_call_store(call), barrier->id, add_summary, &page);
+    return page.result;
 }
 
 static bool find_barrier(const struct core_call *call, struct barrier *barrier)

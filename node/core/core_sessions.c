@@ -1,7 +1,7 @@
 /* The core's answers about sessions: who is connected now, where, and under which grant; and the end of one.
  *
  *   END_SESSION applied here --> WAITING --its SESSION_ENDED----------------------------> answered
- *                                   |-----the same, of a call that was only asked-------> ABORTED "NOT ENDED: ..."
+ *                                   |-----its termination is not verified---------------> ABORTED "FAILED" or "NOT ENDED"
  *                                   |-----its point is over, and ends all that it has---> answered
  *                                   |-----its point is over, and may have left it open--> ABORTED "NOT ENDED: ..."
  *                                   '-----its time is over------------------------------> DEADLINE_EXCEEDED */
@@ -11,6 +11,8 @@
 #include "base/clock.h"
 #include "node/core/core_internal.h"
 #include "node/limits.h"
+#include "proto/model.h"
+#include "store/exposures.h"
 
 /* Looked at for one page. For each few hundred the store goes through all sessions of their point. */
 #define SCAN_MAX 512u
@@ -90,11 +92,23 @@ static void answer_unknown(struct core_call *call)
     core_call_answer(call);
 }
 
+static void answer_unverified(struct core_call *call, enum outcome outcome, struct slice point, struct slice reason)
+{
+    (void)lapse_fail(&call->error, LAPSE_ABORTED, "%s: %.*s: %.*s", outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED",
+                     (int)point.len, point.data, (int)reason.len, reason.data);
+    core_call_answer(call);
+}
+
 void core_session_wait(struct core_call *call, struct grant_id grant)
 {
     struct core *core = call->core;
     struct session session;
+    const struct exposure *exposure;
     call->grant = grant;
+    if (store_session_exposure(core_call_store(call), call->ending.session, &exposure)) {
+        answer_unverified(call, exposure_outcome(exposure->kind), exposure->point, exposure->reason);
+        return;
+    }
     if (!store_session_get(core_call_store(call), call->ending.session, &session)) {
         answer_unknown(call);
         return;
@@ -123,25 +137,28 @@ static void point_is_over(struct core_call *call, const struct point *point)
     core_call_answer(call);
 }
 
-static bool is_same(const struct random_id *a, const struct random_id *b)
-{
-    return memcmp(a->bytes, b->bytes, sizeof a->bytes) == 0;
-}
-
 /* One that goes on under another grant is open still. */
 void core_sessions_event(struct core *core, const struct store_event *event)
 {
     bool ended = event->type == STORE_EVENT_SESSION_ENDED && grant_id_is_zero(event->session->other_grant);
+    struct exposure exposure = {0};
+    const bool is_exposed = core->endings.first != NULL && event->type == STORE_EVENT_EXPOSURE_OPENED &&
+                            exposure_read(event->object->value, &exposure);
     for (struct core_call *next, *call = core->endings.first; call != NULL; call = next) {
         next = call->next_wait;
-        if (ended && is_same(&event->session->id, &call->ending.session)) {
+        if (is_exposed && random_id_equal(&exposure.session.id, &call->ending.session) &&
+            random_id_equal(&exposure.instance, &call->ending.instance)) {
             stop_waiting(call);
-            if (event->session->call_end == CALL_ASKED)
-                core_call_refuse(call, LAPSE_ABORTED,
-                                 "NOT ENDED: the call was asked to stop, and may go on at its server");
+            answer_unverified(call, exposure_outcome(exposure.kind), exposure.point, exposure.reason);
+        } else if (ended && random_id_equal(&event->session->id, &call->ending.session)) {
+            stop_waiting(call);
+            if (event->session->failure.len > 0)
+                answer_unverified(call, event->session->call_end == CALL_ASKED ? OUTCOME_NOT_ENDED : OUTCOME_FAILED,
+                                  event->session->point, event->session->failure);
             else
                 answer_over(call);
-        } else if (event->type == STORE_EVENT_POINT_ENDED && is_same(&event->point->instance, &call->ending.instance)) {
+        } else if (event->type == STORE_EVENT_POINT_ENDED &&
+                   random_id_equal(&event->point->instance, &call->ending.instance)) {
             point_is_over(call, event->point);
         }
     }

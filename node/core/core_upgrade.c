@@ -69,7 +69,7 @@ static lapse_result add_old_points(struct core_call *call, uint32_t *n_old)
     uint32_t n = 0;
     for (uint32_t i = 0; lapse_is_ok(result) && store_point_at(core_call_store(call), i, &point); i++) {
         uint32_t known = point.level > 0 ? point.level : LEVEL_FIRST;
-        if (known >= call->upgrade.level || point.fenced || point.gone_ms != 0 || is_left_behind(call, point.id))
+        if (known >= call->upgrade.level || point.fenced || is_left_behind(call, point.id))
             continue;
         if (n++ < LIMIT_PAGE)
             result = PROTO_ENCODE_ITEM(&call->response, point, ANSWER_UPGRADE_RESPONSE_POINTS, &point);

@@ -4,6 +4,7 @@
  * read them later. A watch decides about each event by its last answer, and asks again when roles have changed. */
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/drift.h"
 #include "base/minmax.h"
 #include "node/core/core_internal.h"
 
@@ -48,7 +49,7 @@ static uint32_t roles_now(const struct core_call *call, int64_t *until_us)
         return store_standing_roles(store, me, login, now_ms);
     now_ms = max_i64(now_ms, status.time_ms);
     roles = store_roles_at(store, me, login, now_ms, &until_ms);
-    *until_us = until_ms == 0 ? 0 : now_us + (until_ms - now_ms) * 1000;
+    *until_us = until_ms == 0 ? 0 : now_us + drift_least_us((until_ms - now_ms) * 1000);
     return roles;
 }
 

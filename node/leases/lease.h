@@ -25,9 +25,6 @@
 #define LEASE_PING_FAR_US (25 * 1000ll) /* ... or this often, where leases are short when they arrive */
 #define LEASE_POINT_US_MAX ((LIMIT_LEASE_MS_MAX + LIMIT_GRACE_MS_MAX) * 1000ll)
 
-/* Failures of one stream, and so in one item of a report. */
-#define LEASE_FAILURES_MAX 16u
-
 /* The state of a point without a receipt, in progress reports. These complement enum receipt_level; both use the
  * numbers of lapse.v1.ReceiptLevel. */
 enum lease_level { LEASE_RECEIVED = 5, LEASE_WAITING = 6 };

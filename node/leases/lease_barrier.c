@@ -16,13 +16,11 @@
 /* Receipts in one command; the rest of it is small. */
 #define RECEIPTS_BYTES_MAX (LIMIT_COMMAND_BYTES - 2048u)
 /* The most that one of them takes, without its other instances. */
-#define RECEIPT_BYTES_MAX (LIMIT_RECEIPT_REASON + 128u)
+#define RECEIPT_BYTES_MAX 128u
 #define INSTANCES_MAX (RECEIPTS_BYTES_MAX / sizeof(struct random_id))
 
 void lease_barriers_clear(struct lease_leader *leader)
 {
-    for (uint32_t i = leader->first_receipt; i < leader->n_receipts; i++)
-        free(leader->receipts[i].reason);
     free(leader->receipts);
     leader->receipts = NULL;
     leader->first_receipt = leader->n_proposed = leader->n_receipts = leader->receipts_capacity = 0;
@@ -97,9 +95,7 @@ static void drop_applied_receipts(struct lease_leader *leader)
         struct lease_receipt *receipt = &leader->receipts[leader->first_receipt];
         if (store_barrier_waits_for(leader->store, receipt->barrier, receipt->instance))
             break;
-        free(receipt->reason);
         leader->first_receipt++;
-        leader->n_applied++;
     }
     uint32_t n = leader->n_receipts - leader->first_receipt;
     if (leader->first_receipt <= n)
@@ -213,8 +209,8 @@ uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_u
 
 /* --- Receipts --- */
 
-void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrier, struct lease_point *point,
-                       enum receipt_level level, const char *reason, int64_t now_us)
+static void add_receipt(struct lease_leader *leader, struct lease_barrier *barrier, struct lease_point *point,
+                        enum receipt_level level, int64_t now_us)
 {
     leader->receipts =
         lease_grow(leader->receipts, leader->n_receipts, &leader->receipts_capacity, sizeof *leader->receipts);
@@ -225,29 +221,14 @@ void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrie
                                                                     .instance = point->link.id,
                                                                     .level = level,
                                                                     .time_ms = leader->time_ms,
-                                                                    .ready_us = now_us,
-                                                                    .reason = reason ? mem_strdup(reason) : NULL};
-    if (level == RECEIPT_FAILED)
-        point->failed = leader->n_applied + (leader->n_receipts - leader->first_receipt);
+                                                                    .ready_us = now_us};
     leader->decided_levels[level]++;
     leader->barrier_complete |= ++barrier->ready >= barrier->needed;
-}
-
-/* A bulk revocation ends grants from its id up to its revision: a failure may be told before it is through. */
-static const struct leader_failure *failure_in(const struct lease_point *point, const struct lease_barrier *barrier)
-{
-    const struct leader_failure *failure;
-    STAILQ_FOREACH (failure, &point->failures, next) {
-        if (failure->first <= barrier->revision && barrier->id <= failure->last)
-            return failure;
-    }
-    return NULL;
 }
 
 void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64_t upto, enum receipt_level level,
                   int64_t now_us)
 {
-    const char *reason = level == RECEIPT_FAILED ? "its sessions were not ended within its lease" : NULL;
     /* Of what we have not applied yet we don't know the barriers. */
     if (upto > leader->seen_revision)
         upto = leader->seen_revision;
@@ -257,38 +238,18 @@ void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64
         struct lease_barrier *barrier = &leader->barriers[i];
         if (barrier->revision > upto)
             break;
-        if (!waits(leader, barrier, point))
-            continue;
-        const struct leader_failure *failure = failure_in(point, barrier);
-        lease_receipt_add(leader, barrier, point, failure ? RECEIPT_FAILED : level, failure ? failure->reason : reason,
-                          now_us);
+        if (waits(leader, barrier, point))
+            add_receipt(leader, barrier, point, level, now_us);
     }
     point->settled = upto;
 }
 
-/* A failure never waits: the point's end would answer for it. */
 bool lease_settle_confirmed(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
-    if (point->enforced > point->settled && point->n_failures == 0 &&
-        leader->n_receipts - leader->first_receipt >= RECEIPTS_QUEUED)
+    if (point->enforced > point->settled && leader->n_receipts - leader->first_receipt >= RECEIPTS_QUEUED)
         return false;
     lease_settle(leader, point, point->enforced, RECEIPT_ENFORCED, now_us);
     return true;
-}
-
-/* FAILED says that it denies: of what it has not received yet lease_settle tells later. */
-void lease_settle_failure(struct lease_leader *leader, struct lease_point *point, const struct leader_failure *failure,
-                          uint64_t received, int64_t now_us)
-{
-    uint64_t upto = failure->last < received ? failure->last : received;
-    uint64_t from = failure->first > point->settled + 1 ? failure->first : point->settled + 1;
-    for (uint32_t i = first_above(leader, from - 1); i < leader->n_barriers; i++) {
-        struct lease_barrier *barrier = &leader->barriers[i];
-        if (barrier->revision > upto)
-            break;
-        if (waits(leader, barrier, point))
-            lease_receipt_add(leader, barrier, point, RECEIPT_FAILED, failure->reason, now_us);
-    }
 }
 
 static bool are_alike(const struct lease_receipt *a, const struct lease_receipt *b)
@@ -327,7 +288,7 @@ static uint32_t propose_some(struct lease_leader *leader, uint32_t i, uint32_t e
     for (uint32_t n = 0;
          i < end && n < LIMIT_RECEIPTS_PER_COMMAND && bytes.len + RECEIPT_BYTES_MAX <= RECEIPTS_BYTES_MAX; n++) {
         const struct lease_receipt *from = &leader->receipts[i++];
-        struct receipt receipt = {from->barrier, from->instance, from->level, from->time_ms, slice_str(from->reason)};
+        struct receipt receipt = {from->barrier, from->instance, from->level, from->time_ms};
         size_t n_others = 0, room = RECEIPTS_BYTES_MAX - RECEIPT_BYTES_MAX - bytes.len;
         while (i < end && n_others < room / sizeof others[0] && are_alike(from, &leader->receipts[i]))
             others[n_others++] = leader->receipts[i++].instance;

@@ -196,7 +196,7 @@ bool lease_has_successor(const struct store *store, struct slice id, uint64_t re
     for (uint32_t i = first_newer(store, id, revision); store_point_at(store, i, &point); i++) {
         if (!slice_equal(point.id, id))
             return false;
-        if (!point.fenced && point.gone_ms == 0)
+        if (!point.fenced)
             return true;
     }
     return false;

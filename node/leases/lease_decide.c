@@ -62,15 +62,11 @@ void lease_unwatch(struct lease_leader *leader, struct lease_point *point)
 
 /* --- Ends --- */
 
-/* The end of an instance is its receipt for every barrier that still waits for it: a failure that is on its way into
- * the log must be there before, or LEFT would say that all is well. see_it_ended comes back soon. */
+/* The end of an instance is its receipt for every barrier that still waits for it. */
 static void propose_end(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
-    if (leader->n_applied < point->failed) {
-        point->proposed_us = now_us - PROPOSE_AGAIN_US;
-        return;
-    }
-    struct command command = {.type = COMMAND_END_POINT, .instance = point->link.id, .count = point->decided};
+    struct command command = {
+        .type = COMMAND_END_POINT, .instance = point->link.id, .count = point->decided, .revision = point->enforced};
     point->proposed_us = now_us;
     leader->io.propose(leader->arg, &command);
 }
@@ -135,16 +131,9 @@ static bool may_end(struct lease_leader *leader, struct lease_point *point, int6
 /* Its bound has passed: whether that ends it. */
 static bool decide_waited_out(struct lease_leader *leader, struct lease_point *point, int64_t now_us)
 {
-    struct lease_barrier *barrier = lease_barrier_blocked_by(leader, point);
     if (point->fenced) {
         decide_end(leader, point, POINT_END_FENCED, now_us);
-    } else if (barrier != NULL) {
-        /* One receipt is enough: it takes the instance out of all barriers. */
-        decide(leader, point, POINT_END_LAPSED, now_us);
-        lease_receipt_add(leader, barrier, point, RECEIPT_LAPSED, NULL, now_us);
-        leader->barrier_complete = true; /* nothing is gained by waiting for others */
-        point->proposed_us = now_us;
-    } else if (is_absent(point, now_us)) {
+    } else if (lease_barrier_blocked_by(leader, point) != NULL || is_absent(point, now_us)) {
         decide_end(leader, point, POINT_END_LAPSED, now_us);
     } else if (point->blocks > point->received) {
         point->blocks = point->received; /* none of them waits for it; those that it has received may */

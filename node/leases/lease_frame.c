@@ -4,8 +4,8 @@
 #include "base/check.h"
 #include "base/wire.h"
 
-/* The largest item: 16 failures with their reasons. */
-#define ITEM_BYTES_MAX (LEASE_FAILURES_MAX * (LIMIT_RECEIPT_REASON + 32u) + 128u)
+/* Maximum encoded size of one entry of any list in a frame. */
+#define ITEM_BYTES_MAX (LIMIT_RECEIPT_REASON + LIMIT_POINT_ID + 128u)
 
 /* --- Writing --- */
 
@@ -62,11 +62,6 @@ void lease_frame_put_waiting(struct buf *out, const struct lease_waiting *waitin
 }
 
 /* --- Reading --- */
-
-bool lease_failure_check(const struct lease_failure *failure)
-{
-    return failure->first <= failure->last;
-}
 
 bool lease_item_check(const struct lease_item *item)
 {

@@ -147,46 +147,6 @@ void lease_leader_applied(struct lease_leader *leader, bool ready, int64_t now_u
 
 /* --- Reports --- */
 
-static bool knows_failure(const struct lease_point *point, const struct lease_failure *failure)
-{
-    const struct leader_failure *known;
-    /* Said once more on another stream: all that it concerns was confirmed, with that failure. Its beginning says nothing:
-     * a node merges new ones with old ones. */
-    if (failure->last <= point->enforced)
-        return true;
-    STAILQ_FOREACH (known, &point->failures, next) {
-        if (known->first <= failure->first && failure->last <= known->last)
-            return true;
-    }
-    return false;
-}
-
-static void take_failures(struct lease_leader *leader, struct lease_point *point, const struct lease_item *item,
-                          int64_t now_us)
-{
-    uint64_t received = item->received > point->received ? item->received : point->received;
-    for (uint32_t i = 0; i < item->n_failures; i++) {
-        const struct lease_failure *failure = &item->failures[i];
-        if (knows_failure(point, failure))
-            continue;
-        if (point->n_failures == LEASE_FAILURES_MAX) {
-            struct leader_failure *first = STAILQ_FIRST(&point->failures), *second = STAILQ_NEXT(first, next);
-            second->first = first->first < second->first ? first->first : second->first;
-            second->last = first->last > second->last ? first->last : second->last;
-            STAILQ_REMOVE_HEAD(&point->failures, next);
-            point->n_failures--;
-            free(first);
-        }
-        struct leader_failure *known = mem_calloc(1, sizeof *known);
-        known->first = failure->first;
-        known->last = failure->last;
-        (void)slice_to_cstr(failure->reason, known->reason, sizeof known->reason);
-        STAILQ_INSERT_TAIL(&point->failures, known, next);
-        point->n_failures++;
-        lease_settle_failure(leader, point, known, received, now_us);
-    }
-}
-
 static void take_acks(struct lease_leader *leader, struct lease_point *point, const struct lease_item *item,
                       int64_t now_us)
 {
@@ -222,7 +182,6 @@ static void take_item(struct lease_leader *leader, struct lease_slot *slot, cons
         return;
     }
     lease_table_report(leader, point, i, item, now_us);
-    take_failures(leader, point, item, now_us);
     take_acks(leader, point, item, now_us);
     if (item->goodbye && !point->goodbye) {
         point->goodbye = true;

@@ -1,7 +1,7 @@
 /* The leader's side of the enforcement leases: who may promise, until when promises run at the latest, and which
  * barriers are done (P2, P4, P7, P8). Exists on every node; works on the leader.
  *
- *   points (store)  x  nodes  -->  bound of the last promise         acks, failures, goodbyes (reports)
+ *   points (store)  x  nodes  -->  bound of the last promise         acks, goodbyes (reports)
  *                                        \                           /
  *   open barriers (store) -----------------> each point's receipt --> RECEIPTS, END_POINT (leader-only writes)
  *

@@ -42,12 +42,6 @@
 /* Tables as small as this are walked through without waiting. */
 #define FEW_POINTS 32u
 
-struct leader_failure {
-    STAILQ_ENTRY(leader_failure) next;
-    uint64_t first, last;
-    char reason[LIMIT_RECEIPT_REASON + 1];
-};
-
 /* A registered instance. The masks and arrays are by slot (see struct lease_slot). */
 struct lease_point {
     struct lease_link link;
@@ -73,11 +67,8 @@ struct lease_point {
     uint64_t behind;  /* received, and not enforced since behind_us: FAILED a lease later */
     int64_t behind_us;
     uint64_t blocks; /* the newest barrier's revision that was seen to wait for it */
-    uint64_t failed; /* all its receipts FAILED are in the store when the leader's `n_applied` is this */
     bool goodbye;
     bool not_ended; /* with the goodbye: something that it had let in goes on */
-    uint32_t n_failures;
-    STAILQ_HEAD(, leader_failure) failures;
 
     /* It is over: sticky for the term, since what was proposed may still commit. No admission any more. */
     enum point_end decided;
@@ -135,7 +126,6 @@ struct lease_receipt {
     enum receipt_level level;
     int64_t time_ms;
     int64_t ready_us;
-    char *reason; /* NULL: none */
 };
 
 struct lease_follower {
@@ -195,7 +185,6 @@ struct lease_leader {
     /* Receipts [first_receipt, n_proposed) are in the log or on their way there, [n_proposed, n_receipts) wait. */
     struct lease_receipt *receipts;
     uint32_t first_receipt, n_proposed, n_receipts, receipts_capacity;
-    uint64_t n_applied; /* how many have left the queue */
     int64_t proposed_us, not_before_us;
     bool barrier_complete;
     int64_t time_ms, time_read_us; /* cluster time, and the `now_us` at which it was read */
@@ -242,15 +231,10 @@ void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64
                   int64_t now_us);
 /* Makes the receipts for what the point has confirmed. False: too many are queued, so try again. */
 bool lease_settle_confirmed(struct lease_leader *leader, struct lease_point *point, int64_t now_us);
-/* Makes FAILED receipts for the barriers that a failure of the point covers. */
-void lease_settle_failure(struct lease_leader *leader, struct lease_point *point, const struct leader_failure *failure,
-                          uint64_t received, int64_t now_us);
 /* The oldest open barrier that waits for the point and that it has not received; NULL when there is none. */
 struct lease_barrier *lease_barrier_blocked_by(const struct lease_leader *leader, const struct lease_point *point);
 /* The newest revision that a node must have applied to get a lease. */
 uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_us);
-void lease_receipt_add(struct lease_leader *leader, struct lease_barrier *barrier, struct lease_point *point,
-                       enum receipt_level level, const char *reason, int64_t now_us);
 void lease_receipts_propose(struct lease_leader *leader, int64_t now_us);
 /* The proposed receipts may be lost. */
 void lease_receipts_refused(struct lease_leader *leader, int64_t now_us);

@@ -118,16 +118,6 @@ void lease_entry_request(struct lease_node *node, struct lease_entry *entry)
     lease_entry_news(node, entry, true);
 }
 
-void lease_entry_free_failures(struct lease_entry *entry)
-{
-    struct failure *failure;
-    while ((failure = STAILQ_FIRST(&entry->failures)) != NULL) {
-        STAILQ_REMOVE_HEAD(&entry->failures, next);
-        free(failure);
-    }
-    entry->n_failures = 0;
-}
-
 void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
 {
     node->n_in[entry->state]--;
@@ -136,7 +126,6 @@ void lease_entry_free(struct lease_node *node, struct lease_entry *entry)
     TAILQ_REMOVE(&node->in_state[entry->state], entry, in_state);
     if (entry->dirty)
         TAILQ_REMOVE(&node->news, entry, news);
-    lease_entry_free_failures(entry);
     free(entry);
 }
 
@@ -149,7 +138,6 @@ static struct lease_entry *entry_of(struct lease_node *node, struct random_id in
     entry->link.id = instance;
     entry->state = LEASE_GONE;
     entry->promise_until_us = INT64_MIN;
-    STAILQ_INIT(&entry->failures);
     node->n_in[LEASE_GONE]++;
     lease_index_add(&node->entries, &entry->link);
     TAILQ_INSERT_TAIL(&node->all, entry, all);
@@ -304,40 +292,6 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
         lease_entry_request(node, entry);
     else if (!stream->is_open)
         (void)let_pass(node, entry);
-}
-
-void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, uint64_t last,
-                     struct slice reason)
-{
-    struct lease_entry *entry = stream->entry;
-    if (entry == NULL || revision == 0)
-        return;
-    /* Nobody waits for anything any more. */
-    if (store_barriers_open(node->store) == 0)
-        lease_entry_free_failures(entry);
-    if (entry->n_failures == LEASE_FAILURES_MAX) {
-        /* No room: two neighbours become one that covers both. A failure is never forgotten. */
-        struct failure *first = STAILQ_FIRST(&entry->failures), *second = STAILQ_NEXT(first, next);
-        second->first = first->first < second->first ? first->first : second->first;
-        second->last = first->last > second->last ? first->last : second->last;
-        STAILQ_REMOVE_HEAD(&entry->failures, next);
-        free(first);
-        entry->n_failures--;
-    }
-    struct failure *failure = mem_calloc(1, sizeof *failure);
-    /* It may stand for an end that the point has missed, somewhere above `revision`: so it concerns all that is not
-     * confirmed yet. But not what came after `last`, however often it is said again. */
-    failure->first = revision > entry->enforced ? revision : entry->enforced + 1;
-    failure->last = store_revision(node->store) > failure->first ? store_revision(node->store) : failure->first;
-    if (last >= revision && last < failure->last) {
-        failure->last = last;
-        failure->first = failure->first < last ? failure->first : last;
-    }
-    if (!slice_is_text(reason, false) || !slice_to_cstr(reason, failure->reason, sizeof failure->reason))
-        (void)slice_to_cstr(slice_str("a session could not be ended"), failure->reason, sizeof failure->reason);
-    STAILQ_INSERT_TAIL(&entry->failures, failure, next);
-    entry->n_failures++;
-    lease_entry_news(node, entry, true);
 }
 
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended)

@@ -6,7 +6,7 @@
  *                        '---- another term ----------'
  *
  *   to the leader, at most one frame an iteration, and one every LEASE_PING_US:
- *     PING(sent, process age, applied revision) + REPORT(session, sequence, items: wanted, acks, failures, cut, gone)
+ *     PING(sent, process age, applied revision) + REPORT(session, sequence, items: wanted, acks, cut, gone)
  *   from the leader:
  *     PONG(echo of sent: node lease, or none) + acknowledgement of the report's sequence + admissions, refusals, ends
  *     + progress of barriers that this node follows
@@ -92,9 +92,6 @@ void lease_node_share(struct lease_node *node, struct promise_source *source);
 void lease_node_delegate(struct lease_stream *stream, struct promise_gate *gate);
 /* Watermarks never go back; smaller ones are ignored. The caller has checked that they are not above what was sent. */
 void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64_t received, uint64_t enforced);
-/* A session goes on that an end from `revision` to `last` concerns. `last` 0: up to the last that this node has applied. */
-void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, uint64_t last,
-                     struct slice reason);
 /* The point said goodbye: it decides nothing any more. `not_ended`: something that it had let in goes on. */
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended);
 

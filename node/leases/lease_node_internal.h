@@ -36,13 +36,6 @@ struct lease_stream {
     TAILQ_ENTRY(lease_stream) noted;
 };
 
-struct failure {
-    STAILQ_ENTRY(failure) next;
-    uint64_t first, last;
-    bool told; /* in this session */
-    char reason[LIMIT_RECEIPT_REASON + 1];
-};
-
 /* What this node knows of an instance. Outlives the stream until the last promise has run out. */
 struct lease_entry {
     struct lease_link link;
@@ -59,8 +52,6 @@ struct lease_entry {
     bool served;          /* on_admitted was called */
     bool goodbye, not_ended;
     bool dirty; /* has news for the leader */
-    uint32_t n_failures;
-    STAILQ_HEAD(, failure) failures;
     /* Of its registration. */
     char point[LIMIT_POINT_ID + 1];
     uint64_t registered;
@@ -130,7 +121,6 @@ void lease_entry_set(struct lease_node *node, struct lease_entry *entry, enum le
 void lease_entry_cut(struct lease_node *node, struct lease_entry *entry, uint64_t received, uint64_t cut);
 void lease_entry_request(struct lease_node *node, struct lease_entry *entry);
 void lease_entry_news(struct lease_node *node, struct lease_entry *entry, bool urgent);
-void lease_entry_free_failures(struct lease_entry *entry);
 /* Its stream is over; the callback follows. */
 void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum lease_end why);
 void lease_entry_free(struct lease_node *node, struct lease_entry *entry);

@@ -37,7 +37,6 @@ void lease_report_follow(struct lease_node *node, uint64_t barrier, bool begin)
 void lease_report_restart(struct lease_node *node, uint64_t session)
 {
     struct lease_entry *entry;
-    struct failure *failure;
     struct follow *follow;
     node->session = session;
     node->sequence = 0;
@@ -46,10 +45,6 @@ void lease_report_restart(struct lease_node *node, uint64_t session)
         if (entry->state != LEASE_GONE)
             lease_entry_request(node, entry);
         lease_entry_news(node, entry, true);
-        if (store_barriers_open(node->store) == 0)
-            lease_entry_free_failures(entry);
-        STAILQ_FOREACH (failure, &entry->failures, next)
-            failure->told = false;
     }
     drop_follow_news(node);
     TAILQ_FOREACH (follow, &node->follows, all) {
@@ -60,7 +55,6 @@ void lease_report_restart(struct lease_node *node, uint64_t session)
 
 static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us)
 {
-    struct failure *failure;
     struct lease_item item = {.instance = entry->link.id,
                               .state = entry->state,
                               .request = entry->request,
@@ -70,13 +64,6 @@ static void put_entry(struct buf *out, struct lease_entry *entry, int64_t now_us
                               .not_ended = entry->not_ended};
     if (entry->state != LEASE_ADMITTED && entry->promise_until_us > now_us)
         item.left_us = (uint64_t)(entry->promise_until_us - now_us);
-    STAILQ_FOREACH (failure, &entry->failures, next) {
-        if (failure->told)
-            continue;
-        failure->told = true;
-        item.failures[item.n_failures++] =
-            (struct lease_failure){failure->first, failure->last, slice_str(failure->reason)};
-    }
     entry->asked_us = now_us;
     lease_frame_put_item(out, &item);
 }

@@ -149,11 +149,6 @@ void lease_table_remove(struct lease_leader *leader, struct lease_point *point)
     leader->n_ending -= point->decided != 0;
     lease_index_remove(&leader->points, &point->link);
     TAILQ_REMOVE(&leader->all, point, all);
-    struct leader_failure *failure;
-    while ((failure = STAILQ_FIRST(&point->failures)) != NULL) {
-        STAILQ_REMOVE_HEAD(&point->failures, next);
-        free(failure);
-    }
     free(point);
 }
 
@@ -168,7 +163,6 @@ static struct lease_point *point_new(struct lease_leader *leader, const struct p
     point->absent_us = now_us;
     for (uint32_t i = 0; i < LIMIT_PEERS; i++)
         point->bound_us[i] = NEVER;
-    STAILQ_INIT(&point->failures);
     bool fits = slice_to_cstr(from->id, point->id, sizeof point->id);
     CHECK(fits);
     lease_index_add(&leader->points, &point->link);
@@ -223,8 +217,7 @@ void lease_table_sync(struct lease_leader *leader, uint32_t max, int64_t now_us)
         if (max == 0)
             return;
         leader->synced_point = point.revision;
-        if (point.gone_ms == 0)
-            (void)take(leader, &point, now_us);
+        (void)take(leader, &point, now_us);
     }
     leader->synced_revision = store_revision(store);
 }

@@ -294,12 +294,12 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
 
 static const char *access_by(const struct barrier *barrier)
 {
-    return barrier->untracked       ? "unknown"
-           : !barrier->done         ? "pending"
-           : barrier->failed > 0    ? "failed"
-           : barrier->not_ended > 0 ? "not ended"
-           : barrier->lapsed > 0    ? "waited out"
-                                    : "ended";
+    return barrier->untracked                      ? "unknown"
+           : !barrier->done                        ? "pending"
+           : barrier->outcome == OUTCOME_FAILED    ? "failed"
+           : barrier->outcome == OUTCOME_NOT_ENDED ? "not ended"
+           : barrier->lapsed > 0                   ? "waited out"
+                                                   : "ended";
 }
 
 static void look_at_receipts(const struct store *store, const struct scim_sender *sender, void *arg)

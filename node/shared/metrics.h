@@ -52,6 +52,7 @@
     X(METRIC_EVENTS_SENT, counter, "lapse_watch_events_sent_total", "Events sent to watchers and enforcement points")  \
     X(METRIC_RESYNCS, counter, "lapse_watch_resyncs_total", "Watchers told to resync")                                 \
     X(METRIC_POINTS, gauge, "lapse_points", "Enforcement points that are registered")                                  \
+    X(METRIC_EXPOSURES, gauge, "lapse_exposures", "Open exposures: access that may be usable without a grant")         \
     X(METRIC_NODE_LEASE, gauge, "lapse_node_lease", "1 while this node may make promises to enforcement points")       \
     X(METRIC_PROMISES, counter, "lapse_promises_total", "Pings of enforcement points answered with a promise")         \
     X(METRIC_PROMISES_REFUSED, counter, "lapse_promises_refused_total",                                                \

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/grant/lock.h"
+#include "proto/model.h"
 #include "proto/policy/power.h"
 
 struct ring {
@@ -42,8 +43,11 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
     struct lock lock = {0}; /* A lock that cannot be decoded has no kind, and is sent to every subscriber of locks. */
     const bool is_decoded = is_lock && lapse_is_ok(lock_decode(event->object->value, &lock, NULL));
     const struct slice locked_resource = is_decoded && lock.kind == LOCK_RESOURCE ? lock.target : slice_of(NULL, 0);
-    size_t text =
-        grant->subject.len + grant->resource.len + grant->requester.len + grant->responsible.len + locked_resource.len;
+    static const struct point no_point;
+    const struct point *ended =
+        event->type == STORE_EVENT_POINT_ENDED && event->point != NULL ? event->point : &no_point;
+    size_t text = grant->subject.len + grant->resource.len + grant->requester.len + grant->responsible.len +
+                  locked_resource.len + ended->id.len + ended->principal.len + ended->locations.len;
     struct ring_event *entry = mem_alloc(sizeof *entry + text);
     atomic_init(&entry->refs, 1);
     entry->revision = event->revision;
@@ -58,9 +62,11 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
                                                : (struct random_id){{0}};
     entry->counts_uses = grant->max_uses > 0;
     entry->gives_role = power_role_of(grant->resource) != 0;
-    entry->ends_task = event->type == STORE_EVENT_SWEEP_BEGAN && event->bulk_revocation != NULL &&
-                       !grant_id_is_zero(event->bulk_revocation->filter.task_id);
     entry->locks = is_lock && lock.kind != LOCK_POINT;
+    struct exposure exposure = {0};
+    if (event->type == STORE_EVENT_EXPOSURE_OPENED && exposure_read(event->object->value, &exposure) &&
+        exposure.kind == EXPOSURE_UNCONFIRMED)
+        entry->instance = exposure.instance;
     if (event->head != NULL)
         entry->head = *event->head;
     entry->payload = payload;
@@ -70,6 +76,9 @@ struct ring_event *ring_event_new(const struct store_event *event, struct blob *
     entry->requester = keep_text(&at, grant->requester);
     entry->responsible = keep_text(&at, grant->responsible);
     entry->locked_resource = keep_text(&at, locked_resource);
+    entry->point = keep_text(&at, ended->id);
+    entry->principal = keep_text(&at, ended->principal);
+    entry->locations = keep_text(&at, ended->locations);
     return entry;
 }
 
@@ -84,7 +93,8 @@ void ring_event_unref(struct ring_event *event)
 static size_t event_bytes(const struct ring_event *event)
 {
     return sizeof *event + event->subject.len + event->resource.len + event->requester.len + event->responsible.len +
-           event->locked_resource.len + event->payload->len;
+           event->locked_resource.len + event->point.len + event->principal.len + event->locations.len +
+           event->payload->len;
 }
 
 static struct ring_event **slot_of(struct ring *ring, uint64_t revision)
@@ -159,7 +169,9 @@ void ring_append(struct ring *ring, struct ring_event *event)
     ring->newest = event->revision;
     if (event->type != STORE_EVENT_POINT_REGISTERED && event->type != STORE_EVENT_RECEIPTS &&
         event->type != STORE_EVENT_ENFORCED && event->type != STORE_EVENT_SESSION_BEGAN &&
-        event->type != STORE_EVENT_SESSION_ENDED && event->type != STORE_EVENT_USE_RECORDED) {
+        event->type != STORE_EVENT_SESSION_ENDED && event->type != STORE_EVENT_USE_RECORDED &&
+        event->type != STORE_EVENT_EXPOSURE_RESOLVED &&
+        (event->type != STORE_EVENT_EXPOSURE_OPENED || !random_id_is_zero(&event->instance))) {
         ring->news_for_points++;
         ring->news_revision = event->revision;
     }

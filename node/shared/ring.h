@@ -24,15 +24,15 @@ struct ring_event {
     enum store_event_type type;
     enum grant_state state; /* 0 for events about no grant */
     struct grant_id grant, parent;
-    struct random_id instance; /* of events about a point or a session; zero otherwise */
+    struct random_id instance; /* of events about a point or a session, and of an unconfirmed revocation */
     bool counts_uses;          /* the grant has max_uses */
     bool locks;                /* about a lock on a subject or resource */
-    bool ends_task;            /* the revocation of all grants of a task begins */
     bool gives_role;           /* the grant's resource is that of a role (proto/policy/power.h) */
     struct chain_head head;    /* of the audit chain after this event */
     struct slice subject, resource, requester, responsible; /* lie in `text` */
-    struct slice locked_resource; /* The target of a resource lock, in `text`; empty for other events. */
-    struct blob *payload;         /* an encoded lapse.v1.WatchResponse */
+    struct slice locked_resource;             /* The target of a resource lock, in `text`; empty for other events. */
+    struct slice point, principal, locations; /* POINT_ENDED; also in `text` */
+    struct blob *payload;                     /* an encoded lapse.v1.WatchResponse */
     uint8_t text[];
 };
 

@@ -21,8 +21,8 @@ enum command_type {
                                    its feature level (levels.h), 0: the first */
     COMMAND_REGISTER = 11,  /* an enforcement point's instance; by an enforcer. `count`: the highest feature level that
                                    it knows, 0: the first */
-    COMMAND_RECEIPTS = 12,  /* internal: what points have confirmed, or that they were waited out */
-    COMMAND_END_POINT = 13, /* internal: an instance is over, for `count` (enum point_end) */
+    COMMAND_RECEIPTS = 12,  /* internal: the barriers that points have confirmed, or failed to confirm in time */
+    COMMAND_END_POINT = 13, /* internal: an instance ends; `count`: enum point_end; `revision`: its last confirmation */
     COMMAND_SESSION_BEGIN = 14, /* a point reports; by the principal that registered it */
     COMMAND_SESSION_END = 15,
     COMMAND_REVOKE_MATCHING = 16, /* all live grants that `filter` takes; by an operator */
@@ -67,14 +67,16 @@ enum command_type {
     COMMAND_SET_ROLE_TERM = 53, /* as SET_ROLES (`roles` 0: as they are); `name`: owner; `until_ms`; `text` */
     COMMAND_PUT_SCIM_SENDER = 54,    /* `value`; `count` 1: a new token, and the old one is good until `until_ms` */
     COMMAND_REMOVE_SCIM_SENDER = 55, /* `name`, `text` */
-    COMMAND_SCIM_PUT = 56,      /* internal, after a sender's word: `value`; `revision`: what it replaces, 0: new */
-    COMMAND_SCIM_DELETE = 57,   /* internal, likewise: `name` */
-    COMMAND_SCIM_MEMBERS = 58,  /* internal, likewise: `name`, `value`: ids; `count` 1: they join, 0: they leave */
-    COMMAND_ENABLE = 59,        /* `name`: a leaver's, `text` */
-    COMMAND_SET_CATALOG = 60,   /* `value`: a lapse.v1.Catalog; by its enforcement point */
-    COMMAND_APPLY_CHANGES = 61, /* `value`: a lapse.v1.ChangeSet; `count` 1: a dry run */
-    COMMAND_PREFER_LEADER = 62, /* `value`: a lapse.v1.LeaderPreference; empty: none */
-    COMMAND_LAST = COMMAND_PREFER_LEADER
+    COMMAND_SCIM_PUT = 56,         /* internal, after a sender's word: `value`; `revision`: what it replaces, 0: new */
+    COMMAND_SCIM_DELETE = 57,      /* internal, likewise: `name` */
+    COMMAND_SCIM_MEMBERS = 58,     /* internal, likewise: `name`, `value`: ids; `count` 1: they join, 0: they leave */
+    COMMAND_ENABLE = 59,           /* `name`: a leaver's, `text` */
+    COMMAND_SET_CATALOG = 60,      /* `value`: a lapse.v1.Catalog; by its enforcement point */
+    COMMAND_APPLY_CHANGES = 61,    /* `value`: a lapse.v1.ChangeSet; `count` 1: a dry run */
+    COMMAND_PREFER_LEADER = 62,    /* `value`: a lapse.v1.LeaderPreference; empty: none */
+    COMMAND_REPORT_EXPOSURES = 63, /* `instance`; `value`: a lapse.v1.ExposureReport; by its enforcement point */
+    COMMAND_RESOLVE_EXPOSURE = 64, /* `revision`: the ID; `text`: the reason; `value`: a lapse.v1.ExposureSelector */
+    COMMAND_LAST = COMMAND_RESOLVE_EXPOSURE
 };
 
 /* Roles as a bit set. A principal without a binding has none and is denied everything. */
@@ -87,6 +89,9 @@ enum role {
     ROLE_PROBER = 1 << 5
 };
 #define ROLE_ALL 63u
+
+bool random_id_is_zero(const struct random_id *id);
+bool random_id_equal(const struct random_id *a, const struct random_id *b);
 
 /* An idempotency key: SHA-256 of (principal, request_id), cut to 16 bytes; all zero: none. */
 struct request_key {
@@ -110,9 +115,9 @@ struct store_filter {
 enum receipt_level {
     RECEIPT_ENFORCED = 1, /* it denies, and its sessions are ended */
     RECEIPT_FAILED = 2,   /* it denies, but a session may still run */
-    RECEIPT_LAPSED = 3,   /* its last promise has run out, so it denies by itself: the instance is over */
-    RECEIPT_LEFT = 4,     /* it said goodbye: the instance is over */
     /* Never in a command. */
+    RECEIPT_LAPSED = 3,   /* its lease expired, and the instance has ended */
+    RECEIPT_LEFT = 4,     /* it deregistered, and the instance has ended */
     RECEIPT_RECEIVED = 5, /* it denies, and ends nothing; in reports of progress: its sessions are being ended */
     RECEIPT_WAITING = 6   /* only in reports of progress: nothing is known yet */
 };
@@ -134,9 +139,10 @@ struct receipt {
     uint64_t barrier; /* the id */
     struct random_id instance;
     enum receipt_level level;
-    int64_t time_ms;     /* cluster time at which the leader knew */
-    struct slice reason; /* FAILED */
-    /* Set only in answers. The point's id; when WAITING, the latest time at which it will be known. */
+    int64_t time_ms; /* cluster time at which the leader knew */
+    /* Set only in answers. The reason of a matching exposure; the point's id; when WAITING, the latest time at which the
+     * level will be known. */
+    struct slice reason;
     struct slice point;
     uint32_t left_ms;
     bool not_ended; /* what it had let in may go on */
@@ -173,12 +179,16 @@ struct command {
     struct random_id instance;
     uint32_t lease_ms;
     enum point_ends ends;
-    uint32_t grace_ms;    /* how much longer than its lease it has to be waited out */
-    struct slice address; /* where programs reach what it guards */
-    /* SESSION_*: `grant` and `text`, its description, at the begin. */
+    uint32_t grace_ms;      /* how much longer than its lease it has to be waited out */
+    struct slice address;   /* where programs reach what it guards */
+    struct slice locations; /* these three as in lapse.v1.Registration */
+    struct random_id process;
+    uint32_t max_work_ms;
+    /* SESSION_*, with `grant`. SESSION_BEGIN: `text` is the description. SESSION_END: `text` is the record, and `count` an
+     * enum call_end. */
     struct random_id session;
-    /* REGISTER, SESSION_*: the point's sessions are calls. SESSION_END then has an enum call_end in `count`. */
-    bool calls;
+    struct slice description, failure; /* SESSION_END: these three as in lapse.v1.SessionEnded */
+    int64_t began_ms;
     struct slice advisory;      /* why callers can get past the point */
     uint64_t barrier;           /* SESSION_END: the one that has cut the call short */
     struct slice receipts;      /* RECEIPTS: encoded, read with receipts_next */

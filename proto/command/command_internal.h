@@ -5,8 +5,6 @@
 #include "proto/command/command.h"
 
 bool request_key_is_zero(const struct request_key *key);
-bool random_id_is_zero(const struct random_id *id);
-bool random_id_equal(const struct random_id *a, const struct random_id *b);
 
 /* Hashes a command to tell whether two commands with the same key are the same. It leaves out the key and, for a
  * REQUEST, the new grant's id, which each attempt chooses anew. Snapshots and digests hold the hash, so all nodes must

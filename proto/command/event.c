@@ -114,11 +114,28 @@ void event_write_task(struct wire_writer *out, uint32_t number, const struct eve
         wire_put_bytes(out, number, event->object->value);
 }
 
+void event_write_exposure(struct wire_writer *out, uint32_t number, const struct event_message *event)
+{
+    if (event->object != NULL && event->object->kind == OBJECT_EXPOSURE)
+        wire_put_bytes(out, number, event->object->value);
+}
+
+static void append_fields(struct wire_writer *out, struct slice fields)
+{
+    if (!out->failed && !lapse_is_ok(buf_append(out->out, fields.data, fields.len)))
+        out->failed = true;
+}
+
+void event_write_exposures(struct wire_writer *out, uint32_t number, const struct event_message *event)
+{
+    (void)number;
+    append_fields(out, event->exposures);
+}
+
 void event_write_receipts(struct wire_writer *out, uint32_t number, const struct event_message *event)
 {
     (void)number;
-    if (!out->failed && !lapse_is_ok(buf_append(out->out, event->receipts.data, event->receipts.len)))
-        out->failed = true;
+    append_fields(out, event->receipts);
 }
 
 lapse_result event_encode(const struct event_message *event, struct buf *out)

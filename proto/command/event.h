@@ -31,7 +31,8 @@ struct event_message {
     const struct bulk_revocation *bulk_revocation;
     struct slice actor;
     const struct object *object;
-    struct slice receipts; /* fields FIELD_EVENT_RECEIPTS, encoded */
+    struct slice receipts;  /* fields FIELD_EVENT_RECEIPTS, encoded */
+    struct slice exposures; /* fields FIELD_EVENT_EXPOSURES, encoded */
     struct slice domains;
     struct slice changes; /* a lapse.v1.ChangeSet, encoded */
     uint64_t barrier_id;  /* the barrier that points confirm; 0: there is none */
@@ -59,6 +60,8 @@ void event_write_preference(struct wire_writer *out, uint32_t number, const stru
 void event_write_later_object(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_role_term(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_task(struct wire_writer *out, uint32_t number, const struct event_message *event);
+void event_write_exposure(struct wire_writer *out, uint32_t number, const struct event_message *event);
+void event_write_exposures(struct wire_writer *out, uint32_t number, const struct event_message *event);
 void event_write_receipts(struct wire_writer *out, uint32_t number, const struct event_message *event);
 
 #endif

@@ -10,14 +10,14 @@
 /* The highest type of command, and the highest field of each message that a command can hold. */
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1 */                                                         \
-    ROW(LEVEL_TYPE, COMMAND_LAST, 62)                                                                                  \
-    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 33)                                                                       \
+    ROW(LEVEL_TYPE, COMMAND_LAST, 64)                                                                                  \
+    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 38)                                                                       \
     ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 45)                                                               \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2)                                                                            \
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2)                                                                              \
     ROW(LEVEL_FILTER, DISK_FILTER_HIGHEST, 14)                                                                         \
     ROW(LEVEL_RECEIPTS, DISK_RECEIPTS_HIGHEST, 1)                                                                      \
-    ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 6)                                                                        \
+    ROW(LEVEL_RECEIPT, DISK_RECEIPT_HIGHEST, 5)                                                                        \
     ROW(LEVEL_POLICY, FIELD_POLICY_HIGHEST, 11)                                                                        \
     ROW(LEVEL_POLICY_RULE, FIELD_POLICY_RULE_HIGHEST, 37)                                                              \
     ROW(LEVEL_APPROVAL_STEP, FIELD_APPROVAL_STEP_HIGHEST, 2)                                                           \
@@ -47,6 +47,10 @@
     ROW(LEVEL_PREFERRED_NODE, FIELD_PREFERRED_NODE_HIGHEST, 1)                                                         \
     ROW(LEVEL_CATALOG, FIELD_CATALOG_HIGHEST, 3)                                                                       \
     ROW(LEVEL_CATALOG_ENTRY, FIELD_CATALOG_ENTRY_HIGHEST, 2)                                                           \
+    ROW(LEVEL_EXPOSURE_REPORT, FIELD_EXPOSURE_REPORT_HIGHEST, 5)                                                       \
+    ROW(LEVEL_UNVERIFIED_SESSION, FIELD_UNVERIFIED_SESSION_HIGHEST, 11)                                                \
+    ROW(LEVEL_EXPOSED_GRANT, FIELD_EXPOSED_GRANT_HIGHEST, 3)                                                           \
+    ROW(LEVEL_EXPOSURE_SELECTOR, FIELD_EXPOSURE_SELECTOR_HIGHEST, 4)                                                   \
     ROW(LEVEL_LIFECYCLE, FIELD_LIFECYCLE_SETTINGS_HIGHEST, 5)
 
 #define IN_1(what, schemas, in_1) [what] = (in_1),

@@ -38,6 +38,7 @@ enum object_kind {
     OBJECT_TASK_MEMBER = 25,  /* only a name, "TASK PRINCIPAL": the agent or a helper */
     OBJECT_TASK_CARRIED = 26, /* the same as "PRINCIPAL TASK"; and " REQUESTER TASK" */
     OBJECT_CATALOG = 27,      /* lapse.v1.Catalog, by its point's id */
+    OBJECT_EXPOSURE = 28,     /* lapse.v1.Exposure: store/enforcement/exposures.h */
     OBJECT_KINDS
 };
 

@@ -2,7 +2,7 @@
 #ifndef LAPSE_PROTO_COMMAND_POINT_H
 #define LAPSE_PROTO_COMMAND_POINT_H
 
-#include "proto/command/command.h"
+#include "proto/command/exposure.h"
 
 struct point {
     struct random_id instance;
@@ -18,12 +18,14 @@ struct point {
     uint64_t revision; /* of its registration */
     int64_t registered_ms;
     uint32_t sessions;    /* open ones */
-    int64_t gone_ms;      /* when its registration ended, though sessions may go on; 0: it is registered */
+    int64_t gone_ms;      /* as in lapse.v1.Point; the store never sets it */
     enum point_end ended; /* POINT_ENDED only; 0 otherwise */
     /* What its batches of use cover, as in lapse.v1.Point. */
     int64_t use_through_ms, use_lost_ms;
     bool use_complete;
-    struct slice advisory; /* POINT_REGISTERED only */
+    struct slice advisory;  /* POINT_REGISTERED only */
+    struct slice locations; /* these two as in lapse.v1.Registration */
+    uint32_t max_work_ms;
 };
 
 /* Whether a point's sessions may go on after its instance is over. A point that always ends them was waited out for
@@ -43,9 +45,11 @@ struct barrier {
     int64_t time_ms, done_ms;
     uint32_t points; /* in scope when it was opened */
     uint32_t enforced, received, failed, lapsed, left;
-    uint32_t not_ended; /* points that deny, but where a session may go on; without those that failed */
+    uint32_t not_ended; /* receipts with `not_ended` */
     bool done, untracked;
     uint64_t grants; /* ended by the command (those under ended grants included) or bulk revocation */
+    enum outcome outcome, first_outcome; /* now, and when it completed */
+    uint32_t exposures;                  /* that match now */
 };
 
 /* How many of its points have a receipt. */
@@ -63,7 +67,7 @@ struct session {
     int64_t began_ms;
     int64_t ended_ms;               /* SESSION_ENDED only; 0 otherwise */
     struct grant_id other_grant;    /* SESSION_ENDED: it goes on under this one; SESSION_BEGAN: it came from it */
-    struct slice record;            /* SESSION_ENDED only */
+    struct slice record, failure;   /* SESSION_ENDED only */
     struct slice subject, resource; /* of its grant; in lists only */
     struct slice reason;            /* SESSION_ENDING only */
     /* SESSION_ENDED of a call only. */

@@ -3,7 +3,6 @@
 
 #include "base/check.h"
 #include "proto/command/command_internal.h"
-#include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
 enum { RECEIPTS_RECEIPT = 1 };
@@ -32,8 +31,6 @@ lapse_result receipts_add(struct buf *receipts, const struct receipt *receipt)
 {
     struct wire_writer writer = wire_writer(receipts);
     size_t start = receipts->len;
-    if (receipt->reason.len > LIMIT_RECEIPT_REASON)
-        return lapse_failed(LAPSE_INVALID_ARGUMENT);
     if (is_full(receipts))
         return lapse_failed(LAPSE_RESOURCE_EXHAUSTED);
     disk_receipt_put(&writer, RECEIPTS_RECEIPT, receipt);
@@ -91,8 +88,8 @@ static lapse_result validate_one(const struct receipt *receipt, struct lapse_err
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "a receipt's barrier must be between 1 and 2^63-1");
     if (random_id_is_zero(&receipt->instance))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's instance is missing");
-    if (receipt->level < RECEIPT_ENFORCED || receipt->level > RECEIPT_LEFT)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's level must be between 1 and %d", RECEIPT_LEFT);
+    if (receipt->level < RECEIPT_ENFORCED || receipt->level > RECEIPT_FAILED)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a receipt's level must be between 1 and %d", RECEIPT_FAILED);
     if (receipt->others.len % sizeof receipt->instance.bytes != 0 ||
         (receipt->others.len > 0 && receipt->level != RECEIPT_ENFORCED))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
@@ -100,7 +97,7 @@ static lapse_result validate_one(const struct receipt *receipt, struct lapse_err
     if (receipt->time_ms < 0 || receipt->time_ms > LIMIT_TIME_MS_MAX)
         return lapse_fail(error, LAPSE_OUT_OF_RANGE, "a receipt's time must be between 0 and %lld",
                           (long long)LIMIT_TIME_MS_MAX);
-    return text_validate(receipt->reason, LIMIT_RECEIPT_REASON, "a receipt's reason", error);
+    return lapse_ok();
 }
 
 lapse_result receipts_validate(struct slice receipts, struct lapse_error *error)

@@ -90,6 +90,7 @@ enum lane replica_lane_of(const struct replica *replica, const struct command *c
     case COMMAND_REMOVE_ELIGIBILITY:
     case COMMAND_RECEIPTS:
     case COMMAND_END_POINT:
+    case COMMAND_REPORT_EXPOSURES:
         return LANE_ENDS;
     case COMMAND_SET_ROLES:
     case COMMAND_SCIM_PUT:

@@ -1,9 +1,8 @@
 /* Commands about enforcement points: they register, they are over, and what they report in between.
  *
  *   REGISTER --> others of its id are fenced --> POINT_REGISTERED; refused for a locked id
- *   RECEIPTS --> barrier by barrier, in the order given; LAPSED and LEFT end the instance
- *   END_POINT -> POINT_ENDED; a receipt for each barrier that waits for it; its sessions are forgotten. When something
- *                that it had let in may go on, it stays as GONE, and later barriers name it
+ *   RECEIPTS --> barrier by barrier, in the order given
+ *   END_POINT -> POINT_ENDED; an exposure if its work may continue; a receipt for each barrier that waits for it
  *
  * A point repeats itself after each loss of its connection: what is so already is a success without an event. */
 #include "store/enforcement/apply_points.h"
@@ -12,6 +11,7 @@
 #include "base/minmax.h"
 #include "proto/command/command_internal.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/governance/governance.h"
 #include "store/limits.h"
@@ -44,27 +44,20 @@ static void tell_point(struct apply *apply, enum store_event_type type, uint32_t
 
 /* Going away */
 
-/* Takes the point and its sessions off the digest, for a change; the caller puts the point back. */
-static struct point_item *take_out(struct store *store, uint32_t item)
+/* Receipts still name its id: the item stays until the last of them has gone. */
+static void retire_point(struct store *store, uint32_t item)
 {
     struct points *points = &store->points;
     digest_sub(&store->sum, points_at(points, item)->sessions_sum);
     sessions_leave(&store->sessions, points_at(points, item));
     digest_sub(&store->sum, point_digest(points_at(points, item), store->strings.chunks));
-    return slabs_edit(&points->items, item);
-}
-
-/* Receipts still name its id: the item stays until the last of them has gone. */
-static void retire_point(struct store *store, uint32_t item)
-{
-    struct points *points = &store->points;
-    struct point_item *point = take_out(store, item);
+    struct point_item *point = slabs_edit(&points->items, item);
     points_unlist(points, store->strings.chunks, item);
     strings_unref(&store->strings, point->principal);
     strings_unref(&store->strings, point->scope);
     strings_unref(&store->strings, point->address);
-    point->principal = point->scope = point->address = 0;
-    point->gone_ms = u48_of(0);
+    strings_unref(&store->strings, point->locations);
+    point->principal = point->scope = point->address = point->locations = 0;
     point->level = 0;
     point->state = POINT_OVER;
     if (point->named > 0) {
@@ -75,17 +68,6 @@ static void retire_point(struct store *store, uint32_t item)
     points_erase(points, item);
 }
 
-/* Makes room for one more point that is GONE: removes the oldest of the same principal, or of all. */
-static void make_room_for_gone(struct store *store, string_id principal)
-{
-    const struct points *points = &store->points;
-    uint32_t first;
-    if (points_of_principal(points, POINTS_GONE_BY_PRINCIPAL, principal, &first) >= LIMIT_POINTS_GONE_PER_PRINCIPAL)
-        retire_point(store, points_listed(points, POINTS_GONE_BY_PRINCIPAL, first));
-    else if (points->n_gone >= LIMIT_POINTS_GONE)
-        retire_point(store, points_listed(points, POINTS_GONE_BY_AGE, 0));
-}
-
 /* REGISTER */
 
 static bool same_terms(const struct store *store, const struct point_item *item, const struct command *command)
@@ -94,7 +76,9 @@ static bool same_terms(const struct store *store, const struct point_item *item,
            slice_equal(store_string(store, item->principal), command->principal) &&
            slice_equal(store_string(store, item->scope), command->scope) && item->lease_ms == command->lease_ms &&
            item->ends == command->ends && item->grace_ms == command->grace_ms &&
-           slice_equal(store_string(store, item->address), command->address) && item->level == command->count;
+           slice_equal(store_string(store, item->address), command->address) && item->level == command->count &&
+           slice_equal(store_string(store, item->locations), command->locations) &&
+           item->max_work_ms == command->max_work_ms && random_id_equal(&item->process, &command->process);
 }
 
 static lapse_result check_known(struct apply *apply, uint32_t item)
@@ -113,10 +97,7 @@ bool points_has_registered(const struct store *store, struct slice id)
 {
     const struct points *points = &store->points;
     uint8_t *const *chunks = store->strings.chunks;
-    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0; i++)
-        if (points_at(points, at)->state != POINT_GONE)
-            return true;
-    return false;
+    return points_with_id(points, chunks, id, points_behind(points, chunks, id, 0)) != 0;
 }
 
 /* The id must be free, or the caller's. */
@@ -130,8 +111,6 @@ static lapse_result check_id(struct apply *apply)
     for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0;
          i++) {
         const struct point_item *item = points_at(points, at);
-        if (item->state == POINT_GONE)
-            continue;
         n++;
         if (!slice_equal(string_at(chunks, item->principal), apply->command->principal))
             return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
@@ -153,11 +132,11 @@ static lapse_result check_points(struct apply *apply)
     const struct store *store = apply->store;
     const struct points *points = &store->points;
     string_id principal = strings_find(&store->strings, apply->command->principal);
-    uint32_t first, registered = points->n - points->n_gone;
+    uint32_t first, registered = points->n;
     if (registered >= LIMIT_POINTS - 1) /* the last one is for points_register_unknown() */
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED, "%u points are registered, which is the limit",
                           registered);
-    uint32_t own = points_of_principal(points, POINTS_BY_PRINCIPAL, principal, &first);
+    uint32_t own = points_of_principal(points, principal, &first);
     if (own >= LIMIT_POINTS_PER_PRINCIPAL)
         return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                           "%u points are registered by this principal, which is the limit; use another one", own);
@@ -181,25 +160,6 @@ void points_fence(struct apply *apply, struct slice id)
     }
 }
 
-/* A new instance that ends the same things takes over what earlier instances of its id may have left open. One that
- * only asks can't: it doesn't know their calls. */
-static void answer_for_gone(struct apply *apply)
-{
-    struct store *store = apply->store;
-    const struct command *command = apply->command;
-    const struct points *points = &store->points;
-    uint8_t *const *chunks = store->strings.chunks;
-    uint32_t i = points_behind(points, chunks, command->text, 0), at;
-    while ((at = points_with_id(points, chunks, command->text, i)) != 0) {
-        const struct point_item *item = points_at(points, at);
-        if (item->state == POINT_GONE && item->ends == command->ends && item->ends != POINT_ENDS_ASKS &&
-            slice_equal(string_at(chunks, item->principal), command->principal))
-            retire_point(store, at); /* the next one takes its place */
-        else
-            i++;
-    }
-}
-
 static void insert_point(struct apply *apply, const struct command *command)
 {
     struct store *store = apply->store;
@@ -212,6 +172,9 @@ static void insert_point(struct apply *apply, const struct command *command)
         .ends = (uint8_t)command->ends,
         .grace_ms = command->grace_ms,
         .level = command->count,
+        .max_work_ms = command->max_work_ms,
+        .process = command->process,
+        .locations = strings_intern(&store->strings, command->locations),
         .id = strings_intern(&store->strings, command->text),
         .principal = strings_intern(&store->strings, command->principal),
         .scope = strings_intern(&store->strings, command->scope),
@@ -247,19 +210,9 @@ lapse_result apply_register(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     points_fence(apply, command->text);
-    answer_for_gone(apply);
     insert_point(apply, command);
     point_owner_keep(apply, command->text, command->principal);
     return lapse_ok();
-}
-
-static bool has_point_of(const struct store *store, struct slice principal)
-{
-    const struct points *points = &store->points;
-    string_id id = strings_find(&store->strings, principal);
-    uint32_t first;
-    return points_of_principal(points, POINTS_BY_PRINCIPAL, id, &first) > 0 ||
-           points_of_principal(points, POINTS_GONE_BY_PRINCIPAL, id, &first) > 0;
 }
 
 void points_register_unknown(struct apply *apply, struct slice principal)
@@ -271,7 +224,22 @@ void points_register_unknown(struct apply *apply, struct slice principal)
                               .lease_ms = LIMIT_LEASE_MS_MAX,
                               .grace_ms = LIMIT_GRACE_MS_MAX,
                               .ends = POINT_ENDS_ALWAYS};
-    if (has_point_of(apply->store, principal)) /* of an epoch that was hardly there */
+    const struct exposure exposure = {
+        .kind = EXPOSURE_RESTORE,
+        .principal = principal,
+        .scope = command.scope,
+        .reason = slice_str("the cluster was restored, and has no record of points that registered after the backup"),
+        .since_ms = apply->now_ms,
+        .until_ms = apply->now_ms,
+        .widened = true};
+    const struct exposure_range earlier = exposures_of_principal(apply->store, principal);
+    uint32_t first;
+    if (earlier.first < earlier.end)
+        exposure_replace(apply, earlier.first, &exposure, "the cluster was restored again");
+    else
+        exposure_open(apply, &exposure);
+    /* An earlier restore may have registered the instance already. */
+    if (points_of_principal(&apply->store->points, strings_find(&apply->store->strings, principal), &first) > 0)
         return;
     /* The epoch's number is in no other instance: those are drawn at random. */
     memcpy(command.instance.bytes, &apply->store->epoch, sizeof apply->store->epoch);
@@ -280,54 +248,11 @@ void points_register_unknown(struct apply *apply, struct slice principal)
 
 /* RECEIPTS, END_POINT */
 
-/* When a newer instance of the same id registered that ends the same things, and so answers for what this one had let
- * in. UINT64_MAX: there is none. */
-static uint64_t successor_since(const struct store *store, uint32_t item)
-{
-    const struct points *points = &store->points;
-    const struct point_item *point = points_at(points, item);
-    uint8_t *const *chunks = store->strings.chunks;
-    uint32_t i = points_behind(points, chunks, string_at(chunks, point->id), u48_get(point->revision));
-    const struct point_item *next = i < points->n ? points_at(points, points_listed(points, POINTS_BY_ID, i)) : NULL;
-    bool answers = next != NULL && next->id == point->id && next->ends == point->ends && next->ends != POINT_ENDS_ASKS;
-    return answers ? u48_get(next->revision) : UINT64_MAX;
-}
-
-static void end_point(struct apply *apply, uint32_t item, enum point_end end, int64_t time_ms)
-{
-    struct store *store = apply->store;
-    bool left = end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN;
-    const struct receipt receipt = {.level = left ? RECEIPT_LEFT : RECEIPT_LAPSED,
-                                    .time_ms = time_ms,
-                                    .not_ended = point_leaves_open(points_at(&store->points, item)->ends, end)};
-    uint64_t answered_since = successor_since(store, item);
-    string_id id = strings_ref(&store->strings, points_at(&store->points, item)->id);
-    tell_point(apply, STORE_EVENT_POINT_ENDED, item, end);
-    point_owner_left(apply, store_string(store, id));
-    barriers_give_up(apply, item, &receipt, answered_since);
-    if (receipt.not_ended && answered_since == UINT64_MAX) {
-        /* It may have left something open: later barriers name it. */
-        make_room_for_gone(store, points_at(&store->points, item)->principal);
-        struct point_item *point = take_out(store, item);
-        points_set_gone(&store->points, store->strings.chunks, item, apply->now_ms);
-        digest_add(&store->sum, point_digest(point, store->strings.chunks));
-    } else {
-        retire_point(store, item);
-    }
-    point_owner_follow(store, store_string(store, id));
-    strings_unref(&store->strings, id);
-}
-
 static void take_receipt(struct apply *apply, const struct receipt *receipt)
 {
-    struct store *store = apply->store;
-    uint32_t item = points_find(&store->points, &receipt->instance);
-    if (!is_registered(store, item))
-        return;
-    if (receipt->level != RECEIPT_LAPSED && receipt->level != RECEIPT_LEFT)
+    uint32_t item = points_find(&apply->store->points, &receipt->instance);
+    if (is_registered(apply->store, item))
         barrier_receive(apply, receipt, item);
-    else if (store_barrier_waits_for(store, receipt->barrier, receipt->instance))
-        end_point(apply, item, receipt->level == RECEIPT_LEFT ? POINT_END_LEFT : POINT_END_LAPSED, receipt->time_ms);
 }
 
 lapse_result apply_receipts(struct apply *apply)
@@ -352,7 +277,16 @@ lapse_result apply_end_point(struct apply *apply)
     if (!is_registered(apply->store, item))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
                           "no such instance is registered; there is nothing to end");
-    end_point(apply, item, (enum point_end)apply->command->count, apply->now_ms);
+    struct store *store = apply->store;
+    const enum point_end end = (enum point_end)apply->command->count;
+    const string_id id = strings_ref(&store->strings, points_at(&store->points, item)->id);
+    tell_point(apply, STORE_EVENT_POINT_ENDED, item, end);
+    exposures_note_end(apply, item, end, apply->command->revision);
+    point_owner_left(apply, store_string(store, id));
+    barriers_give_up(apply, item, end == POINT_END_LEFT || end == POINT_END_LEFT_OPEN ? RECEIPT_LEFT : RECEIPT_LAPSED);
+    retire_point(store, item);
+    point_owner_follow(store, store_string(store, id));
+    strings_unref(&store->strings, id);
     return lapse_ok();
 }
 
@@ -366,8 +300,8 @@ lapse_result points_find_reporter(struct apply *apply, uint32_t *point)
         return result;
     *point = points_find(&store->points, &apply->command->instance);
     if (!is_registered(store, *point))
-        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "this instance is not registered (any more); register anew");
+        return lapse_fail(apply_error(apply), LAPSE_ABORTED,
+                          "this instance is not registered; register a new instance and send the report again");
     if (!slice_equal(store_string(store, points_at(&store->points, *point)->principal), apply->command->principal))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "another principal registered this instance; only it reports its sessions");
@@ -380,20 +314,17 @@ static lapse_result check_session_grant(struct apply *apply, uint32_t point)
     uint32_t slot = slot_find(store, apply->command->grant);
     if (slot == 0)
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
-                          "no such grant here; a session needs one that is ACTIVE");
+                          "the session's grant does not exist, or has passed its retention");
     struct slice scope = store_string(store, points_at(&store->points, point)->scope);
     if (!scope_overlaps(scope, store_string(store, store_record(store, slot)->resource)))
         return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
                           "the grant is for nothing that this point guards");
-    /* A call may be told after its grant has ended, and is then the one that an auditor asks about. */
-    struct grant grant;
-    if (apply->command->calls && store_get(store, apply->command->grant, &grant) && grant.activated_ms != 0)
-        return lapse_ok();
-    enum grant_state state = state_at(store, slot, apply->now_ms);
-    if (state != GRANT_ACTIVE)
+    /* The report may arrive after the grant has ended or was locked. That session matters most to an auditor. */
+    if (u48_get(store_record(store, slot)->activated_ms) == 0)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
-                          "the grant is %s; a session needs one that is ACTIVE", grant_state_name(state));
-    return locks_permit_grant(apply, slot);
+                          "the grant is %s and was never active, so it has no sessions",
+                          grant_state_name(state_at(store, slot, apply->now_ms)));
+    return lapse_ok();
 }
 
 /* One principal may have as many sessions as places are left free for the others, and no more. */
@@ -405,7 +336,7 @@ static lapse_result check_session_share(struct apply *apply, uint32_t point)
     uint32_t own = 0, free_places = LIMIT_SESSIONS - store->sessions.n;
     if (store->sessions.n < free_places) /* and nobody has to count */
         return lapse_ok();
-    uint32_t first, n = points_of_principal(points, POINTS_BY_PRINCIPAL, principal, &first);
+    uint32_t first, n = points_of_principal(points, principal, &first);
     for (uint32_t i = first; i < first + n; i++)
         own += points_at(points, points_listed(points, POINTS_BY_PRINCIPAL, i))->sessions;
     if (own < free_places)
@@ -437,26 +368,38 @@ static int64_t session_ended_ms(const struct apply *apply, int64_t began_ms)
     return max_i64(said_ms, began_ms);
 }
 
-/* `other`: the grant that the session came from, or goes on under; zero: there is none. */
+static void emit_session(struct apply *apply, enum store_event_type type, struct session session)
+{
+    const struct command *command = apply->command;
+    if (type == STORE_EVENT_SESSION_ENDED)
+        session.ended_ms = session_ended_ms(apply, session.began_ms);
+    if (type == STORE_EVENT_SESSION_ENDING)
+        session.reason = command->text;
+    if (command->type == COMMAND_SESSION_END) {
+        session.record = command->text;
+        session.call_end = (enum call_end)command->count;
+        session.barrier = command->barrier;
+        session.advisory = command->advisory;
+        session.failure = command->failure;
+    }
+    transition_tell(apply, &(struct store_event){.type = type, .session = &session});
+}
+
+/* `other`: the grant that the session came from, or continues under; zero: there is none. */
 static void tell_session(struct apply *apply, enum store_event_type type, uint32_t item, struct grant_id other)
 {
     const struct store *store = apply->store;
     struct session session;
     session_read(&store->sessions, &store->points, item, store->strings.chunks, &session);
     session.other_grant = other;
-    if (type == STORE_EVENT_SESSION_ENDED) {
-        session.ended_ms = session_ended_ms(apply, session.began_ms);
-        session.record = apply->command->type == COMMAND_SESSION_END ? apply->command->text : (struct slice){0};
-    }
-    if (apply->command->type == COMMAND_SESSION_END && apply->command->calls) {
-        session.call_end = (enum call_end)apply->command->count;
-        session.barrier = apply->command->barrier;
-        session.advisory = apply->command->advisory;
-    }
-    if (type == STORE_EVENT_SESSION_ENDING)
-        session.reason = apply->command->text;
-    const struct store_event event = {.type = type, .session = &session};
-    transition_tell(apply, &event);
+    emit_session(apply, type, session);
+}
+
+/* A session belongs to the enforcement point's ID, because it can outlive an instance. */
+static bool is_own_session(const struct store *store, uint32_t item, uint32_t point)
+{
+    return points_at(&store->points, session_at(&store->sessions, item)->point)->id ==
+           points_at(&store->points, point)->id;
 }
 
 static void drop_session(struct store *store, uint32_t session)
@@ -494,18 +437,24 @@ static lapse_result continue_session(struct apply *apply, uint32_t item, uint32_
     struct store *store = apply->store;
     const struct session_item *session = session_at(&store->sessions, item);
     struct grant_id left = session->grant;
-    if (session->point != point || !slice_equal(store_string(store, session->description), apply->command->text))
+    if (!is_own_session(store, item, point) ||
+        !slice_equal(store_string(store, session->description), apply->command->text))
         return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
                           "this session has begun with other terms; draw a new id for each");
-    if (grant_id_compare(left, apply->command->grant) == 0)
+    const bool has_moved = grant_id_compare(left, apply->command->grant) != 0;
+    if (!has_moved && session->point == point)
         return unchanged(apply, store->revision);
     lapse_result result = check_session_grant(apply, point);
+    if (lapse_is_ok(result) && session->point != point)
+        result = check_session_room(apply, point);
     if (!apply_acts(apply, result))
         return result;
-    int64_t moved_ms = session_ended_ms(apply, (int64_t)u48_get(session->began_ms));
-    tell_session(apply, STORE_EVENT_SESSION_ENDED, item, apply->command->grant);
+    const int64_t began_ms = (int64_t)u48_get(session->began_ms);
+    if (has_moved)
+        tell_session(apply, STORE_EVENT_SESSION_ENDED, item, apply->command->grant);
     drop_session(store, item);
-    insert_session(apply, point, moved_ms, left);
+    insert_session(apply, point, has_moved ? session_ended_ms(apply, began_ms) : began_ms,
+                   has_moved ? left : (struct grant_id){{0}});
     return lapse_ok();
 }
 
@@ -523,8 +472,25 @@ lapse_result apply_session_begin(struct apply *apply)
     if (lapse_is_ok(result))
         result = check_session_room(apply, point);
     if (apply_acts(apply, result))
-        insert_session(apply, point, apply->command->calls ? session_ended_ms(apply, 1) : apply->now_ms,
-                       (struct grant_id){{0}});
+        insert_session(apply, point, session_ended_ms(apply, 1), (struct grant_id){{0}});
+    return result;
+}
+
+/* Records the end of a session that the store has forgotten, because the instance that reported it has ended. */
+static lapse_result end_forgotten_session(struct apply *apply, uint32_t point)
+{
+    const struct store *store = apply->store;
+    const struct command *command = apply->command;
+    const struct point_item *reporter = points_at(&store->points, point);
+    lapse_result result = check_session_grant(apply, point);
+    if (apply_acts(apply, result))
+        emit_session(apply, STORE_EVENT_SESSION_ENDED,
+                     (struct session){.id = command->session,
+                                      .grant = command->grant,
+                                      .instance = reporter->instance,
+                                      .point = store_string(store, reporter->id),
+                                      .description = command->description,
+                                      .began_ms = min_i64(command->began_ms, apply->now_ms)});
     return result;
 }
 
@@ -536,7 +502,9 @@ lapse_result apply_session_end(struct apply *apply)
     if (!lapse_is_ok(result))
         return result;
     uint32_t item = sessions_find(&store->sessions, &store->points, &apply->command->session);
-    if (item == 0 || session_at(&store->sessions, item)->point != point)
+    if (item == 0 && !grant_id_is_zero(apply->command->grant))
+        return end_forgotten_session(apply, point);
+    if (item == 0 || !is_own_session(store, item, point))
         return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "this instance has no such session open");
     if (!apply_acts(apply, result))
         return result;

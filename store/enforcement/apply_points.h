@@ -15,7 +15,8 @@ lapse_result points_find_reporter(struct apply *apply, uint32_t *point) LAPSE_MU
 
 /* use_records.c */
 lapse_result apply_record_use(struct apply *apply) LAPSE_MUST_USE;
-/* After a restore: one instance of `principal` stands for all points that may have registered elsewhere. */
+/* After a restore: registers one instance of `principal` that represents all points that registered after the backup,
+ * and opens the exposure for their work. */
 void points_register_unknown(struct apply *apply, struct slice principal);
 /* Fences the live instances of that id, with an event each: they get no promise any more. */
 void points_fence(struct apply *apply, struct slice id);

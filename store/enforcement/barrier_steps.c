@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "proto/model.h"
 #include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
 #include "store/governance/tasks.h"
 #include "store/governance/transition.h"
@@ -59,6 +60,7 @@ static void drop_track(struct store *store, uint32_t track)
         strings_unref(&store->strings, block->entries[i].reason);
         leave_point(store, block->entries[i].point);
     }
+    strings_unref(&store->strings, track_at(barriers, track)->selector);
     put_aside(barriers, block);
     slabs_give(&barriers->tracks, track);
 }
@@ -107,38 +109,32 @@ static uint32_t new_item(struct apply *apply, struct grant_id grant, string_id s
     place->grant = grant;
     place->id = u48_of(apply->store->revision);
     place->time_ms = u48_of((uint64_t)apply->now_ms);
-    place->grants = grants & 0x7FFFFFFFu;
+    place->grants = grants & BARRIER_GRANTS_MAX;
     barriers_index(barriers, item);
     return item;
 }
 
 struct matching {
     struct store *store;
-    int64_t since_ms; /* when the access began */
     uint32_t n;
 };
 
-/* A point that is GONE can't have let anybody in by a grant that became active later, or that ended long ago. */
 static bool match(void *arg, uint32_t item)
 {
     struct matching *matching = arg;
     struct barriers *barriers = &matching->store->barriers;
-    const struct point_item *point = points_at(&matching->store->points, item);
-    int64_t gone_ms = (int64_t)u48_get(point->gone_ms);
-    if (point->state != POINT_GONE ||
-        (gone_ms >= matching->since_ms && gone_ms + LIMIT_DURATION_MS_MAX > matching->store->time_ms)) {
-        ARRAY_GROW(barriers->matched, matching->n, barriers->matched_capacity);
-        barriers->matched[matching->n++] = item;
-    }
+    ARRAY_GROW(barriers->matched, matching->n, barriers->matched_capacity);
+    barriers->matched[matching->n++] = item;
     return true;
 }
 
 /* Gives the first `n` matched points their places. */
-static void fill_track(struct store *store, uint32_t track, uint64_t barrier, uint32_t n)
+static void fill_track(struct store *store, uint32_t track, uint32_t n)
 {
     struct barriers *barriers = &store->barriers;
     struct track_item *place = slabs_edit(&barriers->tracks, track);
     place->block = receipt_block_new(barriers, n);
+    place->counts[0] = n;
     place->untold = n == 0 ? NULL : mem_alloc(n * sizeof place->untold[0]);
     for (uint32_t i = 0; i < n; i++) {
         struct point_item *point = points_at(&store->points, barriers->matched[i]);
@@ -146,16 +142,7 @@ static void fill_track(struct store *store, uint32_t track, uint64_t barrier, ui
         *entry = (struct receipt_entry){.revision = point->revision, .point = barriers->matched[i]};
         place->members += receipt_member(u48_get(point->revision));
         point->named++;
-        if (point->state != POINT_GONE) {
-            point->waits++;
-            place->counts[0]++;
-            continue;
-        }
-        /* It denies, but what it had let in may go on, and nobody will confirm its end. */
-        entry->level = RECEIPT_LEFT;
-        entry->not_ended = true;
-        entry->time_ms = point->gone_ms;
-        track_count(place, barrier, i, store->strings.chunks, &store->sum);
+        point->waits++;
     }
 }
 
@@ -188,6 +175,48 @@ static void add_open(struct store *store, uint32_t item, uint32_t track)
     barriers->places_open += weight(track_at(barriers, track));
     ((struct barrier_item *)slabs_edit(&barriers->items, item))->track = track;
     barriers_append(barriers, &barriers->open, item);
+}
+
+/* Outcomes */
+
+struct verdict {
+    enum outcome outcome;
+    uint32_t exposures;
+    struct wire_writer *summaries; /* NULL: none are needed */
+};
+
+static void visit_exposures(const struct store *store, uint32_t item, store_exposure_cb visit, void *arg)
+{
+    struct selection selection;
+    const struct exposure *exposure;
+    if (exposure_at(store, 0) == NULL)
+        return;
+    selection_of_barrier(store, item, &selection);
+    for (uint32_t i = 0; (exposure = exposure_at(store, i)) != NULL; i++)
+        if (exposure_matches(&selection, exposure) &&
+            !visit(arg, exposure, store_object_at(store, OBJECT_EXPOSURE, i)->name))
+            return;
+}
+
+static bool count_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    struct verdict *verdict = arg;
+    if (exposure_outcome(exposure->kind) > verdict->outcome)
+        verdict->outcome = exposure_outcome(exposure->kind);
+    if (++verdict->exposures <= LIMIT_EXPOSURES_PER_EVENT && verdict->summaries != NULL &&
+        verdict->summaries->out->len < LIMIT_OBJECT_BYTES / 4)
+        exposure_put_summary(verdict->summaries, FIELD_EVENT_EXPOSURES, exposure);
+    return true;
+}
+
+/* Decides whether the command of a complete barrier has succeeded (E7). */
+static struct verdict decide_outcome(const struct store *store, uint32_t item, struct wire_writer *summaries)
+{
+    struct verdict verdict = {barrier_at(&store->barriers, item)->check_only ? OUTCOME_NOT_ENDED : OUTCOME_ENFORCED, 0,
+                              summaries};
+    visit_exposures(store, item, count_exposure, &verdict);
+    return verdict;
 }
 
 /* Being done */
@@ -253,48 +282,68 @@ static int compare_places(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* The barrier was opened, or has got a receipt, and is off the digest. Puts it back, and tells what there is to tell:
- * the evidence, which is what each point has answered, and ENFORCED when that is complete. */
+/* Commits the outcome of a barrier that has just completed. The event ENFORCED is omitted only if no point was in scope
+ * and the command has succeeded. */
+static void complete(struct apply *apply, uint32_t item)
+{
+    struct store *store = apply->store;
+    struct wire_writer summaries = wire_writer(&store->receipts);
+    buf_clear(&store->receipts);
+    const struct verdict verdict = decide_outcome(store, item, &summaries);
+    CHECK(!summaries.failed);
+    ((struct barrier_item *)slabs_edit(&store->barriers.items, item))->outcome = verdict.outcome & 3;
+    digest_add(&store->sum, digest_of_barrier(store, item));
+
+    struct barrier barrier;
+    barrier_read(&store->barriers, item, store->strings.chunks, &barrier);
+    barrier.exposures = verdict.exposures;
+    if (barrier.points == 0 && verdict.outcome == OUTCOME_ENFORCED)
+        return;
+    struct grant grant;
+    bool is_here = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
+    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_ENFORCED,
+                                                 .barrier = &barrier,
+                                                 .grant = is_here ? &grant : NULL,
+                                                 .exposures = buf_slice(&store->receipts)});
+}
+
+/* Called when a barrier was opened or has received a receipt, and is off the digest. Emits the receipts that are due,
+ * completes the barrier if it waits for no point, and puts it back on the digest. */
 static void step(struct apply *apply, uint32_t item)
 {
     struct store *store = apply->store;
     struct barriers *barriers = &store->barriers;
     uint32_t track = barrier_at(barriers, item)->track;
     struct track_item *place = track == 0 ? NULL : slabs_edit(&barriers->tracks, track);
-    const bool has_points = place != NULL && place->untold != NULL, done = has_points && place->counts[0] == 0;
+    const bool has_points = place != NULL && place->untold != NULL, done = !has_points || place->counts[0] == 0;
     uint32_t n = has_points ? track_untold(place) : 0;
-    if (!done && n < LIMIT_RECEIPTS_PER_COMMAND)
-        n = 0;
-    if (done)
+    if (has_points && done)
         settle(apply, item, store->revision + (n + LIMIT_RECEIPTS_PER_COMMAND - 1) / LIMIT_RECEIPTS_PER_COMMAND + 1);
-    if (has_points)
+    if (has_points && (done || n >= LIMIT_RECEIPTS_PER_COMMAND)) {
+        struct barrier barrier;
         place->told = done ? 0 : place->told + n;
-    digest_add(&store->sum, digest_of_barrier(store, item));
-    if (n == 0)
-        return;
-
-    struct barrier barrier;
-    barrier_read(barriers, item, store->strings.chunks, &barrier);
-    /* A store that was restored doesn't know in which order they came. */
-    qsort(place->untold, n, sizeof place->untold[0], compare_places);
-    for (uint32_t i = 0; i < n; i++)
-        place->block->entries[place->untold[i]].told = true; /* the block was just written: no view reads it */
-    for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
-        tell_some_receipts(apply, &barrier, place->block, place->untold + i,
-                           n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
-    if (!done)
-        return;
-    free(place->untold);
-    place->untold = NULL;
-    struct grant grant;
-    bool is_here = !grant_id_is_zero(barrier.grant) && store_get(store, barrier.grant, &grant);
-    transition_tell(apply, &(struct store_event){
-                               .type = STORE_EVENT_ENFORCED, .barrier = &barrier, .grant = is_here ? &grant : NULL});
+        barrier_read(barriers, item, store->strings.chunks, &barrier);
+        /* A store that was restored doesn't know in which order they came. */
+        qsort(place->untold, n, sizeof place->untold[0], compare_places);
+        for (uint32_t i = 0; i < n; i++)
+            place->block->entries[place->untold[i]].told = true; /* the block was just written: no view reads it */
+        for (uint32_t i = 0; i < n; i += LIMIT_RECEIPTS_PER_COMMAND)
+            tell_some_receipts(apply, &barrier, place->block, place->untold + i,
+                               n - i < LIMIT_RECEIPTS_PER_COMMAND ? n - i : LIMIT_RECEIPTS_PER_COMMAND);
+    }
+    if (has_points && done) {
+        free(place->untold);
+        place->untold = NULL;
+    }
+    if (done && !barrier_at(barriers, item)->untracked)
+        complete(apply, item);
+    else
+        digest_add(&store->sum, digest_of_barrier(store, item));
 }
 
-void barrier_announce(struct apply *apply, uint64_t id, struct slice scope, int64_t since_ms)
+void barrier_announce(struct apply *apply, uint64_t id, struct slice scope)
 {
-    struct matching matching = {apply->store, since_ms, 0};
+    struct matching matching = {apply->store, 0};
     (void)points_over(&apply->store->points, apply->store->strings.chunks, scope, POINTS_BY_AGE, match, &matching);
     apply->barrier.id = id;
     apply->barrier.points = matching.n;
@@ -324,19 +373,25 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
         add_plain(store, item);
     } else {
         uint32_t track = slabs_take(&barriers->tracks);
-        fill_track(store, track, store->revision, n);
+        fill_track(store, track, n);
         track_at(barriers, track)->revision = barrier_at(barriers, item)->id;
         add_open(store, item, track);
     }
     step(apply, item);
 }
 
-void barrier_begin(struct apply *apply, struct slice scope)
+void barrier_begin(struct apply *apply, struct slice scope, const struct selector *selector)
 {
     struct store *store = apply->store;
     struct grant_id none = {{0}};
     uint32_t item = new_item(apply, none, strings_intern(&store->strings, scope), 0);
     uint32_t track = slabs_take(&store->barriers.tracks);
+    struct wire_writer writer = wire_writer(&store->receipts);
+    buf_clear(&store->receipts);
+    selector_write(&writer, selector);
+    CHECK(!writer.failed);
+    ((struct track_item *)slabs_edit(&store->barriers.tracks, track))->selector =
+        strings_intern(&store->strings, buf_slice(&store->receipts));
     /* Bulk revocations at work are few: theirs is opened beyond the limit, too, and a done one makes way. */
     if (!make_room(store, 1) && store->barriers.places >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
         drop_oldest(store, &store->barriers.kept);
@@ -353,13 +408,13 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     uint32_t track = barrier_at(barriers, item)->track;
     CHECK(track != 0 && u48_get(track_at(barriers, track)->revision) == 0);
     digest_sub(&store->sum, digest_of_barrier(store, item));
-    ((struct barrier_item *)slabs_edit(&barriers->items, item))->grants = grants & 0x7FFFFFFFu;
+    ((struct barrier_item *)slabs_edit(&barriers->items, item))->grants = grants & BARRIER_GRANTS_MAX;
     uint32_t n = take_announced(apply, id);
     barriers->places--;
     barriers->places_open--;
     bool room = barriers->open.n <= LIMIT_BARRIERS_OPEN && make_room(store, n);
     if (room)
-        fill_track(store, track, id, n);
+        fill_track(store, track, n);
     barriers->places += weight(track_at(barriers, track));
     barriers->places_open += weight(track_at(barriers, track));
     ((struct track_item *)slabs_edit(&barriers->tracks, track))->revision = u48_of(store->revision);
@@ -369,10 +424,10 @@ void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)
     step(apply, item);
 }
 
-void barrier_open_scope(struct apply *apply, struct slice scope)
+void barrier_open_scope(struct apply *apply, struct slice scope, const struct selector *selector)
 {
     uint64_t id = apply->store->revision;
-    barrier_begin(apply, scope);
+    barrier_begin(apply, scope, selector);
     barrier_finish(apply, id, 0);
 }
 
@@ -400,23 +455,74 @@ static const struct receipt_entry *waits_for(const struct store *store, uint32_t
     return entry != NULL && entry->level == 0 ? entry : NULL;
 }
 
-/* Fills the point's place, if the barrier waits for it. */
-static void give(struct apply *apply, uint32_t item, uint32_t point, const struct receipt *receipt)
+/* Marks a receipt with the instance's exposures that match the barrier. The marks only inform: they decide nothing. */
+static void annotate_receipt(const struct store *store, uint32_t item, uint32_t point, struct receipt *receipt)
+{
+    const struct point_item *instance = points_at(&store->points, point);
+    const struct exposure_range range =
+        exposures_of_point(store, store_string(store, instance->principal), store_string(store, instance->id));
+    struct selection selection;
+    if (range.first < range.end)
+        selection_of_barrier(store, item, &selection);
+    for (uint32_t i = range.first; i < range.end; i++) {
+        const struct exposure *exposure = exposure_at(store, i);
+        if (!random_id_equal(&exposure->instance, &instance->instance) || !exposure_matches(&selection, exposure))
+            continue;
+        receipt->reason = exposure->reason;
+        if (receipt->level == RECEIPT_ENFORCED)
+            receipt->level = exposure_outcome(exposure->kind) == OUTCOME_FAILED ? RECEIPT_FAILED : RECEIPT_RECEIVED;
+        receipt->not_ended = receipt->level != RECEIPT_FAILED;
+        return;
+    }
+}
+
+/* Returns true if a check-only point may have admitted the barrier's access. Many points have the same scope. */
+static bool was_checked(struct apply *apply, uint32_t item, string_id scope)
+{
+    const struct store *store = apply->store;
+    const uint64_t id = u48_get(barrier_at(&store->barriers, item)->id);
+    if (apply->checked.barrier != id || apply->checked.scope != scope) {
+        struct selection selection;
+        selection_of_barrier(store, item, &selection);
+        apply->checked.barrier = id;
+        apply->checked.scope = scope;
+        apply->checked.result = selection_was_checked(&selection, store_string(store, scope));
+    }
+    return apply->checked.result;
+}
+
+/* Records the point's receipt, if the barrier waits for it. */
+static void give(struct apply *apply, uint32_t item, uint32_t point, enum receipt_level level, int64_t time_ms)
 {
     struct store *store = apply->store;
     struct barriers *barriers = &store->barriers;
-    const struct receipt_entry *waiting = waits_for(store, item, u48_get(points_at(&store->points, point)->revision));
+    const struct point_item *instance = points_at(&store->points, point);
+    const struct receipt_entry *waiting = waits_for(store, item, u48_get(instance->revision));
     if (waiting == NULL)
         return;
+    struct receipt receipt = {.level = level};
+    const bool is_present = level == RECEIPT_ENFORCED || level == RECEIPT_FAILED;
+    if (is_present)
+        exposures_note_receipt(apply, point, u48_get(track_at(barriers, barrier_at(barriers, item)->track)->revision),
+                               level == RECEIPT_ENFORCED);
+    const bool only_checks = instance->ends == POINT_ENDS_NOTHING;
+    if (only_checks) {
+        receipt.level = is_present ? RECEIPT_RECEIVED : level;
+        receipt.not_ended = was_checked(apply, item, instance->scope);
+    } else {
+        annotate_receipt(store, item, point, &receipt);
+    }
     uint32_t track = barrier_at(barriers, item)->track;
     uint32_t at = (uint32_t)(waiting - track_at(barriers, track)->block->entries);
     digest_sub(&store->sum, digest_of_barrier(store, item));
     struct receipt_entry *entry = &edit_block(barriers, track)->entries[at];
     struct track_item *place = slabs_edit(&barriers->tracks, track);
-    entry->level = (uint8_t)receipt->level;
-    entry->not_ended = receipt->not_ended;
-    entry->time_ms = u48_of((uint64_t)receipt->time_ms);
-    entry->reason = strings_intern(&store->strings, receipt->reason);
+    if (only_checks && receipt.not_ended)
+        ((struct barrier_item *)slabs_edit(&barriers->items, item))->check_only = true;
+    entry->level = (uint8_t)receipt.level;
+    entry->not_ended = receipt.not_ended;
+    entry->time_ms = u48_of((uint64_t)time_ms);
+    entry->reason = strings_intern(&store->strings, receipt.reason);
     track_count(place, u48_get(barrier_at(barriers, item)->id), at, store->strings.chunks, &store->sum);
     place->counts[0]--;
     points_at(&store->points, point)->waits--;
@@ -425,30 +531,18 @@ static void give(struct apply *apply, uint32_t item, uint32_t point, const struc
 
 void barrier_receive(struct apply *apply, const struct receipt *receipt, uint32_t point)
 {
-    struct store *store = apply->store;
-    uint32_t item = barriers_find(&store->barriers, receipt->barrier);
-    struct receipt given = *receipt;
-    /* A point that can only ask has not failed when a call goes on: it never promised more. */
-    const enum point_ends ends = points_at(&store->points, point)->ends;
-    if ((given.level == RECEIPT_ENFORCED && ends == POINT_ENDS_NOTHING) ||
-        (given.level == RECEIPT_FAILED && ends == POINT_ENDS_ASKS)) {
-        given.level = RECEIPT_RECEIVED;
-        given.not_ended = true;
-    }
+    uint32_t item = barriers_find(&apply->store->barriers, receipt->barrier);
     if (item != 0)
-        give(apply, item, point, &given);
+        give(apply, item, point, receipt->level, receipt->time_ms);
 }
 
-void barriers_give_up(struct apply *apply, uint32_t point, const struct receipt *receipt, uint64_t answered_since)
+void barriers_give_up(struct apply *apply, uint32_t point, enum receipt_level level)
 {
     struct store *store = apply->store;
     uint32_t item = store->barriers.open.oldest;
     while (points_at(&store->points, point)->waits > 0) {
-        const struct barrier_item *barrier = barrier_at(&store->barriers, item);
-        struct receipt given = *receipt;
-        uint32_t newer = barrier->newer;
-        given.not_ended = receipt->not_ended && u48_get(barrier->id) < answered_since;
-        give(apply, item, point, &given);
+        uint32_t newer = barrier_at(&store->barriers, item)->newer;
+        give(apply, item, point, level, apply->now_ms);
         item = newer;
     }
 }
@@ -475,12 +569,37 @@ bool store_barrier_next_open(const struct store *store, uint64_t after, struct b
     return true;
 }
 
+static bool is_unsuccessful(const struct barrier_item *barrier)
+{
+    return barrier->outcome == OUTCOME_NOT_ENDED || barrier->outcome == OUTCOME_FAILED;
+}
+
+static void read_with_outcome(const struct store *store, uint32_t item, struct barrier *barrier)
+{
+    barrier_read(&store->barriers, item, store->strings.chunks, barrier);
+    if (!is_unsuccessful(barrier_at(&store->barriers, item)))
+        return;
+    const struct verdict verdict = decide_outcome(store, item, NULL);
+    barrier->exposures = verdict.exposures;
+    /* Without the grant, the store can no longer find all of its extensions, so it cannot conclude success. */
+    if (verdict.exposures > 0 || grant_id_is_zero(barrier->grant) || slot_find(store, barrier->grant) != 0 ||
+        exposure_at(store, 0) == NULL)
+        barrier->outcome = verdict.outcome;
+}
+
+void store_barrier_exposures(const struct store *store, uint64_t id, store_exposure_cb visit, void *arg)
+{
+    const uint32_t item = barriers_find(&store->barriers, id);
+    if (item != 0 && barrier_at(&store->barriers, item)->outcome != OUTCOME_ENFORCED)
+        visit_exposures(store, item, visit, arg);
+}
+
 bool store_barrier_get(const struct store *store, uint64_t id, struct barrier *barrier)
 {
     uint32_t item = barriers_find(&store->barriers, id);
     if (item == 0)
         return false;
-    barrier_read(&store->barriers, item, store->strings.chunks, barrier);
+    read_with_outcome(store, item, barrier);
     return true;
 }
 
@@ -510,7 +629,7 @@ bool store_barrier_of(const struct store *store, struct grant_id grant, struct b
         const struct barrier_item *found = barrier_at(&store->barriers, item);
         if (id - ended >= found->grants || !is_at_or_below(store, slot, found->grant))
             return false;
-        barrier_read(&store->barriers, item, store->strings.chunks, barrier);
+        read_with_outcome(store, item, barrier);
         return true;
     }
     return false;

@@ -120,19 +120,11 @@ static bool is_due(const struct store *store, const struct bulk_revocation_entry
            bulk_revocation_takes(store, entry, slot);
 }
 
-void bulk_revocation_note_beginning(const struct store *store, struct bulk_revocation_entry *entry, uint32_t slot)
-{
-    uint64_t activated_ms = u48_get(store_record(store, slot)->activated_ms);
-    if (activated_ms != 0 && (entry->since_ms == 0 || activated_ms < entry->since_ms))
-        entry->since_ms = activated_ms;
-}
-
 static void end_one(struct apply *apply, struct bulk_revocation_entry *entry, uint32_t slot, struct budget *budget)
 {
     uint32_t before = apply->outcome->n_events, below, family[LIMIT_CASCADE];
     const struct transition *transition =
         transitions_find(COMMAND_REVOKE_MATCHING, store_record(apply->store, slot)->state);
-    bulk_revocation_note_beginning(apply->store, entry, slot);
     transition_end(apply, slot, transition, store_string(apply->store, entry->by),
                    store_string(apply->store, entry->reason));
     if (budget->below > 0)

@@ -137,7 +137,6 @@ void bulk_revocation_encode(struct wire_writer *writer, const struct store *stor
                                            .way = entry->way,
                                            .left = entry->left,
                                            .after = entry->after,
-                                           .since_ms = entry->since_ms,
                                            .person_names = read_names(store, &entry->person_names),
                                            .responsible_names = read_names(store, &entry->responsible_names),
                                        });
@@ -168,7 +167,7 @@ static void finish(struct apply *apply, struct bulk_revocation_entry *entry)
 {
     struct barrier barrier;
     CHECK(store_barrier_get(apply->store, entry->id, &barrier));
-    barrier_announce(apply, entry->id, barrier.scope, entry->since_ms == 0 ? INT64_MAX : (int64_t)entry->since_ms);
+    barrier_announce(apply, entry->id, barrier.scope);
     tell(apply, STORE_EVENT_SWEEP_ENDED, entry);
     barrier_finish(apply, entry->id, entry->grants);
     remove_entry(apply->store, entry);
@@ -202,8 +201,9 @@ lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_
                       offboards ? ", and lock the subject meanwhile" : "");
 }
 
-static void begin(struct apply *apply, const struct bulk_revocation *asked, bool disallowed, uint64_t since_ms)
+static void begin(struct apply *apply, const struct bulk_revocation *asked, const struct selector *selector)
 {
+    const bool disallowed = selector->disallowed;
     struct store *store = apply->store;
     struct bulk_revocation bulk_revocation = *asked;
     bool at_once = bulk_revocation_is_short(store, &bulk_revocation.filter);
@@ -211,7 +211,6 @@ static void begin(struct apply *apply, const struct bulk_revocation *asked, bool
     bulk_revocation.id = store->revision + 1;
     struct bulk_revocation_entry *entry = add_entry(store, &bulk_revocation);
     entry->disallowed = disallowed;
-    entry->since_ms = since_ms;
     entry->person_names = intern_names(store, accounts_names(store, asked->filter.person));
     entry->responsible_names = intern_names(store, accounts_names(store, asked->filter.responsible));
     struct stopped_tasks tasks = {0};
@@ -224,7 +223,8 @@ static void begin(struct apply *apply, const struct bulk_revocation *asked, bool
     tell(apply, STORE_EVENT_SWEEP_BEGAN, entry);
     apply->outcome->revision = entry->id;
     barrier_begin(apply,
-                  entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource));
+                  entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource),
+                  selector);
     if (at_once) {
         /* All of it in one slice, whatever else is at work. */
         bulk_revocation_walk_short(apply, entry);
@@ -240,17 +240,12 @@ static void begin(struct apply *apply, const struct bulk_revocation *asked, bool
 
 void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *asked, bool disallowed)
 {
-    begin(apply, asked, disallowed, 0);
+    begin(apply, asked, &(struct selector){.kind = SELECT_FILTER, .filter = asked->filter, .disallowed = disallowed});
 }
 
 void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *asked)
 {
-    begin(apply, asked, false, 1);
-}
-
-void bulk_revocations_begin_since(struct apply *apply, const struct bulk_revocation *asked, int64_t since_ms)
-{
-    begin(apply, asked, false, (uint64_t)since_ms);
+    begin(apply, asked, &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = asked->filter.responsible});
 }
 
 lapse_result bulk_revocations_apply(struct apply *apply)
@@ -285,7 +280,6 @@ bool bulk_revocations_end(struct apply *apply, uint32_t slot)
     struct bulk_revocation_entry *entry = &store->bulk_revocations.entries[i];
     apply->barrier.id = entry->id;
     if (taken == slot) {
-        bulk_revocation_note_beginning(store, entry, slot);
         transition_end(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, store_record(store, slot)->state),
                        store_string(store, entry->by), store_string(store, entry->reason));
         entry->grants++;
@@ -366,7 +360,6 @@ const char *bulk_revocations_read(struct store *store, struct slice bytes)
     entry->way = bulk_revocation.way;
     entry->left = bulk_revocation.left;
     entry->after = bulk_revocation.after;
-    entry->since_ms = bulk_revocation.since_ms;
     seal(store, entry);
     return NULL;
 }

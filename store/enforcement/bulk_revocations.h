@@ -36,10 +36,8 @@ lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_
  * `disallowed` it revokes only the grants for which policies_disallow() is true. That needs filter.policy, and
  * the revocation must be short enough to complete in this command. */
 void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *bulk_revocation, bool disallowed);
-/* Likewise, but its barrier names each point that has gone with open sessions, as a lock's does, whatever it revokes. */
+/* Likewise for the lock on filter.responsible, which was just put. The barrier has the lock's selector. */
 void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *bulk_revocation);
-/* Likewise, for each point that has gone since then; 0: since the grants that it revokes began. */
-void bulk_revocations_begin_since(struct apply *apply, const struct bulk_revocation *bulk_revocation, int64_t since_ms);
 /* One slice of the bulk revocation at work, of about `count` grants. */
 void bulk_revocations_advance(struct apply *apply, uint32_t count);
 /* Ends the grant in `slot` now if a bulk revocation takes it or a grant above it. For an APPROVED grant that is due to
@@ -79,8 +77,6 @@ bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entr
                                 struct bulk_revocation_walk *walk, uint32_t count);
 /* Whether a bulk revocation with that filter can be on that way. */
 bool bulk_revocation_way_fits(const struct store_filter *filter, uint32_t way);
-/* Called before the grant in `slot` ends: notes when its access began. */
-void bulk_revocation_note_beginning(const struct store *store, struct bulk_revocation_entry *entry, uint32_t slot);
 /* Finds in a restored store where it goes on. */
 void bulk_revocation_walk_resume(const struct store *store, struct bulk_revocation_entry *entry,
                                  struct bulk_revocation_walk *walk);

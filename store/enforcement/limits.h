@@ -2,8 +2,20 @@
 #ifndef LAPSE_STORE_ENFORCEMENT_LIMITS_H
 #define LAPSE_STORE_ENFORCEMENT_LIMITS_H
 
-/* One principal's share of LIMIT_POINTS_GONE. The newest entries are kept. */
-#define LIMIT_POINTS_GONE_PER_PRINCIPAL 256u
+/* One principal's share of LIMIT_EXPOSURES. */
+#define LIMIT_EXPOSURES_PER_PRINCIPAL 4096u
+/* Encoded size at which an exposure's list of grants is full. */
+#define LIMIT_EXPOSURE_GRANT_BYTES (8u * 1024)
+/* Maximum number of grants and tasks that all exposures together keep in the store. Further exposures are widened. */
+#define LIMIT_EXPOSURE_PINS 65536u
+/* Maximum number of grants that the store examines to list the grants of an exposure (about 1 ms). */
+#define LIMIT_EXPOSURE_SCAN 16384u
+/* Maximum number of exposures in the event ENFORCED. */
+#define LIMIT_EXPOSURES_PER_EVENT 8u
+/* How long access that a check-only point has admitted is assumed to continue. */
+#define LIMIT_CHECK_ONLY_MS (3600LL * 1000)
+/* Interval at which the store checks whether an exposure still names a task that has passed its retention. */
+#define LIMIT_PINNED_TASK_MS (600LL * 1000)
 /* Instances of one id that have not ended yet. A point that restarts faster than its leases run out must wait. */
 #define LIMIT_POINT_INSTANCES 4u
 /* One principal's share of LIMIT_POINT_OWNERS. */

@@ -90,7 +90,7 @@ static void record_all(struct apply *apply, struct use_batch *batch, struct slic
 static void take_batch(struct apply *apply, uint32_t item, struct use_batch *batch)
 {
     struct store *store = apply->store;
-    int64_t now_ms = apply->now_ms, each_ms = max_i64(LIMIT_USE_RECORD_MS, store->points.n - store->points.n_gone);
+    int64_t now_ms = apply->now_ms, each_ms = max_i64(LIMIT_USE_RECORD_MS, store->points.n);
     record_all(apply, batch, store_string(store, points_at(&store->points, item)->id));
     struct point_item *point = slabs_edit(&store->points.items, item);
     digest_sub(&store->sum, point_digest(point, store->strings.chunks));

@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/minmax.h"
+#include "store/enforcement/exposures.h"
 #include "store/governance/leavers.h"
 #include "store/governance/power.h"
 #include "store/governance/tasks.h"
@@ -34,6 +35,7 @@ static const struct object_module *const modules[OBJECT_KINDS] = {
     [OBJECT_TASK] = &task_module,
     [OBJECT_TASK_MEMBER] = &task_member_module,
     [OBJECT_TASK_CARRIED] = &task_member_module,
+    [OBJECT_EXPOSURE] = &exposure_module,
 };
 
 /* Which module checks a command's form, and which carries it out. The caller's permission is checked here,
@@ -86,6 +88,8 @@ static const struct {
     [COMMAND_DISMISS_HOLD] = {holds_validate, holds_apply},
     [COMMAND_REPORT_STANDING] = {standing_validate, standing_apply},
     [COMMAND_PREFER_LEADER] = {preference_validate, preference_apply},
+    [COMMAND_REPORT_EXPOSURES] = {exposures_validate_report, exposures_apply_report, true},
+    [COMMAND_RESOLVE_EXPOSURE] = {exposures_validate_attestation, exposures_apply_attestation},
 };
 
 lapse_result governance_validate(const struct command *command, struct lapse_error *error)

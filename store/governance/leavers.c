@@ -344,7 +344,7 @@ static void end_grants(struct apply *apply, struct leaver *leaver)
     leaver->ending = !has_room_to_revoke(apply->store);
     if (!leaver->ending) {
         leaver->barrier = apply->store->revision + 1;
-        bulk_revocations_begin_as_lock(apply, &revocation);
+        bulk_revocations_begin(apply, &revocation, false);
     }
     apply->outcome->revision = outcome;
     put(apply, 0, leaver);
@@ -523,7 +523,7 @@ static void confirm(struct apply *apply, struct slice hold)
                                         .hold = hold};
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_BEGAN, .bulk_revocation = &all});
     apply->outcome->revision = all.id;
-    barrier_begin(apply, slice_str("*"));
+    barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_LEAVERS});
     begin_release(apply, hold, all.by);
 }
 
@@ -578,7 +578,7 @@ static void release(struct apply *apply, const struct object *work)
     }
     if (confirmed) {
         const struct bulk_revocation all = {.id = revision_of(work), .by = work->value, .hold = hold_of(sender, hold)};
-        barrier_announce(apply, all.id, slice_str("*"), 0);
+        barrier_announce(apply, all.id, slice_str("*"));
         transition_tell(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_ENDED, .bulk_revocation = &all});
         barrier_finish(apply, all.id, 0);
     }

@@ -345,13 +345,16 @@ static lapse_result apply_lock(struct apply *apply)
     }
     struct slice scope = lock.kind == LOCK_RESOURCE ? lock.target : slice_str("*");
     if (lock.kind != LOCK_POINT)
-        barrier_announce(apply, apply->store->revision + 1, scope, 0);
+        barrier_announce(apply, apply->store->revision + 1, scope);
     put_lock(apply, &lock);
     apply->outcome->revision = apply->store->revision;
     if (lock.kind == LOCK_POINT)
         points_fence(apply, lock.target);
     else
-        barrier_open_scope(apply, scope);
+        barrier_open_scope(apply, scope,
+                           lock.kind == LOCK_RESOURCE
+                               ? &(struct selector){.kind = SELECT_RESOURCE_LOCK}
+                               : &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = lock.target});
     return lapse_ok();
 }
 

@@ -263,13 +263,19 @@ static uint32_t end_logins(struct apply *apply, const struct which *which, bool 
 static void end_with_barrier(struct apply *apply, const struct which *which)
 {
     struct slice everywhere = slice_str("*");
+    struct selector selector = {.kind = SELECT_LOGOUT, .filter.person = which->subject};
+    struct login login;
     uint32_t n = end_logins(apply, which, false);
     if (n == 0)
         return;
-    barrier_announce(apply, apply->store->revision + n, everywhere, 0);
+    for (uint32_t i = first_of(apply->store, which->subject);
+         n == 1 && login_at(apply->store, i, which->subject, &login); i++)
+        if (is_one(which, &login) && lives(apply->store, &login))
+            selector.login = login.key;
+    barrier_announce(apply, apply->store->revision + n, everywhere);
     (void)end_logins(apply, which, true);
     apply->outcome->revision = apply->store->revision;
-    barrier_open_scope(apply, everywhere);
+    barrier_open_scope(apply, everywhere, &selector);
 }
 
 /* A token's workload follows from the token: so only the workload's own logins can have it. */

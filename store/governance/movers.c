@@ -190,8 +190,6 @@ static void end_confirmed(struct apply *apply, uint32_t slot, const struct grant
                           struct movers_work *confirmed)
 {
     uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(apply->store, slot, below);
-    if (grant->activated_ms != 0 && (confirmed->since_ms == 0 || grant->activated_ms < confirmed->since_ms))
-        confirmed->since_ms = grant->activated_ms;
     confirmed->grants += 1 + n;
     apply->barrier.id = confirmed->revision;
     transition_end(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), confirmed->by, reason);
@@ -258,8 +256,7 @@ static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, c
     }
     if (!has(apply->store, ADMITTED, cause, loss->person))
         return false;
-    transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), reason,
-                          grant->activated_ms == 0 ? INT64_MAX : grant->activated_ms);
+    transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), reason);
     run->barriers++;
     return true;
 }
@@ -418,8 +415,7 @@ static void finish_confirmed(struct run *run)
         const struct slice name = object_at(&store->objects, OBJECT_MOVER, first + n)->name;
         if (!get(store, name, &confirmed) || confirmed.round > run->round)
             continue;
-        barrier_announce(apply, confirmed.revision, slice_str("*"),
-                         confirmed.since_ms == 0 ? INT64_MAX : confirmed.since_ms);
+        barrier_announce(apply, confirmed.revision, slice_str("*"));
         tell_confirmed(apply, STORE_EVENT_SWEEP_ENDED, behind(name, CONFIRMED), &confirmed);
         barrier_finish(apply, confirmed.revision, confirmed.grants);
         remove_at(store, OBJECT_MOVER, first + n);
@@ -578,7 +574,7 @@ static void confirm(struct apply *apply, struct slice hold)
     remove_all(store, name_of(&room, ADMITTED, hold, (struct slice){0}));
     tell_confirmed(apply, STORE_EVENT_SWEEP_BEGAN, hold, &confirmed);
     apply->outcome->revision = confirmed.revision;
-    barrier_begin(apply, slice_str("*"));
+    barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_HOLD, .by = confirmed.by});
     want_round(store);
 }
 

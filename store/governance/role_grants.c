@@ -258,6 +258,7 @@ static const char *find_obstacle(const struct store *store, const struct command
     case COMMAND_REVOKE_MATCHING:
     case COMMAND_END_SESSION:
     case COMMAND_PREFER_LEADER:
+    case COMMAND_RESOLVE_EXPOSURE:
     case COMMAND_APPLY_CHANGES: /* each of its items is asked about */
         return NULL;
     case COMMAND_CLOSE_REVIEW:

@@ -110,6 +110,8 @@ static const struct transition transitions[] = {
     {COMMAND_SET_ROLE_TERM, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_ROLES_CHANGED, OPERATORS},
     {COMMAND_APPLY_CHANGES, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_CHANGES_APPLIED, OPERATORS},
     {COMMAND_PREFER_LEADER, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_LEADER_PREFERRED, OPERATORS},
+    {COMMAND_REPORT_EXPOSURES, GRANT_NONE, BY_ENFORCER, GRANT_NONE, STORE_EVENT_EXPOSURE_OPENED, POINTS},
+    {COMMAND_RESOLVE_EXPOSURE, GRANT_NONE, BY_OPERATOR, GRANT_NONE, STORE_EVENT_EXPOSURE_RESOLVED, OPERATORS},
 };
 
 const struct transition *transitions_at(size_t n)
@@ -189,7 +191,9 @@ const char *command_name(int command)
                                         "ENABLE",
                                         "SET_CATALOG",
                                         "APPLY_CHANGES",
-                                        "PREFER_LEADER"};
+                                        "PREFER_LEADER",
+                                        "REPORT_EXPOSURES",
+                                        "RESOLVE_EXPOSURE"};
     return command > 0 && (unsigned)command < ARRAY_LEN(names) ? names[command] : "UNKNOWN";
 }
 

@@ -12,6 +12,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
 #include "store/enforcement/bulk_revocations.h"
+#include "store/enforcement/limits.h"
 #include "store/governance/limits.h"
 #include "store/limits.h"
 #include "store/memory/pair.h"
@@ -290,11 +291,11 @@ static void end(struct apply *apply, struct task *task, bool revokes)
     put(apply->store, apply, STORE_EVENT_TASK_ENDED, task);
     struct task ended;
     if (revokes && tasks_find(apply->store, task->id, &ended))
-        bulk_revocations_begin_since(apply,
-                                     &(struct bulk_revocation){.filter = {.task_id = ended.id, .resource = ended.scope},
-                                                               .by = ended.ended_by,
-                                                               .reason = ended.reason},
-                                     ended.started_ms);
+        bulk_revocations_begin(apply,
+                               &(struct bulk_revocation){.filter = {.task_id = ended.id, .resource = ended.scope},
+                                                         .by = ended.ended_by,
+                                                         .reason = ended.reason},
+                               false);
 }
 
 bool tasks_named(const struct apply *apply, struct task *task)
@@ -505,6 +506,9 @@ static void due(struct apply *apply, const struct object *object)
         object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join(object->name, member, name));
     } else if (apply->now_ms < kept_until(&task)) {
         governance_touch(store, &(struct object){OBJECT_TASK, object->name, object->value, kept_until(&task)});
+    } else if (exposure_index_pins(&store->exposures, task.id)) {
+        governance_touch(
+            store, &(struct object){OBJECT_TASK, object->name, object->value, apply->now_ms + LIMIT_PINNED_TASK_MS});
     } else {
         object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED,
                       requested_name(task.requester, object->name, name));
@@ -535,7 +539,7 @@ static const char *check_task(const struct store *store, const struct object *ob
                 task.began_ms <= store->time_ms && task.deadline_ms > task.began_ms &&
                 (task.state != TASK_ACTIVE || task.ended_ms == 0) && task.refused <= LIMIT_TASK_REFUSALS_RECORDED &&
                 object_find(&store->objects, OBJECT_TASK_CARRIED, requested_name(task.requester, object->name, name));
-    bool is_due = object->due_ms == due_of(&task) || (task.ended_ms > 0 && object->due_ms == kept_until(&task) &&
+    bool is_due = object->due_ms == due_of(&task) || (task.ended_ms > 0 && object->due_ms >= kept_until(&task) &&
                                                       !second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member));
     return good && is_due ? NULL : "a task that can't be";
 }

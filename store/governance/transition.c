@@ -54,6 +54,7 @@ static void hand_over(struct apply *apply, struct store_event *event)
         .actor = event->actor,
         .object = event->object,
         .receipts = event->receipts,
+        .exposures = event->exposures,
         .changes = event->changes,
         .domains = event->type == STORE_EVENT_INITIALIZED || event->type == STORE_EVENT_DOMAINS_CHANGED
                        ? own_domains_list(&store->own_domains)
@@ -242,15 +243,13 @@ void transition_cascade(struct apply *apply, const uint32_t *below, uint32_t n)
         transition_end_below(apply, parent_index_parent(apply->store, below[i]), below[i]);
 }
 
-void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason,
-                           int64_t since_ms)
+void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason)
 {
     struct store *store = apply->store;
     uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
     bool is_confirmed = n > 0 || transition->next == GRANT_REVOKED;
     if (is_confirmed)
-        barrier_announce(apply, store->revision + 1 + n, store_string(store, store_record(store, slot)->resource),
-                         since_ms);
+        barrier_announce(apply, store->revision + 1 + n, store_string(store, store_record(store, slot)->resource));
     transition_end(apply, slot, transition, apply->command->principal, reason);
     transition_cascade(apply, below, n);
     apply->outcome->revision = store->revision;

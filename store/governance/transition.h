@@ -36,6 +36,12 @@ struct apply {
         bool counted;
         uint32_t points;
     } barrier;
+    /* The last result of selection_was_checked(), for the next check-only point with the same scope. */
+    struct {
+        uint64_t barrier;
+        string_id scope;
+        bool result;
+    } checked;
 };
 
 /* What the caller is told when it is refused. */
@@ -80,10 +86,10 @@ void transition_orphan(struct apply *apply, uint32_t slot, struct slice by);
  * parents are due. */
 void transition_cascade(struct apply *apply, const uint32_t *below, uint32_t n);
 /* Ends the grant and those derived from it. Enforcement points confirm a revocation, and any end that takes access from
- * others than the caller, since nobody else tells them. `since_ms`: when the access that ends here began. The outcome's
+ * others than the caller, since nobody else tells them. The outcome's
  * revision is that of the last end, and so the barrier's id; later events are the barrier's own. */
-void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition, struct slice reason,
-                           int64_t since_ms);
+void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition,
+                           struct slice reason);
 
 /* Removes an ended grant without children. If it was the last child, its parent may leave next. No event. */
 void transition_drop(struct store *store, uint32_t slot);

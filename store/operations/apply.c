@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/minmax.h"
 #include "proto/command/command_internal.h"
 #include "proto/command/levels.h"
 #include "store/enforcement/apply_points.h"
@@ -68,33 +67,21 @@ lapse_result apply_find(struct apply *apply, uint32_t *slot, const struct transi
     return transitions_permit(apply->store, *transition, command, *slot, apply_error(apply));
 }
 
-/* When access by this grant began; INT64_MAX: it hasn't. */
-static int64_t began_ms(const struct store *store, uint32_t slot)
-{
-    int64_t activated_ms = (int64_t)u48_get(store_record(store, slot)->activated_ms);
-    return activated_ms == 0 ? INT64_MAX : activated_ms;
-}
-
 /* Grants that extend one another are the same access: whoever ends one ends all. The others end before the grant that
- * the command names, so that the outcome's revision and its barrier are behind all of them. Returns when the first of
- * them began. */
-static int64_t end_extensions(struct apply *apply, uint32_t slot)
+ * the command names, so that the outcome's revision and its barrier are behind all of them. */
+static void end_extensions(struct apply *apply, uint32_t slot)
 {
     const struct command *command = apply->command;
-    int64_t since_ms = began_ms(apply->store, slot);
     uint32_t others[LIMIT_EXTENSIONS], n = extension_others(apply, slot, others);
     for (uint32_t i = 0; i < n; i++) {
         int state = store_record(apply->store, others[i])->state;
         const struct transition *transition = transitions_find(command->type, state);
-        int64_t other_ms = began_ms(apply->store, others[i]);
-        since_ms = min_i64(other_ms, since_ms);
         if (transition != NULL)
-            transition_end_family(apply, others[i], transition, command->text, other_ms);
+            transition_end_family(apply, others[i], transition, command->text);
         else /* undecided: it is withdrawn */
             transition_end(apply, others[i], transitions_find(TRANSITION_PARENT_ENDED, state), command->principal,
                            command->text);
     }
-    return since_ms;
 }
 
 /* DENY, CANCEL, COMPLETE, REVOKE */
@@ -109,10 +96,9 @@ static lapse_result apply_end(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     tasks_note_denial(apply, slot);
-    int64_t since_ms = began_ms(apply->store, slot);
     if (apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE)
-        since_ms = end_extensions(apply, slot);
-    transition_end_family(apply, slot, transition, apply->command->text, since_ms);
+        end_extensions(apply, slot);
+    transition_end_family(apply, slot, transition, apply->command->text);
     return lapse_ok();
 }
 
@@ -146,8 +132,7 @@ static lapse_result apply_use(struct apply *apply)
     }
     /* A use that lasts is under way still: until it is over, the grant has to be there to be revoked. */
     if (uses == max && (count == 0 || !apply->command->lasts))
-        transition_end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0},
-                              began_ms(apply->store, slot));
+        transition_end_family(apply, slot, transitions_find(TRANSITION_LAST_USE, GRANT_ACTIVE), (struct slice){0});
     return lapse_ok();
 }
 

@@ -123,10 +123,16 @@ static lapse_result validate_register(const struct command *command, struct laps
                             LIMIT_LEASE_MS_MAX);
     if (lapse_is_ok(result) && command->grace_ms > LIMIT_GRACE_MS_MAX)
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "grace must be at most %u ms", LIMIT_GRACE_MS_MAX);
-    if (lapse_is_ok(result) && command->ends > (command->calls ? POINT_ENDS_ASKS : POINT_ENDS_ALWAYS))
+    if (lapse_is_ok(result) && command->ends > POINT_ENDS_ASKS)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: not a value of PointEnds that this node knows");
     if (lapse_is_ok(result))
         result = point_address_validate(command->address, error);
+    if (lapse_is_ok(result))
+        result = locations_validate(command->locations, command->scope, error);
+    if (lapse_is_ok(result) && command->max_work_ms != 0 &&
+        (command->max_work_ms < LIMIT_MAX_WORK_MS_MIN || command->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
+        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "max_work_ms must be 0, or between %u and %u",
+                            LIMIT_MAX_WORK_MS_MIN, LIMIT_MAX_WORK_MS_MAX);
     return result;
 }
 
@@ -142,10 +148,15 @@ static lapse_result validate_session(const struct command *command, struct lapse
     lapse_result result = validate_instance(command, error);
     if (lapse_is_ok(result))
         result = validate_session_id(command, error);
+    if (lapse_is_ok(result))
+        result = printable_validate(command->description, LIMIT_SESSION_DESCRIPTION, "description", error);
+    if (lapse_is_ok(result))
+        result = printable_validate(command->failure, LIMIT_RECEIPT_REASON, "failure", error);
     if (!lapse_is_ok(result))
         return result;
-    if (command->calls && (command->count > CALL_ASKED || command->barrier > INT64_MAX))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "call_end or barrier: not a value that this node knows");
+    if (command->count > CALL_ASKED || command->barrier > INT64_MAX || command->began_ms < 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "call_end, barrier or began_ms: not a value that this node knows");
     return command->type == COMMAND_SESSION_BEGIN
                ? printable_validate(command->text, LIMIT_SESSION_DESCRIPTION, "description", error)
                : text_validate(command->text, LIMIT_SESSION_RECORD, "record", error);
@@ -166,7 +177,8 @@ static bool is_keyless(const struct command *command)
 {
     enum command_type type = command->type;
     return type == COMMAND_ADVANCE || type == COMMAND_RECEIPTS || type == COMMAND_END_POINT ||
-           type == COMMAND_HOOK_DONE || type == COMMAND_BEGIN_EPOCH || type == COMMAND_ALLOW_FAR_NODES ||
+           type == COMMAND_REPORT_EXPOSURES || type == COMMAND_HOOK_DONE || type == COMMAND_BEGIN_EPOCH ||
+           type == COMMAND_ALLOW_FAR_NODES ||
            ((type == COMMAND_SET_TIME || type == COMMAND_DOUBT_TIME) && command->principal.len == 0);
 }
 

@@ -26,11 +26,6 @@ uint32_t store_points(const struct store *store)
     return store->points.n;
 }
 
-uint32_t store_points_registered(const struct store *store)
-{
-    return store->points.n - store->points.n_gone;
-}
-
 uint32_t store_point_behind(const struct store *store, struct slice id, uint64_t revision)
 {
     return points_behind(&store->points, store->strings.chunks, id, revision);

@@ -92,7 +92,9 @@ const char *store_event_name(enum store_event_type type)
                                         "TASK_REFUSED",
                                         "TASK_ENDED",
                                         "CHANGES_APPLIED",
-                                        "LEADER_PREFERRED"};
+                                        "LEADER_PREFERRED",
+                                        "EXPOSURE_OPENED",
+                                        "EXPOSURE_RESOLVED"};
     return (unsigned)type < ARRAY_LEN(names) && names[type] != NULL ? names[type] : "UNKNOWN";
 }
 
@@ -179,6 +181,7 @@ void store_free(struct store *store)
     login_shares_free(store);
     accounts_free(store);
     tokens_free(store);
+    exposure_index_free(&store->exposures);
     object_table_free(&store->objects);
     free(store);
 }
@@ -254,6 +257,7 @@ static uint64_t bytes_held(const struct store *store)
         bytes += store->heaps[kind].capacity * sizeof(struct timer);
     bytes += object_table_bytes(&store->objects) + bulk_revocations_bytes(store) + tokens_bytes(store) +
              eligibility_bytes(store) + accounts_bytes(store) + login_shares_bytes(store);
+    bytes += exposure_index_bytes(&store->exposures) + order_bytes(&store->resources);
     bytes += store->n_live_words * sizeof store->live[0];
     return bytes + sizeof *store;
 }
@@ -267,7 +271,7 @@ void store_counts(const struct store *store, struct store_counts *counts)
         .active = store->states[GRANT_ACTIVE],
         .request_ids = store->keys.n,
         .roles = store->roles.n,
-        .points = store_points_registered(store),
+        .points = store->points.n,
         .barriers = store->barriers.open.n,
         .sessions = store->sessions.n,
         .bytes = bytes_held(store),

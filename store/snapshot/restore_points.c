@@ -26,11 +26,12 @@ static bool is_told(const struct store *store, uint64_t revision)
 
 static bool point_valid(const struct disk_point *point)
 {
-    bool listed = point->state == POINT_LIVE || point->state == POINT_FENCED || point->state == POINT_GONE;
+    bool listed = point->state == POINT_LIVE || point->state == POINT_FENCED;
     if (random_id_is_zero(&point->instance) || !lapse_is_ok(point_id_validate(point->id, NULL)) ||
         point->lease_ms < LIMIT_LEASE_MS_MIN || point->lease_ms > LIMIT_LEASE_MS_MAX ||
         point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > POINT_ENDS_ASKS ||
-        (point->gone_ms != 0) != (point->state == POINT_GONE) ||
+        point->max_work_ms > LIMIT_MAX_WORK_MS_MAX ||
+        !lapse_is_ok(locations_validate(point->locations, point->scope, NULL)) ||
         !lapse_is_ok(point_address_validate(point->address, NULL)))
         return false;
     uint64_t use_times = point->use_through_ms | point->use_lost_ms | point->use_paid_ms;
@@ -56,7 +57,10 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .level = point->level,
         .use = {point->use_sequence, point->use_through_ms, point->use_lost_ms, point->use_paid_ms,
                 point->use_complete},
-        .gone_ms = u48_of(point->gone_ms),
+        .max_work_ms = point->max_work_ms,
+        .process = point->process,
+        .report_version = point->report_version,
+        .locations = strings_intern(&store->strings, point->locations),
         .id = strings_intern(&store->strings, point->id),
         .principal = strings_intern(&store->strings, point->principal),
         .scope = strings_intern(&store->strings, point->scope),
@@ -71,14 +75,12 @@ const char *restore_point(struct store *store, struct restored_points *read, str
     struct disk_point point = {0};
     if (!disk_point_read(bytes, &point) || !point_valid(&point))
         return "bad point";
-    if (point.revision <= read->revision || !is_told(store, point.revision) || !is_past(store, point.registered_ms) ||
-        !is_past(store, point.gone_ms))
+    if (point.revision <= read->revision || !is_told(store, point.revision) || !is_past(store, point.registered_ms))
         return "points out of order";
     if (points_find(&store->points, &point.instance) != 0)
         return "two points of one instance";
-    bool fits = point.state == POINT_OVER   ? store->points.n_over < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
-                : point.state == POINT_GONE ? store->points.n_gone < LIMIT_POINTS_GONE
-                                            : store->points.n - store->points.n_gone < LIMIT_POINTS;
+    bool fits = point.state == POINT_OVER ? store->points.n_over < LIMIT_RECEIPTS + LIMIT_RECEIPTS_OPEN
+                                          : store->points.n < LIMIT_POINTS;
     if (!fits)
         return "too many points";
     insert_point(store, &point);
@@ -122,10 +124,21 @@ static bool done_valid(const struct store *store, const struct disk_barrier *bar
            (barrier->points > 0) == (barrier->done_revision > barrier->revision);
 }
 
+static bool outcome_valid(const struct disk_barrier *barrier)
+{
+    struct selector selector = {0};
+    const bool is_complete = !barrier->untracked && (!has_track(barrier) || barrier->done_revision != 0);
+    if (barrier->outcome > OUTCOME_FAILED || is_complete != (barrier->outcome != OUTCOME_PENDING))
+        return false;
+    if (!grant_id_is_zero(barrier->grant))
+        return barrier->selector.len == 0;
+    return barrier->selector.len <= STRING_BYTES_MAX / 2 && selector_read(barrier->selector, &selector);
+}
+
 static bool barrier_valid(const struct store *store, const struct disk_barrier *barrier)
 {
-    if (!lapse_is_ok(resource_validate(barrier->scope, true, NULL)) || barrier->grants > INT32_MAX ||
-        barrier->points > LIMIT_POINTS + LIMIT_POINTS_GONE || !is_past(store, barrier->time_ms))
+    if (!lapse_is_ok(resource_validate(barrier->scope, true, NULL)) || barrier->grants > BARRIER_GRANTS_MAX ||
+        barrier->points > LIMIT_POINTS || !outcome_valid(barrier) || !is_past(store, barrier->time_ms))
         return false;
     if (!has_track(barrier))
         return barrier->revision == 0 && barrier->done_revision == 0 && barrier->done_ms == 0;
@@ -141,6 +154,7 @@ static void insert_track(struct store *store, uint32_t item, const struct disk_b
     uint32_t track = slabs_take(&barriers->tracks), weight = barrier->points == 0 ? 1 : barrier->points;
     struct track_item *place = track_at(barriers, track);
     place->revision = u48_of(barrier->revision);
+    place->selector = strings_intern(&store->strings, barrier->selector);
     place->done_ms = u48_of(barrier->done_ms);
     place->done_revision = u48_of(barrier->done_revision);
     place->block = barrier->points == 0 ? NULL : receipt_block_new(barriers, barrier->points);
@@ -162,7 +176,9 @@ static void insert_barrier(struct store *store, const struct disk_barrier *barri
     place->grant = barrier->grant;
     place->id = u48_of(barrier->id);
     place->time_ms = u48_of(barrier->time_ms);
-    place->grants = barrier->grants & INT32_MAX;
+    place->grants = barrier->grants & BARRIER_GRANTS_MAX;
+    place->outcome = barrier->outcome & 3;
+    place->check_only = barrier->check_only & 1;
     place->untracked = barrier->untracked & 1;
     barriers_index(barriers, item);
     if (has_track(barrier))

@@ -150,7 +150,10 @@ void points_view_put_point(const struct points_view *view, uint32_t i, uint8_t *
                        .registered_ms = u48_get(point->registered_ms),
                        .ends = point->ends,
                        .grace_ms = point->grace_ms,
-                       .gone_ms = u48_get(point->gone_ms),
+                       .report_version = point->report_version,
+                       .locations = string_at(chunks, point->locations),
+                       .process = point->process,
+                       .max_work_ms = point->max_work_ms,
                        .address = string_at(chunks, point->address),
                        .level = point->level,
                        .use_sequence = point->use.sequence,
@@ -180,6 +183,9 @@ void points_view_put_barrier(const struct points_view *view, uint32_t i, uint8_t
                          .done_ms = u48_get(track->done_ms),
                          .done_revision = u48_get(track->done_revision),
                          .untracked = barrier->untracked,
+                         .outcome = barrier->outcome,
+                         .check_only = barrier->check_only,
+                         .selector = string_at(chunks, track->selector),
                      });
 }
 

@@ -181,6 +181,8 @@ void barrier_read(const struct barriers *barriers, uint32_t item, uint8_t *const
         .done = !place->untracked,
         .untracked = place->untracked,
         .grants = place->grants,
+        .outcome = (enum outcome)place->outcome,
+        .first_outcome = (enum outcome)place->outcome,
     };
     if (place->track != 0)
         read_track(track_at(barriers, place->track), barrier);
@@ -190,7 +192,7 @@ struct store_digest barrier_digest(const struct barrier_item *item, const struct
                                    uint8_t *const *chunks)
 {
     struct digest_message message;
-    uint32_t numbers[2] = {item->grants, item->untracked};
+    uint32_t numbers[] = {item->grants, item->untracked, item->outcome, item->check_only};
     message.len = 0;
     digest_put(&message, item->grant.bytes, sizeof item->grant.bytes);
     digest_put(&message, &item->id, sizeof item->id);
@@ -198,6 +200,7 @@ struct store_digest barrier_digest(const struct barrier_item *item, const struct
     digest_put(&message, numbers, sizeof numbers);
     digest_put_string(&message, chunks, item->scope);
     if (track != NULL) {
+        digest_put_string(&message, chunks, track->selector);
         digest_put(&message, &track->revision, sizeof track->revision);
         digest_put(&message, &track->done_ms, sizeof track->done_ms);
         digest_put(&message, &track->done_revision, sizeof track->done_revision);

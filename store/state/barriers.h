@@ -42,6 +42,7 @@ struct track_item {
     /* State. */
     struct u48 revision; /* 0: a bulk revocation is at work */
     struct u48 done_ms, done_revision;
+    string_id selector;                    /* a lapse.disk.v1.Selector; 0: the barrier selects its grant */
     uint32_t counts[RECEIPT_RECEIVED + 1]; /* by level; 0: those that wait */
     uint32_t not_ended;                    /* how many of them */
     uint32_t told;                         /* how many of them an event has; 0 once it is done */
@@ -52,6 +53,8 @@ struct track_item {
     struct store_digest receipts_sum; /* of their digests: it goes with the barrier in one step */
 };
 
+#define BARRIER_GRANTS_MAX ((1u << 28) - 1)
+
 struct barrier_item {
     uint32_t next;  /* in the hash chain of ids */
     uint32_t newer; /* in its list; derived */
@@ -60,7 +63,9 @@ struct barrier_item {
     string_id scope;
     struct grant_id grant;
     struct u48 id, time_ms;
-    uint32_t grants : 31;
+    uint32_t grants : 28;
+    uint32_t outcome : 2;    /* enum outcome, when it completed */
+    uint32_t check_only : 1; /* a check-only point may have admitted the access */
     uint32_t untracked : 1;
 };
 _Static_assert(sizeof(struct barrier_item) == 48, "each revocation leaves one");

@@ -34,7 +34,6 @@ struct bulk_revocation_entry {
     uint32_t way, left;
     uint64_t after;          /* along a list: the order of the last one looked at, see bulk_revocation_walk.c */
     uint64_t grants;         /* ended so far, those below included */
-    uint64_t since_ms;       /* the earliest beginning of access among them; 0: none had begun */
     struct store_digest sum; /* its part of the store's */
 };
 

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "proto/grant/hash.h"
+#include "proto/grant/patterns.h"
 #include "store/state/internal.h"
 
 static uint64_t hash_list(const struct store *store, uint32_t kind, string_id string)
@@ -41,6 +42,7 @@ void index_free(struct store *store)
 {
     table_free(&store->lists);
     item_pool_free(&store->list_pool);
+    order_free(&store->resources);
     free(store->policy_lists);
 }
 
@@ -56,6 +58,22 @@ static uint32_t find_item(const struct store *store, uint32_t kind, string_id st
     return 0;
 }
 
+struct resource_key {
+    const struct store *store;
+    struct slice resource;
+};
+
+static bool is_before_resource(uint64_t item, const void *arg)
+{
+    const struct resource_key *key = arg;
+    return slice_compare(store_string(key->store, list_at(key->store, (uint32_t)item)->string), key->resource) < 0;
+}
+
+static uint32_t resource_position(const struct store *store, struct slice resource)
+{
+    return order_place(&store->resources, is_before_resource, &(struct resource_key){store, resource});
+}
+
 static uint32_t find_or_make(struct store *store, uint32_t kind, string_id string)
 {
     uint32_t item = find_item(store, kind, string);
@@ -63,6 +81,8 @@ static uint32_t find_or_make(struct store *store, uint32_t kind, string_id strin
         item = item_pool_take(&store->list_pool);
         *list_at(store, item) = (struct index_list){.string = string, .kind = kind};
         table_insert(&store->lists, item, hash_list(store, kind, string));
+        if (kind == INDEX_RESOURCE)
+            order_insert(&store->resources, resource_position(store, store_string(store, string)), item);
         if (kind == INDEX_POLICY) {
             ARRAY_GROW(store->policy_lists, store->n_policy_lists, store->policy_lists_capacity);
             store->policy_lists[store->n_policy_lists++] = item;
@@ -166,6 +186,8 @@ static void remove_from(struct store *store, uint32_t slot, uint32_t place)
     for (uint32_t i = 0; kind == INDEX_POLICY && i < store->n_policy_lists; i++)
         if (store->policy_lists[i] == item)
             store->policy_lists[i] = store->policy_lists[--store->n_policy_lists];
+    if (kind == INDEX_RESOURCE)
+        order_remove(&store->resources, resource_position(store, store_string(store, string)));
     table_remove(&store->lists, item, hash_list(store, kind, string));
     item_pool_give(&store->list_pool, item);
 }
@@ -200,6 +222,43 @@ const struct index_list *index_policy_from(const struct store *store, struct sli
             first = list;
     }
     return first;
+}
+
+static bool visit_list(const struct store *store, const struct index_list *list, uint32_t *budget,
+                       bool (*visit)(void *arg, uint32_t slot), void *arg)
+{
+    if (list == NULL)
+        return true;
+    if (list->count > *budget)
+        return false;
+    *budget -= list->count;
+    uint32_t slot = list->head;
+    while (slot != 0 && visit(arg, slot))
+        slot = links_at(store, slot)->index[INDEX_RESOURCE].next;
+    return slot == 0;
+}
+
+bool index_visit_scope(const struct store *store, struct slice scope, uint32_t max,
+                       bool (*visit)(void *arg, uint32_t slot), void *arg)
+{
+    for (struct slice pattern, covering; scope_next(&scope, &pattern);) {
+        const bool is_subtree = pattern.data[pattern.len - 1] == '*';
+        struct patterns patterns;
+        patterns_begin(&patterns, pattern);
+        while (patterns_next(&patterns, &covering))
+            if ((!is_subtree || !slice_equal(covering, pattern)) &&
+                !visit_list(store, index_find(store, INDEX_RESOURCE, covering), &max, visit, arg))
+                return false;
+        const struct slice prefix = slice_of(pattern.data, pattern.len - 1);
+        for (uint32_t i = is_subtree ? resource_position(store, prefix) : UINT32_MAX; i < store->resources.n; i++) {
+            const struct index_list *list = list_at(store, (uint32_t)order_at(&store->resources, i));
+            if (!slice_starts_with(store_string(store, list->string), prefix))
+                break;
+            if (!visit_list(store, list, &max, visit, arg))
+                return false;
+        }
+    }
+    return true;
 }
 
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot)

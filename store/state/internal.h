@@ -22,6 +22,7 @@
 #include "store/state/barriers.h"
 #include "store/state/bulk_revocation_state.h"
 #include "store/state/digest.h"
+#include "store/state/exposure_index.h"
 #include "store/state/extra_approvals.h"
 #include "store/state/keys.h"
 #include "store/state/object_table.h"
@@ -135,6 +136,7 @@ struct store {
     struct table ids;
     struct table lists;
     struct item_pool list_pool;
+    struct order resources; /* the items of those of INDEX_RESOURCE, sorted by resource */
     uint32_t *policy_lists; /* the items of those of INDEX_POLICY, in any order */
     uint32_t n_policy_lists, policy_lists_capacity;
     struct {
@@ -167,6 +169,7 @@ struct store {
     struct eligibility_index *eligibility;
     struct token_index *tokens;
     struct accounts_index *accounts;
+    struct exposure_index exposures;
 };
 
 /* slots.c: a grant's place, its id and its derived data. */
@@ -229,6 +232,10 @@ const struct index_list *index_find(const struct store *store, enum index_kind k
 /* The list of INDEX_POLICY with the first name from `policy` on, or behind it; NULL: there is none. Grants without a
  * policy have one, too, so these lists together hold all grants. */
 const struct index_list *index_policy_from(const struct store *store, struct slice policy, bool behind);
+/* Visits the grants whose resource overlaps `scope`, in the same order on all nodes. It may visit a grant more than once.
+ * Returns false if the visitor has returned false, or if there are more than `max` visits to make. */
+bool index_visit_scope(const struct store *store, struct slice scope, uint32_t max,
+                       bool (*visit)(void *arg, uint32_t slot), void *arg);
 /* Whether the grant in `slot`, which is in use, is in the list of `string`. */
 bool index_holds(const struct store *store, enum index_kind kind, string_id string, uint32_t slot);
 /* The next slot in the list of `list_string`; 0 at its end. */

@@ -42,6 +42,8 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_TASK] = LIMIT_TASKS,
         [OBJECT_TASK_MEMBER] = LIMIT_TASK_MEMBERS,
         [OBJECT_TASK_CARRIED] = LIMIT_TASK_MEMBERS + LIMIT_TASKS,
+        /* Two are merged for the whole cluster, and one is a successor whose predecessor is still there. */
+        [OBJECT_EXPOSURE] = LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED + 3,
     };
     return most[kind];
 }

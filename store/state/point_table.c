@@ -81,7 +81,7 @@ static struct key key_of(const struct key *list, uint64_t value)
         key.text = string_at(key.chunks, point->id);
     else if (key.order == POINTS_BY_PATTERN)
         key.text = slice_of(string_at(key.chunks, point->scope).data + (uint16_t)(value >> 32), value >> 48);
-    else if (key.order == POINTS_BY_PRINCIPAL || key.order == POINTS_GONE_BY_PRINCIPAL)
+    else if (key.order == POINTS_BY_PRINCIPAL)
         key.principal = point->principal;
     return key;
 }
@@ -121,8 +121,9 @@ uint32_t points_since(const struct points *points, uint64_t revision)
     return place_of((struct key){points, .order = POINTS_BY_AGE, .revision = revision});
 }
 
-uint32_t points_of_principal(const struct points *points, enum point_order order, string_id principal, uint32_t *first)
+uint32_t points_of_principal(const struct points *points, string_id principal, uint32_t *first)
 {
+    const enum point_order order = POINTS_BY_PRINCIPAL;
     *first = place_of((struct key){points, .order = order, .principal = principal});
     return place_of((struct key){points, .order = order, .principal = principal, .revision = UINT64_MAX}) - *first;
 }
@@ -148,11 +149,8 @@ static void set_listed(struct points *points, uint8_t *const *chunks, uint32_t i
     for (struct slice rest = scope, pattern; scope_next(&rest, &pattern);)
         set_value(points, chunks, POINTS_BY_PATTERN,
                   item | (uint64_t)(pattern.data - scope.data) << 32 | (uint64_t)pattern.len << 48, is_in);
-    set_value(points, chunks, point->state == POINT_GONE ? POINTS_GONE_BY_PRINCIPAL : POINTS_BY_PRINCIPAL, item, is_in);
-    if (point->state == POINT_GONE)
-        set_value(points, chunks, POINTS_GONE_BY_AGE, item, is_in);
+    set_value(points, chunks, POINTS_BY_PRINCIPAL, item, is_in);
     points->n = points->orders[POINTS_BY_AGE].n;
-    points->n_gone = points->orders[POINTS_GONE_BY_AGE].n;
 }
 
 /* --- Who guards a resource --- */
@@ -256,17 +254,6 @@ uint32_t points_insert(struct points *points, uint8_t *const *chunks, const stru
     return item;
 }
 
-void points_set_gone(struct points *points, uint8_t *const *chunks, uint32_t item, int64_t time_ms)
-{
-    struct point_item *point = slabs_edit(&points->items, item);
-    set_value(points, chunks, POINTS_BY_PRINCIPAL, item, false);
-    point->state = POINT_GONE;
-    point->gone_ms = u48_of((uint64_t)time_ms);
-    set_value(points, chunks, POINTS_GONE_BY_PRINCIPAL, item, true);
-    set_value(points, chunks, POINTS_GONE_BY_AGE, item, true);
-    points->n_gone++;
-}
-
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item)
 {
     set_listed(points, chunks, item, false);
@@ -299,7 +286,10 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
     digest_put(&message, &item->lease_ms, sizeof item->lease_ms);
     digest_put(&message, &item->ends, sizeof item->ends);
     digest_put(&message, &item->grace_ms, sizeof item->grace_ms);
-    digest_put(&message, &item->gone_ms, sizeof item->gone_ms);
+    digest_put(&message, &item->max_work_ms, sizeof item->max_work_ms);
+    digest_put(&message, item->process.bytes, sizeof item->process.bytes);
+    digest_put(&message, &item->report_version, sizeof item->report_version);
+    digest_put_string(&message, chunks, item->locations);
     digest_put_string(&message, chunks, item->id);
     digest_put_string(&message, chunks, item->principal);
     digest_put_string(&message, chunks, item->scope);
@@ -321,7 +311,8 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .grace_ms = item->grace_ms,
         .address = string_at(chunks, item->address),
         .level = item->level,
-        .gone_ms = (int64_t)u48_get(item->gone_ms),
+        .locations = string_at(chunks, item->locations),
+        .max_work_ms = item->max_work_ms,
         .fenced = item->state == POINT_FENCED,
         .revision = u48_get(item->revision),
         .registered_ms = (int64_t)u48_get(item->registered_ms),

@@ -2,12 +2,9 @@
  * to store/.
  *
  *   LIVE --fence--> FENCED --end--> OVER --its last receipt leaves--> (forgotten)
- *     |---------------end-----------'|
- *     '--end, what it had let in may |
- *        go on--> GONE --a new instance of its id, or time--'
+ *     '---------------end------------'
  *
- * Registered ones (LIVE, FENCED) and GONE ones are *listed*: they are in sorted lists, so that no command has to look
- * through all of them. */
+ * Registered instances (LIVE, FENCED) are in sorted lists, so that no command has to scan all of them. */
 #ifndef LAPSE_STORE_STATE_POINT_TABLE_H
 #define LAPSE_STORE_STATE_POINT_TABLE_H
 
@@ -17,7 +14,7 @@
 #include "store/points.h"
 #include "store/state/digest.h"
 
-enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_OVER = 3, POINT_GONE = 4 };
+enum point_state { POINT_LIVE = 1, POINT_FENCED = 2, POINT_OVER = 3 };
 
 /* A point's batches of use (store/enforcement/use_records.c). All zero before its first one. */
 struct point_use {
@@ -42,11 +39,12 @@ struct point_item {
     struct store_digest sessions_sum; /* of their digests: it goes with the point in one step */
     /* The rest of its state. */
     struct u48 registered_ms;
-    struct u48 gone_ms; /* GONE only */
-    uint32_t lease_ms, grace_ms;
-    uint32_t level; /* feature level; 0 when OVER */
+    uint32_t lease_ms, grace_ms, max_work_ms;
+    struct random_id process;
+    uint64_t report_version; /* of its last committed ExposureReport; 0: none */
+    uint32_t level;          /* feature level; 0 when OVER */
     string_id id;
-    string_id principal, scope, address; /* none when OVER */
+    string_id principal, scope, address, locations; /* none when OVER */
     struct point_use use;
 };
 
@@ -54,10 +52,8 @@ struct point_item {
 enum point_order {
     POINTS_BY_AGE,
     POINTS_BY_ID,
-    POINTS_BY_PATTERN,        /* once for each pattern of its scope */
-    POINTS_BY_PRINCIPAL,      /* registered ones */
-    POINTS_GONE_BY_PRINCIPAL, /* GONE ones */
-    POINTS_GONE_BY_AGE,
+    POINTS_BY_PATTERN, /* once for each pattern of its scope */
+    POINTS_BY_PRINCIPAL,
     POINT_ORDERS
 };
 
@@ -68,7 +64,6 @@ struct points {
     struct order owners, idle_owners; /* of store/enforcement/point_owners.c */
     uint32_t n;                       /* listed ones */
     uint32_t n_over;
-    uint32_t n_gone;           /* among the `n` that are listed */
     struct random_id *changes; /* a ring of LIMIT_POINT_CHANGES; NULL before the first */
     uint64_t n_changes;
     uint64_t seed;
@@ -88,7 +83,7 @@ static inline bool point_is_registered(const struct point_item *point)
     return point->state == POINT_LIVE || point->state == POINT_FENCED;
 }
 
-/* The instance, also one that is OVER or GONE; 0: there is none. */
+/* The instance, also one that is OVER; 0: there is none. */
 uint32_t points_find(const struct points *points, const struct random_id *instance);
 /* The item at a place of a list; 0 past its end. */
 uint32_t points_listed(const struct points *points, enum point_order order, uint32_t place);
@@ -98,8 +93,8 @@ uint32_t points_behind(const struct points *points, uint8_t *const *chunks, stru
 uint32_t points_with_id(const struct points *points, uint8_t *const *chunks, struct slice id, uint32_t place);
 /* The place in POINTS_BY_AGE of the first instance that registered at this revision or later. */
 uint32_t points_since(const struct points *points, uint64_t revision);
-/* How many instances a principal has in one of the lists by principal, and the place of the first. */
-uint32_t points_of_principal(const struct points *points, enum point_order order, string_id principal, uint32_t *first);
+/* Returns how many instances a principal has, and sets `first` to their position in POINTS_BY_PRINCIPAL. */
+uint32_t points_of_principal(const struct points *points, string_id principal, uint32_t *first);
 /* Visits the listed items whose scope overlaps `resource`, by age or by id, until the visitor returns false. Returns
  * false then. The visitor doesn't change the lists. */
 bool points_over(const struct points *points, uint8_t *const *chunks, struct slice resource, enum point_order order,
@@ -107,8 +102,6 @@ bool points_over(const struct points *points, uint8_t *const *chunks, struct sli
 
 /* Adds a new item with the state in `point`, and takes over its strings. */
 uint32_t points_insert(struct points *points, uint8_t *const *chunks, const struct point_item *point);
-/* Makes a registered item GONE. */
-void points_set_gone(struct points *points, uint8_t *const *chunks, uint32_t item, int64_t time_ms);
 /* Removes an item from all lists. */
 void points_unlist(struct points *points, uint8_t *const *chunks, uint32_t item);
 /* Writes the item's instance into the journal (store_point_change). */

@@ -88,15 +88,6 @@ struct slice roles_scope(const struct roles *roles, struct slice member)
     return found_at(roles, i, member) ? role_scope(&roles->entries[i]) : (struct slice){0};
 }
 
-static bool scope_covers(struct slice scope, struct slice resource)
-{
-    struct slice pattern;
-    while (scope_next(&scope, &pattern))
-        if (resource_covers(pattern, resource))
-            return true;
-    return false;
-}
-
 static bool entry_guards(const struct role_entry *entry, struct slice pattern, bool all)
 {
     if ((entry->roles & ROLE_ENFORCER) == 0)

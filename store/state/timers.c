@@ -4,6 +4,8 @@
  *   APPROVED   becomes active at not_before     ended, no children     leaves when its retention is over
  *   ACTIVE     expires at its deadline          ended, others          none: it leaves after its children
  *
+ * An ended grant also has no timer while an exposure names it.
+ *
  * Two heaps by (time, id): one of what produces events, one of ended grants by when their end was recorded, whose first
  * member is also the one to leave early when there are too many. */
 #include <endian.h>
@@ -149,7 +151,7 @@ static bool wanted(const struct store *store, uint32_t slot, enum heap_kind *kin
         if (parent_index_live_child(store, slot) != 0)
             return true;
         *kind = HEAP_ENDED;
-        return !parent_index_has_children(store, slot);
+        return !parent_index_has_children(store, slot) && !exposure_index_pins(&store->exposures, record->id);
     }
 }
 

@@ -178,8 +178,8 @@ class Enforcement(unittest.TestCase):
         point.wait_served()
         for i in range(3):
             point.say(use={"request_id": f"use-{i}-{point.id}", "grant_id": grant.id, "count": 1})
-            point.wait("use_result", i + 1)
-        results = point.all("use_result")
+            point.wait("write_result", i + 1)
+        results = point.all("write_result")
         self.assertEqual([result.code for result in results][:2], [0, 0])
         self.assertNotEqual(results[2].code, 0)
         self.assertEqual(results[2].request_id, f"use-2-{point.id}")

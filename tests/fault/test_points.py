@@ -490,8 +490,8 @@ class Points(unittest.TestCase):
             take = reporter.take
 
             def taking(message):
-                if message.WhichOneof("kind") == "use_result":
-                    results[message.use_result.request_id] = message.use_result
+                if message.WhichOneof("kind") == "write_result":
+                    results[message.write_result.request_id] = message.write_result
                 take(message)
 
             reporter.take = taking

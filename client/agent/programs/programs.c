@@ -263,7 +263,7 @@ lapse_result programs_enter(struct programs *programs, const char *name, const c
     pthread_mutex_unlock(&programs->lock);
     let_go(&over);
     if (settled)
-        lapse_guard_settled(programs->guard);
+        lapse_guard_scan_complete(programs->guard);
     return result;
 }
 
@@ -521,7 +521,7 @@ lapse_result programs_open(const char *directory, struct lapse_guard *guard, str
         return result;
     }
     if (programs->n == 0)
-        lapse_guard_settled(guard);
+        lapse_guard_scan_complete(guard);
     *out = programs;
     return result;
 }

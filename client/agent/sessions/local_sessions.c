@@ -570,7 +570,7 @@ static void settle(struct local_sessions *sessions, int64_t now_us)
         if (session->found && !session->record.named && (session->phase != LOCAL_OVER || is_unknown(session, now_us)))
             return;
     sessions->settled = true;
-    lapse_guard_settled(sessions->guard);
+    lapse_guard_scan_complete(sessions->guard);
 }
 
 int local_sessions_step(struct local_sessions *sessions, int64_t now_us)

@@ -71,8 +71,8 @@ class Reporter(Point):
         super().__init__(*args, **kwargs)
 
     def take(self, message):
-        if message.HasField("use_result"):
-            self.results.append(message.use_result)
+        if message.HasField("write_result"):
+            self.results.append(message.write_result)
         super().take(message)
 
     def report(self, sequence, grant, count):

@@ -446,9 +446,9 @@ static void summarize(const lapse_v1_SubscribeResponse *message, struct seen *se
         seen->return_ms = message->kind.pong.return_ms;
         seen->mark = message->kind.pong.revision;
         break;
-    case lapse_v1_SubscribeResponse_use_result_tag:
-        seen->number = message->kind.use_result.code;
-        text = message->kind.use_result.request_id;
+    case lapse_v1_SubscribeResponse_write_result_tag:
+        seen->number = message->kind.write_result.code;
+        text = message->kind.write_result.request_id;
         break;
     case lapse_v1_SubscribeResponse_ended_tag:
         seen->number = message->kind.ended.cause;

@@ -173,8 +173,8 @@ Test(point_reports, G8_bounded_reports_are_requests_of_their_principal)
     }
     unsigned written = f.n_written;
     send_use("one-more", grant_text(), 1);
-    expect_str_eq(last_seen(KIND(use_result))->text, "one-more");
-    expect_eq(last_seen(KIND(use_result))->number, LAPSE_RESOURCE_EXHAUSTED);
+    expect_str_eq(last_seen(KIND(write_result))->text, "one-more");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_RESOURCE_EXHAUSTED);
     send_session(true, 1);
     expect_eq(f.n_written, written, "nothing of it reaches the log");
     expect_not(f.ended);
@@ -189,15 +189,15 @@ Test(point_reports, a_use_is_answered_by_its_request_id)
     send_use("u-1", grant_text(), 0);
     expect_eq(f.written[1].type, COMMAND_USE);
     expect_eq(f.written[1].count, 1, "0 means one");
-    expect_str_eq(last_seen(KIND(use_result))->text, "u-1");
-    expect_eq(last_seen(KIND(use_result))->number, LAPSE_OK);
+    expect_str_eq(last_seen(KIND(write_result))->text, "u-1");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
     (void)lapse_fail(&f.write, LAPSE_FAILED_PRECONDITION, "it is used up");
     send_use("u-2", grant_text(), 5);
     expect_eq(f.written[2].count, 5);
-    expect_str_eq(last_seen(KIND(use_result))->text, "u-2");
-    expect_eq(last_seen(KIND(use_result))->number, LAPSE_FAILED_PRECONDITION);
+    expect_str_eq(last_seen(KIND(write_result))->text, "u-2");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_FAILED_PRECONDITION);
     send_use("u-3", "no id", 1);
-    expect_eq(last_seen(KIND(use_result))->number, LAPSE_INVALID_ARGUMENT, "malformed, and answered all the same");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_INVALID_ARGUMENT, "malformed, and answered all the same");
     expect_not(f.ended);
 }
 

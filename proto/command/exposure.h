@@ -1,0 +1,140 @@
+/* Exposures and selectors as plain data (docs/decisions/0081-exposures.md). The members are documented in
+ * proto/lapse/v1/grant.proto. All slices are borrowed. */
+#ifndef LAPSE_PROTO_COMMAND_EXPOSURE_H
+#define LAPSE_PROTO_COMMAND_EXPOSURE_H
+
+#include "base/wire.h"
+#include "proto/command/command.h"
+
+/* Maximum encoded size of the sessions in one ExposureReport. */
+#define LIMIT_EXPOSURE_REPORT_BYTES (16u * 1024)
+/* Maximum number of grants that one reported session names: its own, and those that it has moved away from. */
+#define LIMIT_EXPOSURE_SESSION_GRANTS 8u
+/* Maximum number of grants that one exposure lists. An exposure with more is widened. */
+#define LIMIT_EXPOSURE_GRANTS 128u
+/* Maximum length of all locations of an enforcement point together, and of one location's name. */
+#define LIMIT_LOCATIONS (6u * 1024)
+#define LIMIT_LOCATION_NAME 256u
+/* Range of an enforcement point's maximum duration of work. */
+#define LIMIT_MAX_WORK_MS_MIN 1000u
+#define LIMIT_MAX_WORK_MS_MAX (30u * 24 * 3600 * 1000)
+
+/* The request_id of the WriteResult for an ExposureReport, and for a session report with a sequence number. */
+#define EXPOSURE_REPORT_ID "exposure report"
+#define SESSION_REPORT_ID "session report "
+
+/* lapse.v1.ExposureKind. */
+enum exposure_kind {
+    EXPOSURE_SESSION = 1,
+    EXPOSURE_CANCEL_REQUESTED = 2,
+    EXPOSURE_TRUNCATED = 3,
+    EXPOSURE_UNCONFIRMED = 4,
+    EXPOSURE_ABSENT = 5,
+    EXPOSURE_RESTORE = 6,
+    EXPOSURE_MERGED = 7,
+    EXPOSURE_CHECK_ONLY = 8
+};
+
+/* lapse.v1.Resolution. */
+enum resolution { RESOLUTION_VERIFIED = 1, RESOLUTION_ATTESTED = 2, RESOLUTION_MAX_WORK = 3, RESOLUTION_REPLACED = 4 };
+
+/* lapse.v1.Outcome. */
+enum outcome { OUTCOME_PENDING = 0, OUTCOME_ENFORCED = 1, OUTCOME_NOT_ENDED = 2, OUTCOME_FAILED = 3 };
+
+struct exposed_grant {
+    struct grant_id grant;
+    struct slice subject;
+    struct grant_id task;
+};
+
+struct unverified_session {
+    struct random_id id;
+    struct slice grants; /* encoded; iterate with exposed_grant_next() */
+    struct slice subject, resource, presenter, requester, login_key, description, reason;
+    int64_t since_ms;
+    bool abandoned;
+    uint32_t n_grants; /* set by the decoder */
+};
+
+struct exposure {
+    uint64_t id;
+    enum exposure_kind kind;
+    struct slice point;
+    struct random_id instance;
+    struct slice principal, scope, reason;
+    int64_t since_ms, until_ms;
+    struct slice grants; /* encoded; iterate with exposed_grant_next() */
+    bool widened;
+    struct unverified_session session;
+    struct slice locations;
+    struct random_id process;
+    uint64_t first_revision, revision;
+    int64_t attest_ms;
+    enum resolution resolution;
+    struct slice resolution_reason;
+    uint32_t n_grants; /* set by the decoder */
+};
+
+struct exposure_report {
+    uint64_t version, revision, scan_revision;
+    struct slice sessions; /* encoded; iterate with unverified_session_next() */
+    bool truncated;
+    uint32_t n_sessions; /* set by the decoder */
+};
+
+/* lapse.v1.ExposureSelector: selects exposures for an operator. */
+struct exposure_selector {
+    struct grant_id grant;
+    struct slice subject, resource, point;
+};
+
+/* The numbers are those of the disk format. */
+enum selector_kind {
+    SELECT_GRANT = 1,         /* `grant` with its extensions */
+    SELECT_FILTER = 2,        /* `filter`; with `disallowed`, only the grants that their policy no longer allows */
+    SELECT_SUBJECT_LOCK = 3,  /* `filter.person` */
+    SELECT_RESOURCE_LOCK = 4, /* `filter.resource` */
+    SELECT_LOGOUT = 5,        /* the logins of `filter.person`; with `login`, only that one */
+    SELECT_HOLD = 6,          /* the grants that `by` revoked between the barrier's ID and its revision */
+    SELECT_LEAVERS = 7        /* the people who were disabled between the barrier's ID and its revision */
+};
+
+/* The access that a command ends. */
+struct selector {
+    enum selector_kind kind;
+    struct grant_id grant;
+    struct store_filter filter;
+    bool disallowed;
+    struct slice login; /* SHA-256 of the login's key, 32 bytes */
+    struct slice by;
+};
+
+/* Returns the outcome of a command whose selector matches an exposure of this kind. */
+static inline enum outcome exposure_outcome(enum exposure_kind kind)
+{
+    const bool has_failed = kind == EXPOSURE_SESSION || kind == EXPOSURE_TRUNCATED || kind == EXPOSURE_UNCONFIRMED;
+    return has_failed ? OUTCOME_FAILED : OUTCOME_NOT_ENDED;
+}
+
+/* Removes the first line from `locations` and splits it. Returns false if no line is left. */
+bool location_next(struct slice *locations, struct slice *pattern, struct slice *name);
+/* Appends a line to a list of locations. Returns false if the buffer is full. */
+bool location_append(struct buf *locations, struct slice pattern, struct slice name) LAPSE_MUST_USE;
+/* Returns true if the two lists have a location with the same name. */
+bool locations_overlap(struct slice a, struct slice b);
+/* Appends a pattern to a scope. Returns false if the buffer is full. */
+bool scope_append(struct buf *scope, struct slice pattern) LAPSE_MUST_USE;
+/* Returns true if each pattern of `inner` is covered by a pattern of `scope`. */
+bool scope_covers(struct slice scope, struct slice inner);
+/* Writes an exposure without its grants, locations and process. */
+void exposure_put_summary(struct wire_writer *out, uint32_t number, const struct exposure *exposure);
+/* Checks that each line of `locations` has a pattern of `scope` and a name. Fails with INVALID_ARGUMENT. */
+lapse_result locations_validate(struct slice locations, struct slice scope, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* These decode and validate a message. They fail with INVALID_ARGUMENT, and then leave the output untouched. */
+lapse_result exposure_report_decode(struct slice bytes, struct exposure_report *report,
+                                    struct lapse_error *error) LAPSE_MUST_USE;
+lapse_result exposure_selector_decode(struct slice bytes, struct exposure_selector *selector,
+                                      struct lapse_error *error) LAPSE_MUST_USE;
+
+#endif

@@ -1,0 +1,437 @@
+/* Opens and resolves exposures according to the reports, confirmations and departures of enforcement points. */
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/enforcement/apply_points.h"
+#include "store/enforcement/exposures.h"
+#include "store/enforcement/limits.h"
+
+/* A registered instance. The slices are valid until it ends. */
+struct reporter {
+    struct point point;
+    struct random_id process;
+};
+
+static struct reporter read_reporter(const struct store *store, uint32_t item)
+{
+    struct reporter reporter = {.process = points_at(&store->points, item)->process};
+    point_read(points_at(&store->points, item), store->strings.chunks, &reporter.point);
+    return reporter;
+}
+
+static struct exposure new_exposure(const struct apply *apply, const struct reporter *reporter, enum exposure_kind kind,
+                                    const char *reason)
+{
+    const struct point *point = &reporter->point;
+    return (struct exposure){.kind = kind,
+                             .point = point->id,
+                             .instance = point->instance,
+                             .principal = point->principal,
+                             .scope = point->scope,
+                             .reason = slice_str(reason),
+                             .since_ms = apply->now_ms,
+                             .process = reporter->process};
+}
+
+static struct exposure_range own_range(const struct store *store, const struct reporter *reporter)
+{
+    return exposures_of_point(store, reporter->point.principal, reporter->point.id);
+}
+
+static bool is_own(const struct reporter *reporter, const struct exposure *exposure)
+{
+    return random_id_equal(&exposure->instance, &reporter->point.instance);
+}
+
+static bool is_same_process(const struct reporter *reporter, const struct exposure *exposure)
+{
+    return !random_id_is_zero(&reporter->process) && random_id_equal(&exposure->process, &reporter->process);
+}
+
+/* Finds the instance's exposure of a kind of which it has at most one. */
+static bool find_own(const struct store *store, const struct reporter *reporter, enum exposure_kind kind, uint32_t *i)
+{
+    const struct exposure_range range = own_range(store, reporter);
+    for (*i = range.first; *i < range.end; ++*i)
+        if (exposure_at(store, *i)->kind == kind && is_own(reporter, exposure_at(store, *i)))
+            return true;
+    return false;
+}
+
+static int64_t attest_time(const struct apply *apply, const struct reporter *reporter)
+{
+    const uint32_t max_work_ms = reporter->point.max_work_ms;
+    return max_work_ms == 0 ? 0 : cluster_time_after(apply->store, apply->now_ms, max_work_ms);
+}
+
+/* --- Reported sessions (E1, E5) --- */
+
+/* Lists the session's grants. Returns false if the exposure must be widened. A grant outside the point's scope is
+ * ignored, so that a point cannot obstruct commands about resources that it does not guard. */
+static bool list_session_grants(const struct store *store, struct slice scope, struct slice reported,
+                                struct buf *grants)
+{
+    struct exposed_grant exposed;
+    while (exposed_grant_next(&reported, &exposed)) {
+        const uint32_t slot = slot_find(store, exposed.grant);
+        if (slot == 0)
+            return false;
+        if (scope_overlaps(scope, store_string(store, store_record(store, slot)->resource)) &&
+            !exposure_add_grant(store, grants, slot))
+            return false;
+    }
+    return grants->len > 0;
+}
+
+/* Returns the exposure of this session, from this instance or an ended instance of the same process, or NULL. */
+static const struct exposure *find_session(const struct store *store, const struct reporter *reporter,
+                                           const struct random_id *id)
+{
+    const struct exposure_range range = own_range(store, reporter);
+    for (uint32_t i = range.first; i < range.end; i++) {
+        const struct exposure *exposure = exposure_at(store, i);
+        if (random_id_equal(&exposure->session.id, id) &&
+            (is_own(reporter, exposure) ||
+             (exposure->revision != 0 && is_same_process(reporter, exposure) && !reporter->point.fenced)))
+            return exposure;
+    }
+    return NULL;
+}
+
+static void record_session(struct apply *apply, const struct reporter *reporter,
+                           const struct unverified_session *session)
+{
+    const struct exposure *old = find_session(apply->store, reporter, &session->id);
+    if (old != NULL && (old->resolution != 0 || old->session.abandoned ||
+                        (is_own(reporter, old) && !session->abandoned && slice_equal(old->reason, session->reason))))
+        return;
+    const bool can_only_ask = reporter->point.ends == POINT_ENDS_ASKS;
+    struct exposure exposure =
+        new_exposure(apply, reporter, can_only_ask ? EXPOSURE_CANCEL_REQUESTED : EXPOSURE_SESSION, "");
+    exposure.reason = session->reason;
+    exposure.session = *session;
+    exposure.session.grants = exposure.session.reason = (struct slice){0};
+    exposure.session.since_ms = 0;
+    exposure.attest_ms = session->abandoned ? attest_time(apply, reporter) : 0;
+    if (old != NULL) {
+        exposure.id = old->id;
+        exposure.scope = old->scope;
+        exposure.since_ms = old->since_ms;
+        exposure.grants = old->grants;
+        exposure.widened = old->widened;
+        exposure_update(apply->store, &exposure);
+        return;
+    }
+    struct buf grants;
+    buf_init(&grants, LIMIT_OBJECT_BYTES);
+    exposure.widened = !list_session_grants(apply->store, exposure.scope, session->grants, &grants);
+    exposure.grants = buf_slice(&grants);
+    if (session->since_ms != 0)
+        exposure.since_ms = min_i64(session->since_ms, apply->now_ms);
+    exposure_open(apply, &exposure);
+    buf_free(&grants);
+}
+
+static bool reports_session(const struct exposure_report *report, const struct random_id *id)
+{
+    struct unverified_session session;
+    for (struct slice rest = report->sessions; unverified_session_next(&rest, &session);)
+        if (random_id_equal(&session.id, id))
+            return true;
+    return false;
+}
+
+/* Returns why the report resolves an exposure of the point without a scan, or NULL if it does not. */
+static const char *find_evidence(const struct reporter *reporter, const struct exposure_report *report,
+                                 const struct exposure *exposure)
+{
+    if (exposure->session.abandoned || exposure->kind == EXPOSURE_CHECK_ONLY || exposure->revision > report->revision)
+        return NULL;
+    if (!is_own(reporter, exposure))
+        return exposure->revision != 0 && exposure->kind != EXPOSURE_UNCONFIRMED && is_same_process(reporter, exposure)
+                   ? "the same process registered again and reported its sessions"
+                   : NULL;
+    if (exposure->kind != EXPOSURE_UNCONFIRMED && report->truncated)
+        return NULL;
+    if (random_id_is_zero(&exposure->session.id))
+        return "the point reported its sessions";
+    return reports_session(report, &exposure->session.id) ? NULL : "the point verified the session's termination";
+}
+
+/* --- Scans (E4) --- */
+
+static bool has_location(struct slice locations, struct slice pattern, struct slice name)
+{
+    for (struct slice own_pattern, own_name; location_next(&locations, &own_pattern, &own_name);)
+        if (slice_equal(own_name, name) && resource_covers(own_pattern, pattern))
+            return true;
+    return false;
+}
+
+/* Collects the patterns and locations of the exposure that a scan of `scanned` leaves unverified. Returns false if that
+ * is all of them. */
+static bool subtract_locations(const struct exposure *exposure, struct slice scanned, struct buf *scope,
+                               struct buf *locations)
+{
+    bool is_narrower = false;
+    for (struct slice patterns = exposure->scope, wanted; scope_next(&patterns, &wanted);) {
+        uint32_t n = 0, n_scanned = 0;
+        for (struct slice lines = exposure->locations, pattern, name; location_next(&lines, &pattern, &name);) {
+            if (!slice_equal(pattern, wanted))
+                continue;
+            n++;
+            if (has_location(scanned, pattern, name))
+                n_scanned++;
+            else
+                CHECK(location_append(locations, pattern, name));
+        }
+        if (n == 0 || n_scanned < n)
+            CHECK(scope_append(scope, wanted));
+        is_narrower |= n_scanned > 0;
+    }
+    return is_narrower;
+}
+
+static void apply_scan(struct apply *apply, uint32_t i, struct slice scanned)
+{
+    const struct store *store = apply->store;
+    struct exposure rest = *exposure_at(store, i);
+    struct buf scope, locations, grants;
+    buf_init(&scope, LIMIT_SCOPE);
+    buf_init(&locations, LIMIT_LOCATIONS);
+    buf_init(&grants, LIMIT_OBJECT_BYTES);
+    if (subtract_locations(&rest, scanned, &scope, &locations)) {
+        struct wire_writer writer = wire_writer(&grants);
+        struct exposed_grant exposed;
+        rest.scope = buf_slice(&scope);
+        rest.locations = buf_slice(&locations);
+        while (exposed_grant_next(&rest.grants, &exposed)) {
+            const struct record *record = store_record(store, slot_find(store, exposed.grant));
+            if (scope_overlaps(rest.scope, store_string(store, record->resource)))
+                exposed_grant_put(&writer, FIELD_EXPOSURE_GRANTS, &exposed);
+        }
+        rest.grants = buf_slice(&grants);
+        if (scope.len == 0 || (!rest.widened && grants.len == 0) ||
+            (rest.session.resource.len > 0 && !scope_overlaps(rest.scope, rest.session.resource)))
+            exposure_resolve(apply, i, RESOLUTION_VERIFIED, "a scan of its locations verified the termination");
+        else
+            exposure_replace(apply, i, &rest, "a scan verified some of its locations");
+    }
+    buf_free(&scope);
+    buf_free(&locations);
+    buf_free(&grants);
+}
+
+/* --- Reports --- */
+
+lapse_result exposures_validate_report(const struct command *command, struct lapse_error *error)
+{
+    struct exposure_report report;
+    return exposure_report_decode(command->value, &report, error);
+}
+
+/* The loops run backwards, because resolving an exposure moves the later ones. */
+static void resolve_by_report(struct apply *apply, const struct reporter *reporter,
+                              const struct exposure_report *report)
+{
+    const struct store *store = apply->store;
+    struct exposure_range range = own_range(store, reporter);
+    for (uint32_t i = range.end; i-- > range.first;) {
+        const char *evidence = find_evidence(reporter, report, exposure_at(store, i));
+        if (evidence != NULL)
+            exposure_resolve(apply, i, RESOLUTION_VERIFIED, evidence);
+    }
+    range = exposures_of_principal(store, reporter->point.principal);
+    for (uint32_t i = range.end; i-- > range.first && report->scan_revision != 0;) {
+        const struct exposure *exposure = exposure_at(store, i);
+        if (exposure->locations.len > 0 && exposure->revision <= report->scan_revision)
+            apply_scan(apply, i, reporter->point.locations);
+    }
+}
+
+lapse_result exposures_apply_report(struct apply *apply)
+{
+    struct store *store = apply->store;
+    struct exposure_report report;
+    uint32_t item, i;
+    lapse_result result = points_find_reporter(apply, &item);
+    if (!lapse_is_ok(result))
+        return result;
+    CHECK(lapse_is_ok(exposure_report_decode(apply->command->value, &report, NULL)));
+    if (report.revision > store->revision || report.scan_revision > store->revision)
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
+                          "the report names a revision that the cluster has not reached");
+    const struct reporter reporter = read_reporter(store, item);
+    if (reporter.point.ends == POINT_ENDS_NOTHING)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "a check-only point has no exposures to report");
+
+    const struct point_item *point = points_at(&store->points, item);
+    const struct exposure_range range = exposures_of_principal(store, reporter.point.principal);
+    const uint64_t committed = point->report_version == 0 ? 1 : point->report_version;
+    apply->outcome->repeated = report.version < committed || (report.version == committed && report.sessions.len == 0 &&
+                                                              !report.truncated && range.first == range.end);
+    if (apply->outcome->repeated)
+        apply->outcome->revision = store->revision;
+    if (apply->outcome->repeated || !apply_acts(apply, result))
+        return result;
+    digest_sub(&store->sum, point_digest(point, store->strings.chunks));
+    ((struct point_item *)slabs_edit(&store->points.items, item))->report_version = report.version;
+    digest_add(&store->sum, point_digest(points_at(&store->points, item), store->strings.chunks));
+
+    /* Opens before it resolves, so that no revision lacks both an exposure and its successor. */
+    struct unverified_session session;
+    for (struct slice rest = report.sessions; unverified_session_next(&rest, &session);)
+        record_session(apply, &reporter, &session);
+    if (report.truncated && !find_own(store, &reporter, EXPOSURE_TRUNCATED, &i)) {
+        struct exposure exposure = new_exposure(apply, &reporter, EXPOSURE_TRUNCATED,
+                                                "the point has more unverified sessions than one report can hold");
+        exposure.widened = true;
+        exposure_open(apply, &exposure);
+    }
+    if (!reporter.point.fenced)
+        resolve_by_report(apply, &reporter, &report);
+    return result;
+}
+
+/* --- Confirmations --- */
+
+void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revision, bool is_confirmed)
+{
+    const struct store *store = apply->store;
+    if ((is_confirmed && exposure_at(store, 0) == NULL) || points_at(&store->points, point)->ends == POINT_ENDS_NOTHING)
+        return;
+    const struct reporter reporter = read_reporter(store, point);
+    uint32_t i;
+    const struct exposure *old = find_own(store, &reporter, EXPOSURE_UNCONFIRMED, &i) ? exposure_at(store, i) : NULL;
+    if (is_confirmed) {
+        if (old != NULL && old->revision <= revision && !reporter.point.fenced)
+            exposure_resolve(apply, i, RESOLUTION_VERIFIED, "the point confirmed a later revocation");
+        return;
+    }
+    struct exposure exposure =
+        new_exposure(apply, &reporter, EXPOSURE_UNCONFIRMED,
+                     "the point did not confirm within its lease that the sessions were terminated");
+    exposure.widened = true;
+    exposure.first_revision = exposure.revision = revision;
+    if (old == NULL) {
+        exposure_open(apply, &exposure);
+        return;
+    }
+    /* The event of the replacement makes the point send another report. */
+    exposure.since_ms = old->since_ms;
+    exposure.first_revision = old->first_revision < revision ? old->first_revision : revision;
+    exposure.revision = old->revision > revision ? old->revision : revision;
+    exposure_replace(apply, i, &exposure, "the point failed to confirm another revocation");
+}
+
+/* --- The end of an instance (E3) --- */
+
+struct usable_grants {
+    const struct store *store;
+    uint64_t after_revision; /* a grant that ended up to this revision is not listed */
+    int64_t after_ms;        /* nor is a grant that ended up to this time */
+    struct buf grants;
+};
+
+static bool add_if_usable(void *arg, uint32_t slot)
+{
+    struct usable_grants *usable = arg;
+    const struct record *record = store_record(usable->store, slot);
+    const bool is_usable = record->state == GRANT_ACTIVE ||
+                           (u48_get(record->activated_ms) != 0 && u48_get(record->revision) > usable->after_revision &&
+                            (int64_t)u48_get(record->end_recorded_ms) > usable->after_ms);
+    return !is_usable || exposure_add_grant(usable->store, &usable->grants, slot);
+}
+
+/* Returns true if the instance may have used a grant that the store does not have. */
+static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t confirmed)
+{
+    const struct point_item *item = points_at(&store->points, point);
+    struct epoch_start start;
+    if (store_epoch_start(store, &start) && u48_get(item->revision) <= start.revision)
+        return true; /* the grant may have been issued after the backup */
+    /* The store drops ended grants early when it is full, the oldest first. */
+    const uint32_t oldest = timers_oldest_ended(store);
+    if ((store_ended(store) >= store->ended_max / 2 || store->requesters.ended_bytes >= store->ended_bytes_max / 2) &&
+        (oldest == 0 || u48_get(store_record(store, oldest)->revision) > confirmed))
+        return true;
+    uint32_t n = 0;
+    for (uint32_t i = item->first_session; i != 0; i = session_at(&store->sessions, i)->following)
+        if (++n > LIMIT_EXPOSURE_SCAN || slot_find(store, session_at(&store->sessions, i)->grant) == 0)
+            return true;
+    return false;
+}
+
+static const char *describe_end(enum point_end end)
+{
+    if (end == POINT_END_LAPSED)
+        return "the point's lease expired, and work that it had admitted may continue";
+    if (end == POINT_END_FENCED)
+        return "the point was replaced or locked, and work that it had admitted may continue";
+    return "the point stopped without verifying that all of its sessions were terminated";
+}
+
+/* From the current revision on, a scan or the same process can resolve the exposure. */
+static void await_evidence(const struct apply *apply, const struct reporter *reporter, uint64_t revision,
+                           struct exposure *exposure)
+{
+    exposure->revision = revision;
+    exposure->attest_ms = attest_time(apply, reporter);
+    if (slice_equal(exposure->scope, reporter->point.scope))
+        exposure->locations = reporter->point.locations;
+}
+
+void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end, uint64_t confirmed)
+{
+    struct store *store = apply->store;
+    const struct reporter reporter = read_reporter(store, point);
+    const uint64_t revision = store->revision;
+    /* A locked point's claim that nothing is open is not evidence. */
+    if (end == POINT_END_LEFT && locks_of_point(store, reporter.point.id, apply->now_ms) != NULL)
+        end = POINT_END_FENCED;
+    const bool leaves_work = point_leaves_open(reporter.point.ends, end);
+    uint32_t i;
+
+    if (leaves_work) {
+        struct exposure exposure = new_exposure(apply, &reporter, EXPOSURE_ABSENT, describe_end(end));
+        struct usable_grants usable = {.store = store};
+        exposure.until_ms = apply->now_ms;
+        if (reporter.point.ends == POINT_ENDS_NOTHING) {
+            exposure.kind = EXPOSURE_CHECK_ONLY;
+            exposure.reason = slice_str("the point only answered checks, and left within the last hour");
+            exposure.attest_ms = apply->now_ms + LIMIT_CHECK_ONLY_MS;
+            usable.after_revision = reporter.point.revision;
+            usable.after_ms = apply->now_ms - LIMIT_CHECK_ONLY_MS;
+        } else {
+            await_evidence(apply, &reporter, revision, &exposure);
+            usable.after_revision = confirmed > reporter.point.revision ? confirmed : reporter.point.revision;
+        }
+        buf_init(&usable.grants, LIMIT_OBJECT_BYTES);
+        exposure.widened = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i) ||
+                           may_miss_grants(store, point, usable.after_revision) ||
+                           !index_visit_scope(store, exposure.scope, LIMIT_EXPOSURE_SCAN, add_if_usable, &usable);
+        exposure.grants = buf_slice(&usable.grants);
+        if (exposure.widened || exposure.grants.len > 0)
+            exposure_open(apply, &exposure);
+        buf_free(&usable.grants);
+    }
+
+    const struct exposure_range range = own_range(store, &reporter);
+    for (i = range.end; i-- > range.first;) {
+        struct exposure exposure = *exposure_at(store, i);
+        if (!is_own(&reporter, &exposure) || exposure.kind >= EXPOSURE_ABSENT || exposure.session.abandoned)
+            continue;
+        if (!leaves_work) {
+            exposure_resolve(apply, i, RESOLUTION_VERIFIED,
+                             end == POINT_END_LEFT ? "the point left with no open session"
+                                                   : "the point's lease expired, and no work continues without it");
+        } else if (random_id_is_zero(&exposure.session.id) || exposure.resolution != 0) {
+            exposure_resolve(apply, i, RESOLUTION_REPLACED, "the instance ended");
+        } else {
+            await_evidence(apply, &reporter, revision, &exposure);
+            exposure_update(store, &exposure);
+        }
+    }
+}

@@ -1,0 +1,331 @@
+/* Compares selectors with exposures (E7). These functions only read the store. The table of selectors is in
+ * docs/decisions/0081-exposures.md. */
+#include "base/check.h"
+#include "proto/command/filter.h"
+#include "proto/model.h"
+#include "store/enforcement/exposures.h"
+#include "store/enforcement/limits.h"
+#include "store/governance/extensions.h"
+#include "store/governance/leavers.h"
+#include "store/governance/tasks.h"
+
+/* --- Preparing a selection --- */
+
+/* All grants that extend one another have the same beginning. Returns 0 if the access has not begun. */
+static int64_t access_began_ms(const struct grant *grant)
+{
+    return grant->access_began_ms != 0 ? grant->access_began_ms : grant->activated_ms;
+}
+
+static void prepare_selection(struct selection *selection)
+{
+    const struct store *store = selection->store;
+    const struct selector *selector = &selection->selector;
+    const struct store_filter *filter = &selector->filter;
+    struct grant grant;
+    struct task task;
+    selection->person = accounts_names(store, filter->person.len > 0 ? filter->person : filter->responsible);
+    if (filter->states != 0 && (filter->states & 1u << GRANT_ACTIVE) == 0)
+        selection->began_ms = INT64_MAX;
+    if (!grant_id_is_zero(filter->task_id) && tasks_find(store, filter->task_id, &task))
+        selection->began_ms = task.started_ms != 0 ? task.started_ms : INT64_MAX;
+    if (selector->kind != SELECT_GRANT || (selection->slot = slot_find(store, selector->grant)) == 0)
+        return;
+    slot_read(store, selection->slot, &grant);
+    selection->scope = grant.resource;
+    selection->began_ms = access_began_ms(&grant) != 0 ? access_began_ms(&grant) : INT64_MAX;
+    selection->is_unlisted = !links_at(store, selection->slot)->has_relatives && grant_id_is_zero(grant.extends) &&
+                             !exposure_index_pins(&store->exposures, grant.id);
+}
+
+void selection_of_barrier(const struct store *store, uint32_t item, struct selection *selection)
+{
+    const struct barrier_item *barrier = barrier_at(&store->barriers, item);
+    const struct track_item *track = barrier->track == 0 ? NULL : track_at(&store->barriers, barrier->track);
+    *selection = (struct selection){
+        .store = store,
+        .selector = {.kind = SELECT_GRANT, .grant = barrier->grant},
+        .scope = store_string(store, barrier->scope),
+        .id = u48_get(barrier->id),
+        .revision = track == NULL ? u48_get(barrier->id) : u48_get(track->revision),
+    };
+    if (selection->revision == 0) /* a bulk revocation is in progress */
+        selection->revision = store->revision;
+    if (track != NULL && track->selector != 0)
+        CHECK(selector_read(store_string(store, track->selector), &selection->selector));
+    prepare_selection(selection);
+}
+
+void selection_of_operator(const struct store *store, const struct exposure_selector *selector,
+                           struct selection *selection)
+{
+    struct task task;
+    struct grant terms;
+    *selection = (struct selection){.store = store, .scope = slice_str("*"), .id = UINT64_MAX, .revision = UINT64_MAX};
+    if (selector->subject.len > 0) {
+        selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.person = selector->subject};
+    } else if (selector->resource.len > 0) {
+        selection->selector.kind = SELECT_RESOURCE_LOCK;
+        selection->scope = selector->resource;
+    } else if (!grant_id_is_zero(selector->grant)) {
+        /* As in REVOKE, the ID of a task or of one of its roots selects the task. */
+        const uint32_t slot = slot_find(store, selector->grant);
+        if (slot != 0)
+            slot_read_shared(store, slot, &terms);
+        if (tasks_find(store, slot != 0 && terms.task_root ? terms.task_id : selector->grant, &task)) {
+            selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.task_id = task.id};
+            selection->scope = task.scope;
+        } else {
+            selection->selector = (struct selector){.kind = SELECT_GRANT, .grant = selector->grant};
+        }
+    }
+    prepare_selection(selection);
+}
+
+/* --- Grants --- */
+
+static bool has_name(const struct selection *selection, struct slice name)
+{
+    if (name.len > 0 && selection->selector.kind == SELECT_LEAVERS) {
+        const struct object *object = leavers_of(selection->store, accounts_person(selection->store, name));
+        struct leaver leaver = {0};
+        return object != NULL && leaver_read(object->value, &leaver) && leaver.barrier >= selection->id &&
+               leaver.barrier <= selection->revision;
+    }
+    for (uint32_t i = 0; i < selection->person.n; i++)
+        if (slice_equal(selection->person.names[i], name))
+            return true;
+    return false;
+}
+
+/* Returns true if the command ends everything of the person, as an offboarding does. */
+static bool selects_person(const struct selector *selector)
+{
+    return selector->kind == SELECT_LEAVERS || (selector->kind == SELECT_FILTER && selector->filter.person.len > 0 &&
+                                                filter_has_only_person(&selector->filter));
+}
+
+static bool is_selected_by_filter(const struct selection *selection, const struct grant *grant, uint32_t slot)
+{
+    struct store_filter filter = selection->selector.filter;
+    if (grant->requested_revision > selection->id)
+        return false;
+    if (filter.person.len > 0) {
+        if (!has_name(selection, grant->subject) && !has_name(selection, grant->requester) &&
+            !has_name(selection, grant->responsible))
+            return false;
+    }
+    if (filter.responsible.len > 0 && !accounts_same(selection->store, filter.responsible, grant->responsible))
+        return false;
+    filter.person = filter.responsible = (struct slice){0};
+    filter.states = 0; /* an expired grant may still have a session */
+    return store_filter_matches(&filter, grant) &&
+           (!selection->selector.disallowed || policies_disallow(selection->store, slot));
+}
+
+static bool is_same_access(const struct selection *selection, const struct grant *grant, uint32_t slot)
+{
+    const struct store *store = selection->store;
+    if (slot == selection->slot || grant_id_compare(grant->extends, selection->selector.grant) == 0)
+        return true;
+    if (selection->slot == 0 || access_began_ms(grant) != selection->began_ms)
+        return false;
+    /* A grant in the middle of the series may have been dropped, so the links cannot be followed. */
+    const struct record *own = store_record(store, selection->slot), *other = store_record(store, slot);
+    struct grant terms;
+    slot_read_shared(store, selection->slot, &terms);
+    return own->subject == other->subject && own->resource == other->resource &&
+           (!grant_id_is_zero(grant->extends) || !grant_id_is_zero(terms.extends));
+}
+
+/* Returns true if the selector names this grant itself. */
+static bool selects_grant(const struct selection *selection, const struct grant *grant, uint32_t slot)
+{
+    switch (selection->selector.kind) {
+    case SELECT_GRANT:
+        return is_same_access(selection, grant, slot);
+    case SELECT_FILTER:
+        return is_selected_by_filter(selection, grant, slot);
+    case SELECT_SUBJECT_LOCK:
+        return has_name(selection, grant->responsible);
+    case SELECT_HOLD:
+        return grant->state == GRANT_REVOKED && grant->ended_revision > selection->id &&
+               grant->ended_revision <= selection->revision && slice_equal(grant->ended_by, selection->selector.by);
+    case SELECT_LEAVERS:
+        return has_name(selection, grant->subject) || has_name(selection, grant->requester) ||
+               has_name(selection, grant->responsible);
+    case SELECT_RESOURCE_LOCK:
+    case SELECT_LOGOUT:
+        break;
+    }
+    return false;
+}
+
+/* Returns true if the selector names the grant or a later extension, under which its sessions would have continued. */
+static bool selects_series(const struct selection *selection, uint32_t slot)
+{
+    struct grant grant;
+    for (uint32_t n = 0; slot != 0 && n < LIMIT_EXPOSURE_SCAN; n++, slot = extension_next(selection->store, slot)) {
+        slot_read(selection->store, slot, &grant);
+        if (selects_grant(selection, &grant, slot))
+            return true;
+    }
+    return slot != 0;
+}
+
+/* Returns true if the command covers the whole task, because it selects the task's person or its root. */
+static bool selects_task(const struct selection *selection, struct grant_id id)
+{
+    const struct selector *selector = &selection->selector;
+    struct task task;
+    if (grant_id_is_zero(id) || !tasks_find(selection->store, id, &task))
+        return false;
+    if (selects_person(selector) && (has_name(selection, task.agent) || has_name(selection, task.requester)))
+        return true;
+    if ((selector->kind == SELECT_SUBJECT_LOCK || selector->kind == SELECT_LEAVERS ||
+         (selector->kind == SELECT_FILTER && filter_has_only_person(&selector->filter))) &&
+        has_name(selection, task.responsible))
+        return true;
+    return task.state != TASK_ACTIVE && selects_series(selection, slot_find(selection->store, id));
+}
+
+bool selection_covers(const struct selection *selection, uint32_t slot)
+{
+    struct grant terms;
+    for (; slot != 0; slot = parent_index_parent(selection->store, slot)) {
+        slot_read_shared(selection->store, slot, &terms);
+        if (selects_series(selection, slot) || selects_task(selection, terms.task_id))
+            return true;
+    }
+    return false;
+}
+
+/* --- Sessions --- */
+
+/* Returns true if the command ends a session by who opened it, whatever grant it has. These are the conditions of
+ * lock_denies(). */
+static bool selects_caller(const struct selection *selection, const struct unverified_session *session)
+{
+    const struct selector *selector = &selection->selector;
+    const bool is_caller = has_name(selection, session->subject) || has_name(selection, session->presenter);
+    if (selector->kind == SELECT_LOGOUT)
+        return selector->login.len > 0 ? slice_equal(selector->login, session->login_key)
+                                       : is_caller && session->login_key.len > 0;
+    return (selector->kind == SELECT_SUBJECT_LOCK || selects_person(selector)) &&
+           (is_caller || has_name(selection, session->requester));
+}
+
+/* Returns true if the command would end a session that was opened with the grant in `slot`. */
+static bool selects_any_use(const struct selection *selection, uint32_t slot)
+{
+    const struct store *store = selection->store;
+    const struct selector *selector = &selection->selector;
+    if (selector->kind == SELECT_RESOURCE_LOCK)
+        return resource_overlaps(selection->scope, store_string(store, store_record(store, slot)->resource));
+    if (selector->kind == SELECT_SUBJECT_LOCK || selector->kind == SELECT_LOGOUT || selects_person(selector)) {
+        struct grant grant;
+        slot_read(store, slot, &grant);
+        if (has_name(selection, grant.subject) || has_name(selection, grant.binding.spiffe_id) ||
+            (grant.token_sha256.len > 0 && has_name(selection, grant.requester)))
+            return true;
+    }
+    return selector->kind != SELECT_LOGOUT && selection_covers(selection, slot);
+}
+
+/* --- Exposures --- */
+
+/* The session's grant is unknown, so the selector is compared with the session's subject where that is possible. */
+static bool matches_unknown_grant(const struct selection *selection, const struct unverified_session *session)
+{
+    const struct store *store = selection->store;
+    const struct selector *selector = &selection->selector;
+    if (session->subject.len == 0)
+        return true;
+    if (selector->kind == SELECT_LOGOUT)
+        return false;
+    /* A descendant of the grant may have another subject. */
+    if (selection->slot != 0 && !parent_index_has_children(store, selection->slot))
+        return slice_equal(session->subject, store_string(store, store_record(store, selection->slot)->subject));
+    return true;
+}
+
+bool exposure_matches(const struct selection *selection, const struct exposure *exposure)
+{
+    const struct unverified_session *session = &exposure->session;
+    const bool is_session = !random_id_is_zero(&session->id);
+    if (exposure->resolution != 0 || selection->began_ms == INT64_MAX ||
+        (selection->is_unlisted && !exposure->widened) || !scope_overlaps(exposure->scope, selection->scope) ||
+        (session->resource.len > 0 && !resource_overlaps(session->resource, selection->scope)))
+        return false;
+    if (is_session && (selection->selector.kind == SELECT_RESOURCE_LOCK || selects_caller(selection, session)))
+        return true;
+    if (exposure->widened)
+        return (exposure->until_ms == 0 || selection->began_ms <= exposure->until_ms) &&
+               selection->revision >= exposure->first_revision && matches_unknown_grant(selection, session);
+    struct exposed_grant exposed;
+    for (struct slice rest = exposure->grants; exposed_grant_next(&rest, &exposed);) {
+        const uint32_t slot = slot_find(selection->store, exposed.grant);
+        if (session->subject.len > 0 ? selection_covers(selection, slot) : selects_any_use(selection, slot))
+            return true;
+    }
+    return false;
+}
+
+/* --- Check-only points --- */
+
+struct check_search {
+    const struct selection *selection;
+    struct slice scope;
+    bool is_found;
+};
+
+static bool skip_unchecked(void *arg, uint32_t slot)
+{
+    struct check_search *search = arg;
+    const struct store *store = search->selection->store;
+    const struct record *record = store_record(store, slot);
+    search->is_found = u48_get(record->activated_ms) != 0 &&
+                       (record->state == GRANT_ACTIVE ||
+                        (int64_t)u48_get(record->end_recorded_ms) > store->time_ms - LIMIT_CHECK_ONLY_MS) &&
+                       scope_overlaps(search->scope, store_string(store, record->resource)) &&
+                       selects_any_use(search->selection, slot);
+    return !search->is_found;
+}
+
+/* Searches the grants of one subject. Returns true if it has found one, or there are too many. */
+static bool search_subject(struct check_search *search, struct slice name)
+{
+    const struct store *store = search->selection->store;
+    const struct index_list *list = index_find(store, INDEX_SUBJECT, name);
+    if (list == NULL || list->count > LIMIT_EXPOSURE_SCAN)
+        return list != NULL;
+    uint32_t slot = list->head;
+    while (slot != 0 && skip_unchecked(search, slot))
+        slot = index_next(store, INDEX_SUBJECT, list->string, slot);
+    return slot != 0;
+}
+
+bool selection_was_checked(const struct selection *selection, struct slice scope)
+{
+    const struct store *store = selection->store;
+    const struct selector *selector = &selection->selector;
+    if (selection->began_ms == INT64_MAX || selector->kind == SELECT_GRANT)
+        return selection->began_ms != INT64_MAX;
+    struct check_search search = {selection, scope, false};
+    /* Either scope holds all candidates. */
+    const struct slice narrower = scope_covers(selection->scope, scope) ? scope : selection->scope;
+    if (index_visit_scope(store, narrower, LIMIT_EXPOSURE_SCAN, skip_unchecked, &search) || search.is_found)
+        return search.is_found;
+
+    /* The scope has too many grants. The subject index can still rule out a person who has only their own. */
+    struct barrier barrier;
+    barrier_read(&store->barriers, barriers_find(&store->barriers, selection->id), store->strings.chunks, &barrier);
+    if (barrier.grants > 0 || (selection->person.n == 0 && selector->filter.subject.len == 0))
+        return true;
+    for (uint32_t i = 0; i < selection->person.n; i++) {
+        const struct requester *requester = requesters_find(store, selection->person.names[i]);
+        if ((requester != NULL && requester->for_others > 0) || search_subject(&search, selection->person.names[i]))
+            return true;
+    }
+    return search_subject(&search, selector->filter.subject);
+}

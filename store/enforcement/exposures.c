@@ -1,0 +1,390 @@
+#include "store/enforcement/exposures.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/grant/hash.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/enforcement/limits.h"
+
+/* The principal of the exposures that no enforcement point's principal owns. */
+#define CLUSTER_PRINCIPAL "lapse:cluster"
+#define HEX_DIGITS 16
+_Static_assert(LIMIT_PRINCIPAL + 2 * (1 + HEX_DIGITS) < LIMIT_OBJECT_NAME, "each name fits");
+
+/* --- The table --- */
+
+static struct slice format_name(struct slice principal, struct slice point, uint64_t id, char buf[LIMIT_OBJECT_NAME])
+{
+    const uint64_t hash = point.len == 0 ? 0 : XXH3_64bits(point.data, point.len) | 1;
+    int len = snprintf(buf, LIMIT_OBJECT_NAME, "%.*s %016" PRIx64 " %016" PRIx64, (int)principal.len,
+                       (const char *)principal.data, hash, id);
+    return slice_of(buf, (size_t)len);
+}
+
+static struct exposure_range find_range(const struct store *store, struct slice principal, struct slice point,
+                                        size_t prefix_len)
+{
+    char buf[LIMIT_OBJECT_NAME];
+    if (exposure_at(store, 0) == NULL)
+        return (struct exposure_range){0};
+    const struct slice prefix = slice_of(format_name(principal, point, 0, buf).data, prefix_len);
+    const uint32_t first = store_object_from(store, OBJECT_EXPOSURE, prefix);
+    return (struct exposure_range){first, first + store_objects_count(store, OBJECT_EXPOSURE, prefix)};
+}
+
+struct exposure_range exposures_of_principal(const struct store *store, struct slice principal)
+{
+    return find_range(store, principal, (struct slice){0}, principal.len + 1);
+}
+
+struct exposure_range exposures_of_point(const struct store *store, struct slice principal, struct slice point)
+{
+    return find_range(store, principal, point, principal.len + 1 + HEX_DIGITS + 1);
+}
+
+/* Encodes into store->scratch. */
+static struct object encode_exposure(struct store *store, const struct exposure *exposure, char name[LIMIT_OBJECT_NAME])
+{
+    struct wire_writer writer = wire_writer(&store->scratch);
+    buf_clear(&store->scratch);
+    exposure_write(&writer, exposure);
+    CHECK(!writer.failed && store->scratch.len <= LIMIT_OBJECT_BYTES);
+    return (struct object){OBJECT_EXPOSURE, format_name(exposure->principal, exposure->point, exposure->id, name),
+                           buf_slice(&store->scratch), exposure->attest_ms};
+}
+
+bool exposure_add_grant(const struct store *store, struct buf *grants, uint32_t slot)
+{
+    const struct record *record = store_record(store, slot);
+    struct exposed_grant listed;
+    uint32_t n = 0;
+    for (struct slice rest = buf_slice(grants); exposed_grant_next(&rest, &listed); n++)
+        if (grant_id_compare(listed.grant, record->id) == 0)
+            return true;
+    if (n == LIMIT_EXPOSURE_GRANTS || grants->len >= LIMIT_EXPOSURE_GRANT_BYTES ||
+        store->exposures.pins.n >= LIMIT_EXPOSURE_PINS)
+        return false;
+    struct grant terms;
+    struct wire_writer writer = wire_writer(grants);
+    slot_read_shared(store, slot, &terms);
+    exposed_grant_put(&writer, FIELD_EXPOSURE_GRANTS,
+                      &(struct exposed_grant){record->id, store_string(store, record->subject), terms.task_id});
+    CHECK(!writer.failed);
+    return true;
+}
+
+void exposure_update(struct store *store, const struct exposure *exposure)
+{
+    char name[LIMIT_OBJECT_NAME];
+    const struct object object = encode_exposure(store, exposure, name);
+    governance_touch(store, &object);
+}
+
+static void insert_exposure(struct apply *apply, struct exposure exposure)
+{
+    char name[LIMIT_OBJECT_NAME];
+    const bool is_open = exposure_is_open(&exposure);
+    /* A record without an event takes the revision of the POINT_ENDED before it. */
+    exposure.id = apply->store->revision + is_open;
+    if (exposure.widened)
+        exposure.grants = (struct slice){0};
+    const struct object object = encode_exposure(apply->store, &exposure, name);
+    if (is_open)
+        governance_put(apply, STORE_EVENT_EXPOSURE_OPENED, &object);
+    else
+        governance_touch(apply->store, &object);
+}
+
+static void emit_resolved(struct apply *apply, struct exposure resolved, enum resolution resolution,
+                          struct slice reason)
+{
+    char name[LIMIT_OBJECT_NAME];
+    resolved.resolution = resolution;
+    resolved.resolution_reason = reason;
+    const struct object object = encode_exposure(apply->store, &resolved, name);
+    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_EXPOSURE_RESOLVED, .object = &object});
+}
+
+static void remove_exposure(struct store *store, uint32_t i)
+{
+    const struct object *object = object_at(&store->objects, OBJECT_EXPOSURE, i);
+    exposure_index_remove(store, object);
+    object_remove(&store->objects, &store->sum, OBJECT_EXPOSURE, object->name);
+}
+
+void exposure_resolve(struct apply *apply, uint32_t i, enum resolution resolution, const char *reason)
+{
+    if (exposure_is_open(exposure_at(apply->store, i)))
+        emit_resolved(apply, *exposure_at(apply->store, i), resolution, slice_str(reason));
+    remove_exposure(apply->store, i);
+}
+
+/* The successor has the same principal and point and a higher ID, so it does not move position `i`. */
+void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *successor, const char *reason)
+{
+    insert_exposure(apply, *successor);
+    exposure_resolve(apply, i, RESOLUTION_REPLACED, reason);
+}
+
+/* --- Limits (E6) --- */
+
+/* Adds the patterns of `scope` that `merged` does not cover yet. Returns false if they do not fit. */
+static bool extend_scope(struct buf *merged, struct slice scope)
+{
+    for (struct slice pattern; scope_next(&scope, &pattern);)
+        if (!scope_covers(buf_slice(merged), pattern) && !scope_append(merged, pattern))
+            return false;
+    return lapse_is_ok(scope_validate(buf_slice(merged), NULL));
+}
+
+/* Finds the merged record of this kind. Returns false if the principal has none. */
+static bool find_merged(const struct store *store, struct slice principal, enum exposure_kind kind, uint32_t *i)
+{
+    const struct exposure_range range = exposures_of_point(store, principal, (struct slice){0});
+    for (*i = range.first; *i < range.end; ++*i)
+        if (exposure_at(store, *i)->kind == kind)
+            return true;
+    return false;
+}
+
+/* Returns the later of two times, where 0 means never. */
+static int64_t later_or_never(int64_t a_ms, int64_t b_ms)
+{
+    return a_ms == 0 || b_ms == 0 ? 0 : max_i64(a_ms, b_ms);
+}
+
+static void merge_exposure(struct apply *apply, const struct exposure *exposure)
+{
+    const struct store *store = apply->store;
+    struct exposure merged = {
+        .kind = exposure->kind == EXPOSURE_CHECK_ONLY ? EXPOSURE_CHECK_ONLY : EXPOSURE_MERGED,
+        .principal = exposure->principal,
+        .scope = exposure->scope,
+        .reason = slice_str("the limit on the number of exposures was reached, so several were merged"),
+        .since_ms = exposure->since_ms,
+        .until_ms = exposure->until_ms,
+        .widened = true,
+        .attest_ms = exposure->attest_ms,
+    };
+    uint32_t i;
+    bool exists = find_merged(store, merged.principal, merged.kind, &i);
+    if (!exists && store->exposures.decoded.n >= LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED) {
+        merged.principal = slice_str(CLUSTER_PRINCIPAL);
+        exists = find_merged(store, merged.principal, merged.kind, &i);
+    }
+    if (!exists) {
+        insert_exposure(apply, merged);
+        return;
+    }
+
+    const struct exposure *old = exposure_at(store, i);
+    struct buf scope;
+    buf_init(&scope, LIMIT_SCOPE);
+    if (extend_scope(&scope, old->scope) && extend_scope(&scope, exposure->scope)) {
+        merged.scope = buf_slice(&scope);
+    } else {
+        /* The principal's permitted scope may have become narrower since the older exposures were opened. */
+        const struct slice permitted = roles_scope(&store->roles, merged.principal);
+        const bool fits = scope_covers(permitted, old->scope) && scope_covers(permitted, exposure->scope);
+        merged.scope = fits ? permitted : slice_str("*");
+    }
+    merged.since_ms = min_i64(merged.since_ms, old->since_ms);
+    merged.until_ms = later_or_never(merged.until_ms, old->until_ms);
+    merged.attest_ms = later_or_never(merged.attest_ms, old->attest_ms);
+    /* The new ID keeps an operator from attesting more than they have seen. */
+    exposure_replace(apply, i, &merged, "another exposure was merged into it");
+    buf_free(&scope);
+}
+
+void exposure_open(struct apply *apply, const struct exposure *exposure)
+{
+    const struct exposure_range own = exposures_of_principal(apply->store, exposure->principal);
+    if (apply->store->exposures.decoded.n < LIMIT_EXPOSURES && own.end - own.first < LIMIT_EXPOSURES_PER_PRINCIPAL)
+        insert_exposure(apply, *exposure);
+    else
+        merge_exposure(apply, exposure);
+}
+
+/* --- Attestations --- */
+
+lapse_result exposures_validate_attestation(const struct command *command, struct lapse_error *error)
+{
+    struct exposure_selector selector;
+    if (command->revision == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id is missing; `lapse exposures` lists the IDs");
+    if (command->text.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "reason is missing; state how you verified that the access has ended");
+    return exposure_selector_decode(command->value, &selector, error);
+}
+
+/* Returns true if the selector leaves nothing of the exposure unselected, whatever grants the exposure lists. */
+static bool selects_whole(const struct exposure_selector *selector, const struct exposure *exposure)
+{
+    const struct unverified_session *session = &exposure->session;
+    if (selector->resource.len > 0)
+        return scope_covers(selector->resource, session->resource.len > 0 ? session->resource : exposure->scope);
+    if (selector->subject.len == 0 && grant_id_is_zero(selector->grant))
+        return true;
+    return !random_id_is_zero(&session->id) && (!exposure->widened || session->subject.len > 0);
+}
+
+/* Divides the exposure's grants into those that the selector covers, and the rest. */
+static void divide_grants(const struct selection *selection, const struct exposure *exposure, struct buf *covered,
+                          struct buf *rest)
+{
+    const struct store *store = selection->store;
+    struct exposed_grant exposed;
+    for (struct slice list = exposure->grants; exposed_grant_next(&list, &exposed);) {
+        const uint32_t slot = slot_find(store, exposed.grant);
+        const bool is_covered =
+            selection->selector.kind == SELECT_RESOURCE_LOCK
+                ? resource_covers(selection->scope, store_string(store, store_record(store, slot)->resource))
+                : selection_covers(selection, slot);
+        struct wire_writer writer = wire_writer(is_covered ? covered : rest);
+        exposed_grant_put(&writer, FIELD_EXPOSURE_GRANTS, &exposed);
+        CHECK(!writer.failed);
+    }
+}
+
+static void attest_whole(struct apply *apply, uint32_t i)
+{
+    struct exposure exposure = *exposure_at(apply->store, i);
+    emit_resolved(apply, exposure, RESOLUTION_ATTESTED, apply->command->text);
+    const bool is_reported =
+        exposure.revision == 0 && !random_id_is_zero(&exposure.instance) && !exposure.session.abandoned;
+    if (!is_reported) {
+        remove_exposure(apply->store, i);
+        return;
+    }
+    /* The record keeps the point's next report from opening the exposure again. It is also needed if the instance ends
+     * with a truncated report. */
+    exposure.resolution = RESOLUTION_ATTESTED;
+    exposure.grants = (struct slice){0};
+    exposure_update(apply->store, &exposure);
+}
+
+static lapse_result attest_part(struct apply *apply, uint32_t i, const struct selection *selection)
+{
+    struct exposure part = *exposure_at(apply->store, i);
+    struct buf covered, rest;
+    buf_init(&covered, LIMIT_OBJECT_BYTES);
+    buf_init(&rest, LIMIT_OBJECT_BYTES);
+    divide_grants(selection, &part, &covered, &rest);
+    lapse_result result = lapse_ok();
+    if (covered.len == 0 || !random_id_is_zero(&part.session.id))
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                            "exposure %" PRIu64 " also concerns access that the selector does not cover, and cannot be "
+                            "divided. Verify its whole scope, and attest it by its ID",
+                            part.id);
+    if (apply_acts(apply, result)) {
+        part.grants = buf_slice(&covered);
+        emit_resolved(apply, part, RESOLUTION_ATTESTED, apply->command->text);
+        apply->outcome->revision = apply->store->revision;
+        part.grants = buf_slice(&rest);
+        if (rest.len > 0)
+            insert_exposure(apply, part);
+        remove_exposure(apply->store, i);
+    }
+    buf_free(&covered);
+    buf_free(&rest);
+    return result;
+}
+
+static bool is_selected(const struct exposure_selector *selector, const struct selection *selection,
+                        const struct exposure *exposure)
+{
+    return exposure_is_open(exposure) && (selector->point.len == 0 || slice_equal(selector->point, exposure->point)) &&
+           (selection->selector.kind == 0 || exposure_matches(selection, exposure));
+}
+
+lapse_result exposures_apply_attestation(struct apply *apply)
+{
+    const struct store *store = apply->store;
+    const uint64_t id = apply->command->revision;
+    const struct exposure *exposure;
+    uint32_t i = 0;
+    while ((exposure = exposure_at(store, i)) != NULL && (exposure->id != id || !exposure_is_open(exposure)))
+        i++;
+    if (exposure == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "no open exposure has the ID %" PRIu64 ". It may have been resolved or replaced; `lapse "
+                          "exposures` lists the open ones",
+                          id);
+    struct exposure_selector selector;
+    struct selection selection;
+    CHECK(lapse_is_ok(exposure_selector_decode(apply->command->value, &selector, NULL)));
+    selection_of_operator(store, &selector, &selection);
+    if (!is_selected(&selector, &selection, exposure))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "the selector does not match exposure %" PRIu64, id);
+    if (!selects_whole(&selector, exposure))
+        return attest_part(apply, i, &selection);
+    if (apply_acts(apply, lapse_ok()))
+        attest_whole(apply, i);
+    return lapse_ok();
+}
+
+/* --- Queries --- */
+
+uint32_t store_exposures_open(const struct store *store)
+{
+    return store->exposures.n_open;
+}
+
+void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
+                         store_exposure_cb visit, void *arg)
+{
+    struct selection selection;
+    const struct object *object;
+    selection_of_operator(store, selector, &selection);
+    for (uint32_t i = store_object_from(store, OBJECT_EXPOSURE, after);
+         (object = store_object_at(store, OBJECT_EXPOSURE, i)) != NULL; i++) {
+        const struct exposure *exposure = exposure_at(store, i);
+        if (!slice_equal(object->name, after) && is_selected(selector, &selection, exposure) &&
+            !visit(arg, exposure, object->name))
+            return;
+    }
+}
+
+bool store_session_exposure(const struct store *store, struct random_id session, const struct exposure **exposure)
+{
+    for (uint32_t i = 0; (*exposure = exposure_at(store, i)) != NULL; i++)
+        if (exposure_is_open(*exposure) && random_id_equal(&(*exposure)->session.id, &session))
+            return true;
+    return false;
+}
+
+/* --- The object module --- */
+
+static void expire_exposure(struct apply *apply, const struct object *object)
+{
+    exposure_resolve(apply, store_object_from(apply->store, OBJECT_EXPOSURE, object->name), RESOLUTION_MAX_WORK,
+                     "the enforcement point's maximum duration of work has passed");
+}
+
+static const char *check_exposure(const struct store *store, const struct object *object)
+{
+    struct exposure exposure = {0};
+    struct exposed_grant exposed;
+    char name[LIMIT_OBJECT_NAME];
+    if (!exposure_read(object->value, &exposure) || exposure.kind < EXPOSURE_SESSION ||
+        exposure.kind > EXPOSURE_CHECK_ONLY || exposure.id == 0 || exposure.id > store->revision ||
+        !lapse_is_ok(principal_validate(exposure.principal, "principal", NULL)) || exposure.scope.len == 0 ||
+        !lapse_is_ok(scope_validate(exposure.scope, NULL)) ||
+        !lapse_is_ok(locations_validate(exposure.locations, exposure.scope, NULL)) ||
+        object->value.len > LIMIT_OBJECT_BYTES - 2 * LIMIT_REASON || object->due_ms != exposure.attest_ms ||
+        !slice_equal(object->name, format_name(exposure.principal, exposure.point, exposure.id, name)))
+        return "invalid exposure";
+    for (struct slice rest = exposure.grants; exposed_grant_next(&rest, &exposed);)
+        if (slot_find(store, exposed.grant) == 0)
+            return "an exposure names a grant that is missing";
+    return NULL;
+}
+
+const struct object_module exposure_module = {
+    .check = check_exposure, .on_put = exposure_index_add, .on_remove = exposure_index_remove, .due = expire_exposure};

@@ -1,0 +1,97 @@
+#include "store/state/exposure_index.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "proto/grant/hash.h"
+#include "proto/model.h"
+#include "store/state/internal.h"
+
+static bool is_less(uint64_t value, const void *key)
+{
+    return value < *(const uint64_t *)key;
+}
+
+static uint64_t hash_id(struct grant_id id)
+{
+    return XXH3_64bits(id.bytes, sizeof id.bytes);
+}
+
+bool exposure_index_pins(const struct exposure_index *index, struct grant_id id)
+{
+    if (index->pins.n == 0)
+        return false;
+    const uint64_t hash = hash_id(id);
+    const uint32_t i = order_place(&index->pins, is_less, &hash);
+    return i < index->pins.n && order_at(&index->pins, i) == hash;
+}
+
+static void set_pin(struct store *store, struct grant_id id, bool is_pinned)
+{
+    if (grant_id_is_zero(id))
+        return;
+    struct order *pins = &store->exposures.pins;
+    const uint64_t hash = hash_id(id);
+    const uint32_t i = order_place(pins, is_less, &hash), slot = slot_find(store, id);
+    if (is_pinned)
+        order_insert(pins, i, hash);
+    else
+        order_remove(pins, i);
+    if (slot != 0)
+        timers_arm(store, slot);
+}
+
+static void set_pins(struct store *store, const struct exposure *exposure, bool is_pinned)
+{
+    struct exposed_grant exposed;
+    for (struct slice rest = exposure->grants; exposed_grant_next(&rest, &exposed);) {
+        set_pin(store, exposed.grant, is_pinned);
+        set_pin(store, exposed.task, is_pinned);
+    }
+}
+
+static struct exposure *decoded_at(const struct exposure_index *index, uint32_t i)
+{
+    return (struct exposure *)(uintptr_t)order_at(&index->decoded, i);
+}
+
+const struct exposure *exposure_index_at(const struct exposure_index *index, uint32_t i)
+{
+    return i < index->decoded.n ? decoded_at(index, i) : NULL;
+}
+
+void exposure_index_add(struct store *store, const struct object *object)
+{
+    struct exposure_index *index = &store->exposures;
+    struct exposure *exposure = mem_alloc(sizeof *exposure);
+    *exposure = (struct exposure){0};
+    CHECK(exposure_read(object->value, exposure));
+    order_insert(&index->decoded, object_lower_bound(&store->objects, OBJECT_EXPOSURE, object->name),
+                 (uintptr_t)exposure);
+    index->n_open += exposure_is_open(exposure);
+    set_pins(store, exposure, true);
+}
+
+void exposure_index_remove(struct store *store, const struct object *object)
+{
+    struct exposure_index *index = &store->exposures;
+    const uint32_t i = object_lower_bound(&store->objects, OBJECT_EXPOSURE, object->name);
+    struct exposure *exposure = decoded_at(index, i);
+    order_remove(&index->decoded, i);
+    index->n_open -= exposure_is_open(exposure);
+    set_pins(store, exposure, false);
+    free(exposure);
+}
+
+void exposure_index_free(struct exposure_index *index)
+{
+    for (uint32_t i = 0; i < index->decoded.n; i++)
+        free(decoded_at(index, i));
+    order_free(&index->decoded);
+    order_free(&index->pins);
+}
+
+size_t exposure_index_bytes(const struct exposure_index *index)
+{
+    return order_bytes(&index->decoded) + order_bytes(&index->pins) + index->decoded.n * sizeof(struct exposure);
+}

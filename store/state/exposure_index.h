@@ -1,0 +1,34 @@
+/* Data that is derived from the objects of the kind OBJECT_EXPOSURE. Internal to store/. */
+#ifndef LAPSE_STORE_STATE_EXPOSURE_INDEX_H
+#define LAPSE_STORE_STATE_EXPOSURE_INDEX_H
+
+#include "proto/command/exposure.h"
+#include "store/memory/order.h"
+
+struct object;
+struct store;
+
+struct exposure_index {
+    struct order decoded; /* struct exposure pointers, in the order of the objects */
+    struct order pins;    /* hashes of the grant and task IDs that exposures name, sorted, with duplicates */
+    uint32_t n_open;
+};
+
+/* Returns true if operators see the exposure. An attested session stays in the table while its point reports it. */
+static inline bool exposure_is_open(const struct exposure *exposure)
+{
+    return exposure->resolution == 0 && exposure->kind != EXPOSURE_CHECK_ONLY;
+}
+
+/* Call these after an object was put into the table, and before it is removed. */
+void exposure_index_add(struct store *store, const struct object *object);
+void exposure_index_remove(struct store *store, const struct object *object);
+void exposure_index_free(struct exposure_index *index);
+size_t exposure_index_bytes(const struct exposure_index *index);
+
+/* Returns the exposure of the object at position `i`, or NULL past the last. It is valid until that object changes. */
+const struct exposure *exposure_index_at(const struct exposure_index *index, uint32_t i);
+/* Returns true if an exposure names this grant or task. The store must then keep it. */
+bool exposure_index_pins(const struct exposure_index *index, struct grant_id id);
+
+#endif
