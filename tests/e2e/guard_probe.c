@@ -3,9 +3,10 @@
  *
  *   guard-probe --endpoints E --certificate C --key K --authorities A --id ID --scope S... --slots FILE
  *               [--ends nothing|sessions|always] [--lease-ms N] [--session-end-ms N] [--use-share N] [--pause-us N]
- *               [--end-sessions-when-stale]
+ *               [--end-sessions-when-stale] [--location NAME] [--max-work-ms N]
  *
- * It ends always what it says: it lets nothing in that could go on without it.
+ * The default is `--ends always`. With --location, the probe registers that location for each pattern of its scope. It
+ * prints {"kind": "scan"} when the guard requests a scan, and completes the scan when it receives "scanned".
  *
  * Each question that is asked for good ("watch") has a slot of 64 bytes in FILE, which is mapped: when the latest check
  * that permitted it *began*, and how often it was asked. A revocation that has returned OK is wrong if a slot holds a
@@ -21,6 +22,8 @@
  *                                         {"kind": "session", "number": N or 0, "verdict": ..., "grant": ...}
  *   end NUMBER                            ends that session of itself
  *   hold | release [FAILURE]              sessions whose grants end are kept running, until "release" ends them
+ *   fail REASON                           reports that the termination of each held session has failed, and keeps them
+ *   scanned                               completes the running scan
  *   spend THREADS SUBJECT RESOURCE ACTION begins to spend uses without a pause
  *   rest                                  {"kind": "rest", "permits": N, "denials": N, "unknown": N}
  *   status                                {"kind": "status", ...}
@@ -75,7 +78,8 @@ struct spender {
 struct probe {
     struct lapse_guard *guard;
     struct lapse_guard_options options;
-    const char *scope[8], *slots_path;
+    const char *scope[8], *slots_path, *location;
+    struct lapse_guard_location locations[8];
     long pause_us;
     struct slot *slots;
     struct question questions[WATCHES_MAX], spent;
@@ -322,6 +326,31 @@ static void cmd_release(struct probe *probe, char *const words[])
     say("release", json_object());
 }
 
+static void cmd_fail(struct probe *probe, char *const words[])
+{
+    pthread_mutex_lock(&probe->lock);
+    for (uint32_t i = 0; i < probe->n_sessions; i++)
+        if (probe->sessions[i].ending && probe->sessions[i].handle != NULL)
+            lapse_guard_session_failed(probe->sessions[i].handle, words[0]);
+    pthread_mutex_unlock(&probe->lock);
+    say("fail", json_object());
+}
+
+/* ---- Scans */
+
+static void on_scan(void *arg)
+{
+    (void)arg;
+    say("scan", json_object());
+}
+
+static void cmd_scanned(struct probe *probe, char *const words[])
+{
+    (void)words;
+    lapse_guard_scan_complete(probe->guard);
+    say("scanned", json_object());
+}
+
 /* ---- Uses */
 
 static void *spend(void *arg)
@@ -381,7 +410,7 @@ static const struct command {
 } commands[] = {
     {"watch", 4, cmd_watch},   {"check", 3, cmd_check},     {"wait", 2, cmd_wait},   {"session", 4, cmd_session},
     {"end", 1, cmd_end},       {"hold", 0, cmd_hold},       {"spend", 4, cmd_spend}, {"rest", 0, cmd_rest},
-    {"status", 0, cmd_status}, {"release", 0, cmd_release},
+    {"status", 0, cmd_status}, {"release", 0, cmd_release}, {"fail", 1, cmd_fail},   {"scanned", 0, cmd_scanned},
 };
 
 /* False: quit. */
@@ -421,7 +450,8 @@ static void map_slots(struct probe *probe)
 
 static void run(struct probe *probe)
 {
-    static const struct lapse_guard_callbacks callbacks = {.on_state = on_state, .on_end_session = on_end_session};
+    const struct lapse_guard_callbacks callbacks = {
+        .on_state = on_state, .on_end_session = on_end_session, .on_scan = probe->location != NULL ? on_scan : NULL};
     struct lapse_error error;
     char line[WORDS_MAX * TEXT_MAX];
     if (!lapse_is_ok(lapse_guard_open(&probe->options, &callbacks, probe, &probe->guard, &error)))
@@ -449,7 +479,9 @@ enum {
     OPT_SHARE,
     OPT_PAUSE,
     OPT_STALE,
-    OPT_ENDS
+    OPT_ENDS,
+    OPT_LOCATION,
+    OPT_MAX_WORK
 };
 
 static const struct option flags[] = {{"endpoints", 1, NULL, OPT_ENDPOINTS},
@@ -465,6 +497,8 @@ static const struct option flags[] = {{"endpoints", 1, NULL, OPT_ENDPOINTS},
                                       {"pause-us", 1, NULL, OPT_PAUSE},
                                       {"end-sessions-when-stale", 0, NULL, OPT_STALE},
                                       {"ends", 1, NULL, OPT_ENDS},
+                                      {"location", 1, NULL, OPT_LOCATION},
+                                      {"max-work-ms", 1, NULL, OPT_MAX_WORK},
                                       {0}};
 
 static void take(struct probe *probe, int flag)
@@ -509,6 +543,12 @@ static void take(struct probe *probe, int flag)
                         : *optarg == 's' ? LAPSE_POINT_ENDS_SESSIONS
                                          : LAPSE_POINT_ENDS_ALWAYS;
         break;
+    case OPT_LOCATION:
+        probe->location = optarg;
+        break;
+    case OPT_MAX_WORK:
+        options->max_work_ms = (uint32_t)atol(optarg);
+        break;
     case OPT_SCOPE:
         if (options->n_scope < 8)
             probe->scope[options->n_scope++] = optarg;
@@ -529,6 +569,10 @@ int main(int argc, char **argv)
         take(&probe, flag);
     if (probe.slots_path == NULL)
         die("--slots is missing");
+    probe.options.locations = probe.locations;
+    for (size_t i = 0; probe.location != NULL && i < probe.options.n_scope; i++)
+        probe.locations[probe.options.n_locations++] =
+            (struct lapse_guard_location){.pattern = probe.scope[i], .name = probe.location};
     map_slots(&probe);
     run(&probe);
     return 0;
