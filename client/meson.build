@@ -68,7 +68,7 @@ agent_lib = static_library('lapse-agent', schema_tables[1],
     'agent/programs/program_files.c', 'agent/programs/programs.c'),
   files(
     'point/catalog.c', 'point/config.c', 'point/counters.c', 'point/databases.c', 'point/history_file.c',
-    'point/metrics.c', 'point/metrics_port.c', 'point/own_directory.c', 'point/point.c', 'point/readers.c', 'point/worker_pool.c'),
+    'point/location.c', 'point/metrics.c', 'point/metrics_port.c', 'point/own_directory.c', 'point/point.c', 'point/readers.c', 'point/worker_pool.c'),
   files(
     'agent/http/decide.c', 'agent/http/ext_authz.c', 'agent/http/ext_authz_message.c', 'agent/http/http.c',
     'agent/http/http_answer.c', 'agent/http/program_events.c'),

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "net/tls/tls.h"
+#include "proto/command/exposure.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/identifiers.h"
 
@@ -54,6 +55,15 @@ static lapse_result set_readers(const struct setting *setting, const char *value
     return agent_readers_parse(value, setting_member(setting, config), error);
 }
 
+static lapse_result set_max_work(const struct setting *setting, const char *value, void *config,
+                                 struct lapse_error *error)
+{
+    uint64_t too_short;
+    return setting_take_number(value, 1, LIMIT_MAX_WORK_MS_MIN - 1, &too_short)
+               ? setting_refuse(setting, value, error)
+               : setting_number(setting, value, config, error);
+}
+
 /* One file may serve many machines, or copies of one. */
 static lapse_result set_id(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
 {
@@ -83,6 +93,9 @@ const struct setting point_settings[] = {
      .max = LIMIT_LEASE_MS_MAX, .help = "how long it decides without hearing from the cluster"},
     {"point", "pause-ms", setting_number, MEMBER(pause_ms), .fallback = "0", .min = 0, .max = LIMIT_POINT_PAUSE_MS,
      .help = "for how long this machine may be stopped with all its clocks: live migration, snapshots with memory"},
+    {"point", "max-work-ms", set_max_work, MEMBER(max_work_ms), .fallback = "0", .max = LIMIT_MAX_WORK_MS_MAX,
+     .accepted = "0, or a number from 1000 to 2592000000",
+     .help = "how long work can continue without this point, after which its exposures are attested; 0: the default"},
     {"point", "grants-max", setting_number, MEMBER(grants_max), .fallback = "1000000", .min = 1, .max = 4000000,
      .help = "grants in memory"},
     {"point", "state-directory", setting_text, MEMBER(state_directory), .fallback = "",

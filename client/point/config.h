@@ -17,6 +17,7 @@ struct point_config {
     /* [point] */
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms, pause_ms;
+    uint32_t max_work_ms; /* 0: the program's default */
     uint32_t grants_max;
     char state_directory[AGENT_PATH_SIZE]; /* "": what must be remembered is, as long as this process lives */
     /* [metrics] "127.0.0.1:7482", "[::1]:7482", "unix:/run/lapse/metrics.sock"; "": nobody reads them. Loopback only,

@@ -71,6 +71,8 @@ static lapse_result open_guard(struct point *point, struct lapse_guard_options o
     options.id = config->id;
     options.lease_ms = config->lease_ms;
     options.pause_ms = config->pause_ms;
+    if (config->max_work_ms != 0)
+        options.max_work_ms = config->max_work_ms;
     options.grants_max = config->grants_max;
     options.head = history_file_head(point->history);
     options.history = history_file_known(point->history);

@@ -43,7 +43,8 @@ struct point_callbacks {
 struct point_options {
     const struct point_config *config; /* borrowed until the end */
     bool accept_new_history;           /* puts aside what is kept of the cluster's history */
-    /* Scope, address, and all about sessions. The rest comes from `config`. */
+    /* Scope, address, locations, and all about sessions; `max_work_ms` is the default of the setting. The rest comes from
+     * `config`. */
     struct lapse_guard_options guard;
     struct point_callbacks callbacks;
 };

@@ -116,6 +116,7 @@ static const struct setting rows[] = {
      .help = "a resource that it guards, or a subtree; up to 8 such lines"},
     {"point", "lease-ms"},
     {"point", "pause-ms"},
+    {"point", "max-work-ms"},
     {"point", "ends", setting_word, MEMBER(ends), .fallback = "nothing", .words = ends,
      .help = "of what it lets in, when access ends: nothing, or all sessions, when nobody gets in without one"},
     {"point", "grants-max"},
