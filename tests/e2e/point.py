@@ -1,7 +1,10 @@
 """An enforcement point in Python, for tests: it registers over Enforcement.Subscribe, pings, and acknowledges what it has seen; and it can be told to
 do any of these badly. It decides nothing; what points may conclude is tested with liblapse's guard.
 
-Its lease outlasts a busy machine's pauses; a test that waits until it has run out takes a shorter one."""
+Its lease outlasts a busy machine's pauses; a test that waits until it has run out takes a shorter one.
+
+It reports exposures as docs/decisions/0081-exposures.md requires. `fail` adds a session to its set of unverified sessions, and `terminate` removes it.
+A point with `locations` completes each scan at once and finds nothing, unless `scans` is false."""
 
 import queue
 import threading
@@ -12,12 +15,16 @@ from harness import eventually, grpc, messages
 
 PING_S = 0.2
 EVERY_LEVEL = 1000  # of features: it reads only what it needs
+REPORT_ID = "exposure report"
 
 
 class Point:
-    def __init__(self, cluster, name, scope=("db/*",), user="proxy1", node=None, lease_ms=15000, ends="ALWAYS", grace_ms=0, address=""):
+    def __init__(self, cluster, name, scope=("db/*",), user="proxy1", node=None, lease_ms=15000, ends="ALWAYS", grace_ms=0, address="",
+                 locations=(), process=b"", max_work_ms=0, scans=True):
+        """`locations` has the names of the locations, each of which applies to the whole scope."""
         self.cluster, self.name, self.scope, self.user, self.lease_ms = cluster, name, list(scope), user, lease_ms
         self.ends, self.grace_ms, self.address = ends, grace_ms, address
+        self.locations, self.process, self.max_work_ms, self.scans = list(locations), process, max_work_ms, scans
         self.node = node or cluster.nodes[0]
         self.instance = uuid.uuid4().bytes
         self.m = messages("enforcement")
@@ -25,11 +32,17 @@ class Point:
         self.seen, self.registered, self.ended = 0, None, None
         self.grants, self.promised_until, self.error = {}, 0.0, None
         self.acknowledges, self.enforces, self.pings = True, True, True
+        self.lock = threading.RLock()  # protects the state of the reports
+        self.unverified, self.version = {}, 1
+        self.settled, self.wants_report = 0, False
+        self.in_flight, self.committed = None, messages("grant").ExposureReport(version=1)
         self.open()
 
     def open(self):
         registration = self.m.Registration(id=self.name, instance=self.instance, scope=self.scope, lease_ms=self.lease_ms,
-                                           ends=f"POINT_ENDS_{self.ends}", grace_ms=self.grace_ms, address=self.address, level=EVERY_LEVEL)
+                                           ends=f"POINT_ENDS_{self.ends}", grace_ms=self.grace_ms, address=self.address, level=EVERY_LEVEL,
+                                           locations="\n".join(f"{pattern} {name}" for pattern in self.scope for name in self.locations),
+                                           process=self.process, max_work_ms=self.max_work_ms)
         self.send(registration=registration)
         self.stream = self.cluster.stub(self.user, "Enforcement", self.node).Subscribe(iter(self.to_send.get, None))
         self.reader = threading.Thread(target=self.read, daemon=True)
@@ -64,12 +77,52 @@ class Point:
         self.pings = False
         self.send(goodbye=self.m.Goodbye(not_ended=not_ended))
 
-    def fail(self, revision, reason):
-        self.send(failure=self.m.Failure(revision=revision, reason=reason))
+    def fail(self, grant, reason, description="pts/3", abandoned=False):
+        """Reports a session under `grant` whose termination is not verified. Returns the session's ID."""
+        session = messages("grant").UnverifiedSession(id=uuid.uuid4().bytes, grants=[{"grant_id": grant.id}], subject=grant.subject, resource=grant.resource,
+                                                      description=description, reason=reason, abandoned=abandoned)
+        with self.lock:
+            self.unverified[session.id] = session
+            self.version += 1
+            self.report()
+        return session.id
+
+    def terminate(self, session):
+        """Reports that the termination of a failed session is verified."""
+        with self.lock:
+            del self.unverified[session]
+            self.version += 1
+            self.report()
+
+    def scan(self):
+        """Completes a scan now, and every later one at once."""
+        with self.lock:
+            self.scans = self.wants_report = True
+            self.report()
+
+    def is_reported(self):
+        """Returns true if the cluster has committed the current set, and no other report is due."""
+        with self.lock:
+            return self.committed.version == self.version and self.in_flight is None and not self.wants_report
+
+    def report(self):
+        with self.lock:
+            has_evidence = self.wants_report and self.settled == self.seen
+            if self.ends == "NOTHING" or self.in_flight is not None or not (has_evidence or self.committed.version != self.version):
+                return
+            self.wants_report = self.wants_report and not has_evidence
+            self.in_flight = messages("grant").ExposureReport(version=self.version, revision=self.settled, sessions=self.unverified.values(),
+                                                              scan_revision=self.settled if self.scans and self.locations else 0)
+            self.send(exposures=self.in_flight)
 
     def acknowledge(self):
-        if self.acknowledges and self.seen > 0:
-            self.send(ack=self.m.Ack(received=self.seen, enforced=self.seen if self.enforces else 0))
+        """Confirms a revision as enforced only while the current set is committed (rule E2)."""
+        with self.lock:
+            if self.acknowledges and self.seen > 0:
+                self.settled = self.seen if self.enforces else self.settled
+                enforced = self.settled if self.committed.version == self.version else self.committed.revision
+                self.send(ack=self.m.Ack(received=self.seen, enforced=enforced if self.enforces else 0))
+            self.report()
 
     def promised(self):
         return time.monotonic() < self.promised_until
@@ -84,6 +137,7 @@ class Point:
                 sequence += 1
                 self.sent[sequence] = time.monotonic()
                 self.send(ping=self.m.Ping(sequence=sequence))
+                self.report()  # retries a report that failed
             time.sleep(PING_S)
             if not self.reader.is_alive():
                 return
@@ -111,10 +165,27 @@ class Point:
                 self.grants[message.event.grant.id] = message.event.grant
             elif message.event.HasField("grant"):
                 self.grants.pop(message.event.grant.id, None)
-            self.saw(message.event.revision)
+            self.saw(message.event.revision, self.needs_evidence(message.event))
         elif kind in ("progress", "snapshot_end"):
-            self.saw(getattr(message, kind).revision)
+            self.saw(getattr(message, kind).revision, kind == "snapshot_end")
+        elif kind == "write_result" and message.write_result.request_id == REPORT_ID:
+            self.conclude_report(message.write_result.code == 0)
 
-    def saw(self, revision):
-        self.seen = max(self.seen, revision)
-        self.acknowledge()
+    def needs_evidence(self, event):
+        types = messages("grant")
+        return event.type == types.EVENT_EXPOSURE_OPENED or (event.type == types.EVENT_POINT_ENDED and event.point.instance != self.instance)
+
+    def conclude_report(self, is_committed):
+        with self.lock:
+            report, self.in_flight = self.in_flight, None
+            if is_committed and report is not None:
+                self.committed = report
+                self.acknowledge()
+            else:
+                self.wants_report = True
+
+    def saw(self, revision, wants_report=False):
+        with self.lock:
+            self.seen = max(self.seen, revision)
+            self.wants_report = self.wants_report or wants_report
+            self.acknowledge()

@@ -71,7 +71,7 @@ class Reporter(Point):
         super().__init__(*args, **kwargs)
 
     def take(self, message):
-        if message.HasField("write_result"):
+        if message.write_result.request_id.startswith("batch "):
             self.results.append(message.write_result)
         super().take(message)
 
