@@ -26,6 +26,10 @@ class Barrier(unittest.TestCase):
         """The next test has points of its own."""
         points = lambda: [p for p in self.points("operator") if p.gone_ms == 0]
         eventually("all points have been ended", lambda: not [p for p in points() if not self.waited_out(p)])
+        self.assertEqual(self.exposures(), [], "an exposure would affect the next test")
+
+    def exposures(self):
+        return list(self.cluster.call("operator", "Enforcement", "ListExposures").exposures)
 
     def waited_out(self, point):
         """A barrier over everything waits a point out that is gone."""
@@ -138,28 +142,37 @@ class Barrier(unittest.TestCase):
         return done.returncode, done.stderr
 
     def test_G5_a_point_that_ends_nothing_is_named_and_that_is_no_success(self):
-        with Point(self.cluster, "checks", ends="NOTHING") as checks, Point(self.cluster, "ends", ends="SESSIONS"):
-            grant = self.cluster.request_active()
+        """The test has its own scope, because a check-only point affects the grants in its scope for an hour after it has left."""
+        with Point(self.cluster, "checks", ["checked/*"], ends="NOTHING") as checks, Point(self.cluster, "ends", ["checked/*"], ends="SESSIONS"):
+            grant = self.cluster.request_active(resource="checked/x")
             eventually("the point has the grant", lambda: grant.id in checks.grants)
             code, said = self.revoked(grant)
             self.assertEqual(code, 7, said)
-            self.assertIn("NOT ENDED: access has ended everywhere but at checks, where what was open before may go on", said)
+            self.assertIn("NOT ENDED: checks: the point only answers checks and terminates nothing", said)
             barrier = self.cluster.lapse("operator", "barrier", grant.id, code=7).stdout
             self.assertRegex(barrier, r"checks +RECEIVED .*what it had let in may go on")
             self.assertRegex(barrier, r"1 enforced, 1 only deny")
 
-    def test_G5_what_a_dead_point_had_let_in_is_not_called_ended_until_its_next_process_answers_for_it(self):
+    def test_G5_the_work_of_a_dead_point_is_exposed_until_a_successor_scans_its_location(self):
         before, later = self.cluster.request_active(), self.cluster.request_active()
-        with Point(self.cluster, "host", ends="SESSIONS", lease_ms=1000) as dead:
+        with Point(self.cluster, "host", ends="SESSIONS", lease_ms=1000, locations=["host-a"]) as dead:
             eventually("the point has the grants", lambda: later.id in dead.grants)
             dead.silence()
         code, said = self.revoked(before)
         self.assertEqual(code, 7, said)
-        self.assertIn("everywhere but at host", said)
-        self.assertIn("gone", self.cluster.lapse("operator", "points").stdout)
-        self.assertEqual(self.revoked(self.cluster.request_active())[0], 0, "nobody got in by it there")
-        with Point(self.cluster, "host", ends="SESSIONS"):
-            self.assertEqual(self.revoked(later)[0], 0)
+        self.assertRegex(said, "NOT ENDED.*host")
+        self.assertEqual([(p.id, p.gone_ms > 0) for p in self.points("operator")], [("host", True)])
+        self.assertEqual(self.revoked(self.cluster.request_active())[0], 0, "the dead point never had this grant")
+        with Point(self.cluster, "host", ends="SESSIONS", locations=["host-b"]) as elsewhere:
+            eventually("the successor has reported its scan", lambda: elsewhere.committed.scan_revision)
+            self.assertEqual(self.revoked(later)[0], 7, "a scan of another location is no evidence")
+        with Point(self.cluster, "host", ends="SESSIONS", locations=["host-a"], scans=False) as successor:
+            eventually("the successor has reported its sessions", lambda: successor.committed.revision)
+            self.cluster.lapse("operator", "barrier", later.id, code=7)
+            successor.scan()
+            eventually("the scan is committed", successor.is_reported)
+            for grant in (before, later):
+                self.cluster.lapse("operator", "barrier", grant.id, code=0)
 
     def test_only_revocations_wait_and_only_for_what_there_is(self):
         cluster = self.cluster
@@ -239,9 +252,8 @@ class Barrier(unittest.TestCase):
                 for message in self.follow(revoke=end):
                     messages_seen.append(message)
                     if message.committed:
-                        # Of what it was not told a point may say nothing: its stream would end, and it would be waited out.
-                        eventually("the point is told", lambda: stuck.seen >= message.barrier.revision)
-                        stuck.fail(message.barrier.revision, "pts/3 does not end")
+                        eventually("the point has received the revocation", lambda: stuck.seen >= message.barrier.revision)
+                        session = stuck.fail(grant, "pts/3 does not end")
                         stuck.enforces = True
                     stuck.acknowledge()
             last = messages_seen[-1]
@@ -253,6 +265,11 @@ class Barrier(unittest.TestCase):
             modest.CopyFrom(end)
             modest.wait = WAIT["RECEIVED"]
             self.assertTrue(self.cluster.stub("operator", "Grants").Revoke(modest, timeout=30).barrier.done)
+            self.assertEqual(self.revoked(cluster.request_active())[0], 0, "the stuck session belongs to another grant")
+            stuck.terminate(session)
+            eventually("the termination is committed", stuck.is_reported)
+            barrier = self.cluster.stub("operator", "Grants").Revoke(end, timeout=30).barrier
+            self.assertEqual((barrier.first_outcome, barrier.outcome), (messages("grant").OUTCOME_FAILED, messages("grant").OUTCOME_ENFORCED))
         with refused(self, grpc.StatusCode.INVALID_ARGUMENT, "what to revoke"):
             list(self.follow())
 

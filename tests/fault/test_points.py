@@ -4,6 +4,7 @@ by nothing at all. And what an enforcer of a part of the resources can find out 
 
 import contextlib
 import os
+import queue
 import signal
 import struct
 import threading
@@ -164,7 +165,7 @@ class Points(unittest.TestCase):
                     self.assertIn(error.code(), allowed, error.details())
             for name, later in {
                 "a second registration": registration("y"), "nothing": words(), "an ack of the future": ack(1 << 60, 0),
-                "enforced above received": ack(0, 1), "a failure of the future": words(failure=m.Failure(revision=1 << 60)),
+                "enforced above received": ack(0, 1),
                 "a session without id": words(session_began=m.SessionBegan(grant_id="x")), "a use without id": words(use=m.UseReport(grant_id="x")),
             }.items():
                 with self.subTest(name):
@@ -186,6 +187,25 @@ class Points(unittest.TestCase):
             normal.goes_on()
             self.assertIsNone(honest.error)
         self.quietly(normal, "false words")
+
+    def test_an_invalid_exposure_report_is_rejected_and_opens_no_exposure(self):
+        grant = self.cluster.request_active(resource="normal/reported")
+        session = {"id": uuid.uuid4().bytes, "grants": [{"grant_id": grant.id}], "reason": "stuck"}
+        reports = {
+            "a future revision": ({"revision": 1 << 60, "sessions": [session]}, grpc.StatusCode.OUT_OF_RANGE),
+            "a future scan": ({"scan_revision": 1 << 60, "sessions": [session]}, grpc.StatusCode.OUT_OF_RANGE),
+            "a reason with two lines": ({"sessions": [{**session, "reason": "no\nway"}]}, grpc.StatusCode.INVALID_ARGUMENT),
+            "a session without an ID": ({"sessions": [{**session, "id": b""}]}, grpc.StatusCode.INVALID_ARGUMENT),
+        }
+        with Point(self.cluster, "invalid", scope=["normal/*"], node=self.node) as point:
+            eventually("the first report is committed", lambda: point.committed.revision)
+            responses, take = queue.Queue(), point.take
+            point.take = lambda message: responses.put(message.write_result) if message.HasField("write_result") else take(message)
+            for name, (report, code) in reports.items():
+                with self.subTest(name):
+                    point.send(exposures={"version": 2, **report})
+                    self.assertEqual(responses.get(timeout=60).code, code.value[0])
+            self.assertEqual(list(self.cluster.call("operator", "Enforcement", "ListExposures").exposures), [])
 
     def until_ended(self, raw):
         """Reads until the server has ended the first stream."""
@@ -230,7 +250,8 @@ class Points(unittest.TestCase):
         floods = {
             "Ping": lambda i: words(ping=m.Ping(sequence=i)),
             "Ack": lambda i: words(ack=m.Ack(received=1 + i % 7, enforced=1)),
-            "Failure": lambda i: words(failure=m.Failure(revision=1 + i % 7, reason="r" * 250)),
+            "ExposureReport": lambda i: words(exposures={"version": 2 + i, "revision": 1, "sessions": [
+                {"id": uuid.uuid4().bytes, "grants": [{"grant_id": grant.id}], "reason": "r" * 250}]}),
             "SessionBegan": lambda i: words(session_began=m.SessionBegan(session=uuid.uuid4().bytes, grant_id=grant.id, description="d" * 250)),
             "SessionEnded": lambda i: words(session_ended=m.SessionEnded(session=uuid.uuid4().bytes)),
             "UseReport": lambda i: words(use=m.UseReport(request_id=f"u{i}", grant_id=grant.id, count=1)),
@@ -389,25 +410,22 @@ class Points(unittest.TestCase):
         with Normal(self.cluster, self.node) as normal, Point(self.cluster, "honest", scope=["normal/*"], node=self.node), \
                 Point(self.cluster, "failing", scope=["normal/*"], node=self.node, lease_ms=1000) as failing, \
                 Point(self.cluster, "late", scope=["normal/*"], node=self.node, user="proxy2", lease_ms=1000) as late:
-            failing.acknowledges = late.acknowledges = False
+            late.acknowledges = False
 
-            def fails(revision):
-                failing.seen = max(failing.seen, revision)
-                failing.fail(revision, "no\nway\t" + "x" * 200)
-                failing.send(ack=failing.m.Ack(received=revision, enforced=revision))
-
-            def lags(revision):
+            def lags(revision, wants_report=False):
                 time.sleep(0.3)
                 late.send(ack=late.m.Ack(received=revision, enforced=revision))
 
-            failing.saw, late.saw = fails, lags
+            late.saw = lags
             for _ in range(rounds(4, 10)):
                 grant = self.cluster.request_active(resource="normal/during")
+                failing.fail(grant, "x" * 256)
                 with refused(self, grpc.StatusCode.ABORTED, "failing"):
                     self.revoke(grant)
                 receipts = {r.point: r for r in self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).receipts}
                 self.assertEqual((receipts["honest"].level, receipts["failing"].level), (ENFORCED, FAILED))
-                self.assertNotIn("\n", receipts["failing"].reason)
+            answer, _ = self.revoke(self.cluster.request_active(resource="normal/unrelated"))
+            self.assertEqual(answer.barrier.outcome, messages("grant").OUTCOME_ENFORCED)
             normal.goes_on()
         self.quietly(normal, "points that fail and lag")
 

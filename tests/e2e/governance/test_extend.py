@@ -92,13 +92,16 @@ class Extend(unittest.TestCase):
             second = self.extend(first)
             self.lapse("approve", second, user="oncall")
             eventually("the point has both", lambda: {first, second} <= set(point.grants))
-            point.enforces = False
+            extension, point.enforces = point.grants[second], False
             revoked = threads.submit(self.lapse, "revoke", first, "--timeout", "60s", user="operator", code=5)
             eventually("the point has heard of both ends", lambda: not {first, second} & set(point.grants))
-            point.fail(int(self.grant(second)["revision"]), "the shell is stuck")
+            session = point.fail(extension, "the shell is stuck")
             point.enforces = True
             point.acknowledge()
             self.assertIn("the shell is stuck", revoked.result())
+            point.terminate(session)
+            eventually("the termination is committed", point.is_reported)
+            self.lapse("barrier", first, user="operator")
 
 
 if __name__ == "__main__":
