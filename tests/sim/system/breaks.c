@@ -1,10 +1,14 @@
-/* Most defects are planted by wrapping a function of the product. The rest are in points.c and cluster.c. */
+/* Most defects are planted by wrapping a function of the product. The rest are in points.c and cluster.c.
+ * The feature low-limits is implemented here, too, because it wraps the same functions. */
 #include "tests/sim/system/breaks.h"
 
 #include "client/guard/guard_internal.h"
 #include "net/grpc/grpc_server.h"
 #include "node/leases/lease_leader.h"
 #include "node/shared/promise_gate.h"
+#include "store/enforcement/exposures.h"
+#include "store/enforcement/limits.h"
+#include "tests/sim/system/features.h"
 #include "tests/sim/system/runtime/scheduler.h"
 #include "tests/sim/system/runtime/wrap.h"
 
@@ -61,6 +65,91 @@ WRAP(struct promise, promise_gate_make, (struct promise_gate * gate))
     return __real_promise_gate_make(&copy);
 }
 
+/* --- The store --- */
+
+/* With the feature low-limits, a principal has this many exposures, and an exposure lists this many bytes of grants. */
+#define LOW_EXPOSURES 2u
+#define LOW_GRANT_BYTES 100u
+
+/* Makes the next count of objects reach the limit on a principal's exposures sooner. */
+static bool inflates_count;
+
+WRAP(uint32_t, store_objects_count, (const struct store *store, enum object_kind kind, struct slice start))
+{
+    const uint32_t extra = inflates_count ? LIMIT_EXPOSURES_PER_PRINCIPAL - LOW_EXPOSURES : 0;
+    inflates_count = false;
+    return __real_store_objects_count(store, kind, start) + extra;
+}
+
+WRAP(void, exposure_open, (struct apply * apply, const struct exposure *exposure))
+{
+    struct exposure changed = *exposure;
+    if ((is_broken(BREAK_LIMIT_DROP) && store_exposures_open(apply->store) >= LOW_EXPOSURES) ||
+        (is_broken(BREAK_ABSENCE) && exposure->kind == EXPOSURE_ABSENT) ||
+        (is_broken(BREAK_RESTORE_EXPOSURE) && exposure->kind == EXPOSURE_RESTORE))
+        return;
+    if (is_broken(BREAK_MAX_WORK) && exposure->attest_ms != 0)
+        changed.attest_ms = apply->now_ms + 1;
+    inflates_count = feature_is_enabled(WITH_LOW_LIMITS) && exposure_at(apply->store, 0) != NULL;
+    __real_exposure_open(apply, &changed);
+}
+
+WRAP(bool, exposure_add_grant, (const struct store *store, struct buf *grants, uint32_t slot))
+{
+    if (feature_is_enabled(WITH_LOW_LIMITS) && grants->len >= LOW_GRANT_BYTES)
+        return is_broken(BREAK_LIMIT_GRANTS);
+    return __real_exposure_add_grant(store, grants, slot);
+}
+
+WRAP(void, exposures_note_end, (struct apply * apply, uint32_t point, enum point_end end, uint64_t confirmed))
+{
+    __real_exposures_note_end(apply, point, end, is_broken(BREAK_ABSENCE_ENDED) ? apply->store->revision : confirmed);
+}
+
+WRAP(bool, location_next, (struct slice * locations, struct slice *pattern, struct slice *name))
+{
+    const bool has_next = __real_location_next(locations, pattern, name);
+    /* The last character tells a point's locations apart. */
+    if (has_next && is_broken(BREAK_SCAN_LOCATION))
+        name->len--;
+    return has_next;
+}
+
+static bool is_matching;
+
+WRAP(uint32_t, parent_index_parent, (const struct store *store, uint32_t slot))
+{
+    return is_matching && is_broken(BREAK_DESCENDANTS) ? 0 : __real_parent_index_parent(store, slot);
+}
+
+/* Returns the revision at which the selection's barrier completed, or 0. */
+static uint64_t find_done_revision(const struct selection *selection)
+{
+    const struct barriers *barriers = &selection->store->barriers;
+    const uint32_t track = barrier_at(barriers, barriers_find(barriers, selection->id))->track;
+    return track == 0 ? selection->id : u48_get(track_at(barriers, track)->done_revision);
+}
+
+WRAP(bool, exposure_matches, (const struct selection *selection, const struct exposure *exposure))
+{
+    struct selection changed = *selection;
+    if (is_broken(BREAK_BLAME) && scope_overlaps(exposure->scope, selection->scope))
+        return true;
+    if (is_broken(BREAK_LINKED) && find_done_revision(selection) != 0 && exposure->id > find_done_revision(selection))
+        return false;
+    if (is_broken(BREAK_OTHER_NAMES) && changed.person.n > 1)
+        changed.person.n = 1;
+    is_matching = true;
+    const bool matches = __real_exposure_matches(&changed, exposure);
+    is_matching = false;
+    return matches;
+}
+
+WRAP(bool, selection_was_checked, (const struct selection *selection, struct slice scope))
+{
+    return !is_broken(BREAK_CHECK_ONLY) && __real_selection_was_checked(selection, scope);
+}
+
 /* --- Guards --- */
 
 WRAP(bool, guard_cache_put,
@@ -103,14 +192,52 @@ WRAP(void, guard_registration, (struct lapse_guard * guard, struct buf *out))
 {
     const uint32_t session_end_ms = guard->settings.session_end_ms;
     guard->settings.session_end_ms = is_broken(BREAK_GRACE) ? 0 : session_end_ms;
+    if (is_broken(BREAK_OMISSION))
+        memset(guard->process_id, 1, sizeof guard->process_id);
     __real_guard_registration(guard, out);
     guard->settings.session_end_ms = session_end_ms;
 }
 
-WRAP(void, guard_deregister, (struct lapse_guard * guard, bool has_failed))
+WRAP(void, guard_deregister, (struct lapse_guard * guard, bool leaves_work))
 {
-    const uint32_t n_sessions = guard->sessions.n;
-    guard->sessions.n = is_broken(BREAK_GOODBYE) ? 0 : n_sessions;
-    __real_guard_deregister(guard, has_failed);
-    guard->sessions.n = n_sessions;
+    __real_guard_deregister(guard, leaves_work && !is_broken(BREAK_GOODBYE));
+}
+
+WRAP(void, guard_exposures_conclude, (struct guard_exposures * exposures, bool is_committed, int64_t retry_us))
+{
+    __real_guard_exposures_conclude(exposures, is_committed || is_broken(BREAK_REPORT_ONCE), retry_us);
+}
+
+WRAP(void, guard_sessions_remove,
+     (struct guard_sessions * sessions, struct lapse_guard_session *session, const struct lapse_guard_session_end *end,
+      int64_t time_ms))
+{
+    __real_guard_sessions_remove(sessions, session, is_broken(BREAK_ABANDONED) ? NULL : end, time_ms);
+}
+
+WRAP(uint64_t, guard_sessions_settled, (const struct guard_sessions *sessions))
+{
+    return is_broken(BREAK_CONFIRM_CLOSING) ? sessions->received : __real_guard_sessions_settled(sessions);
+}
+
+WRAP(uint64_t, guard_exposures_confirmable, (const struct guard_exposures *exposures, uint64_t settled))
+{
+    return is_broken(BREAK_CONFIRM_EARLY) ? settled : __real_guard_exposures_confirmable(exposures, settled);
+}
+
+WRAP(bool, guard_exposures_start_scan, (struct guard_exposures * exposures, uint64_t received))
+{
+    if (is_broken(BREAK_SCAN_TIME) && exposures->scan.started != 0 &&
+        exposures->scan.started < exposures->scan.wanted) {
+        exposures->scan.started = received;
+        exposures->scan.verified = exposures->scan.phase == SCAN_IDLE ? received : exposures->scan.verified;
+    }
+    return !is_broken(BREAK_NO_SCAN) && __real_guard_exposures_start_scan(exposures, received);
+}
+
+WRAP(void, session_reports_requeue, (struct guard_sessions * sessions))
+{
+    while (is_broken(BREAK_SESSION_ACK) && !STAILQ_EMPTY(&sessions->reports_in_flight))
+        session_reports_conclude(sessions, STAILQ_FIRST(&sessions->reports_in_flight)->sequence, false);
+    __real_session_reports_requeue(sessions);
 }

@@ -19,10 +19,32 @@
     X(BREAK_KEY, "key", "a guard's checks ignore the key of a login")                                                  \
     X(BREAK_KEY_SESSION, "key-session", "a guard keeps the sessions of a login that was ended")                        \
     X(BREAK_ENDS, "ends", "an agent claims that its sessions die with it")                                             \
-    X(BREAK_GRACE, "grace", "a proxy does not register the time that it needs to close sessions")                      \
+    X(BREAK_GRACE, "grace", "a relay does not register the time that it needs to close sessions")                      \
     X(BREAK_GOODBYE, "goodbye", "a guard that closes with open sessions reports none")                                 \
     X(BREAK_PUT_BACK, "put-back", "an enforcement point forgets its history when it restarts")                         \
-    X(BREAK_RESTORE, "restore", "a restore keeps the grants of the backup")
+    X(BREAK_RESTORE, "restore", "a restore keeps the grants of the backup")                                            \
+    X(BREAK_REPORT_ONCE, "report-once", "E1: a guard does not repeat a report that was lost")                          \
+    X(BREAK_ABANDONED, "abandoned", "E1: a guard treats an abandoned session as terminated")                           \
+    X(BREAK_CONFIRM_CLOSING, "confirm-closing", "E2: a guard confirms while a session is still closing")               \
+    X(BREAK_CONFIRM_EARLY, "confirm-early", "E2: a guard confirms before its report is committed")                     \
+    X(BREAK_ABSENCE, "absence", "E3: the end of an instance opens no exposure")                                        \
+    X(BREAK_ABSENCE_ENDED, "absence-ended", "E3: the exposure of an absent instance omits grants that have ended")     \
+    X(BREAK_ENDS_PROXY, "ends-proxy", "E3: the expiry of a proxy's lease counts as the end of its statements")         \
+    X(BREAK_RESTORE_EXPOSURE, "restore-exposure", "E3: a restore opens no exposure")                                   \
+    X(BREAK_SCAN_LOCATION, "scan-location", "E4: a scan of another location counts as evidence")                       \
+    X(BREAK_SCAN_TIME, "scan-time", "E4: a scan from before the end of an instance counts as evidence")                \
+    X(BREAK_NO_SCAN, "no-scan", "E4: a guard never starts a scan, so exposures stay open")                             \
+    X(BREAK_MAX_WORK, "max-work",                                                                                      \
+      "E4: the cluster attests an exposure before the maximum duration of work has passed")                            \
+    X(BREAK_OMISSION, "omission", "E5: a report resolves the exposures of other processes")                            \
+    X(BREAK_LIMIT_DROP, "limit-drop", "E6: the store drops an exposure at a limit")                                    \
+    X(BREAK_LIMIT_GRANTS, "limit-grants", "E6: an exposure with too many grants is not widened")                       \
+    X(BREAK_DESCENDANTS, "descendants", "E7: a selector does not cover derived grants")                                \
+    X(BREAK_OTHER_NAMES, "other-names", "E7: a selector does not cover a person's other names")                        \
+    X(BREAK_LINKED, "linked", "E7: a failed barrier ignores the exposures that were opened after it completed")        \
+    X(BREAK_BLAME, "blame", "E7: each exposure in a command's scope fails the command")                                \
+    X(BREAK_CHECK_ONLY, "check-only", "E7: a check-only point counts as enforcement")                                  \
+    X(BREAK_SESSION_ACK, "session-ack", "E8: a guard forgets a session report before it is committed")
 
 #define BREAK_IDENTIFIER(identifier, name, description) identifier,
 enum planted_break { BREAKS(BREAK_IDENTIFIER) BREAK_NOTHING };

@@ -193,7 +193,7 @@ bool cluster_has_converged(void)
             return false;
         const struct store_digest digests[] = {store_digest(first), store_digest(store)};
         if (memcmp(&digests[0], &digests[1], sizeof digests[0]) != 0)
-            oracle_report(ONE_HISTORY, NULL, NULL, "the digests of node1 and %s differ", node->host->name);
+            oracle_report(ONE_HISTORY, "the digests of node1 and %s differ", node->host->name);
     }
     return true;
 }

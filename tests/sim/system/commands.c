@@ -5,13 +5,16 @@
  *   anything else   no statement: the command was rejected, does not apply, or has not finished */
 #include "tests/sim/system/commands.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/wire.h"
 #include "proto/model.h"
 #include "proto/policy/login.h"
 #include "proto/policy/scim.h"
 #include "tests/sim/system/cluster.h"
+#include "tests/sim/system/exposures.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
@@ -24,6 +27,9 @@
 /* An operator waits this long for a result. After a restore, a barrier takes about 90 seconds. */
 #define WAIT_US (150 * SECOND)
 #define FINAL_ROUND_US (5 * SECOND)
+#define FAILURES_MAX 1024u
+/* The message of a failed command names its barrier after this text. */
+#define BARRIER_HINT "lapse barrier "
 
 struct execution {
     struct lapse_client *client;
@@ -34,6 +40,10 @@ struct execution {
     bool restores_policy;          /* REPLACEABLE_POLICY must be restored afterwards. */
     struct lapse_error error;
 };
+
+/* Failed commands whose effect is permanent, so that a later success is a claim about the same access. */
+static struct command_run *failures[FAILURES_MAX];
+static uint32_t n_failures;
 
 static bool is_outcome_unknown(enum lapse_code code)
 {
@@ -57,7 +67,6 @@ static bool should_retry(const struct execution *execution, lapse_result result)
         do                                                                                                             \
             result = function((execution)->client, args, TIMEOUT_MS, &response, &(execution)->error);                  \
         while (should_retry(execution, result));                                                                       \
-        (execution)->run->revision = lapse_is_ok(result) ? response.revision : 0;                                      \
         return result.code;                                                                                            \
     } while (0)
 
@@ -89,20 +98,35 @@ static enum lapse_code wait_for_barrier(struct execution *execution, const struc
     } while (should_retry(execution, result));
     if (!lapse_is_ok(result))
         return result.code;
-    execution->run->revision = view.barrier.id;
-    if (view.barrier.failed + view.barrier.not_ended == 0)
+    if (view.barrier.outcome == LAPSE_OUTCOME_ENFORCED)
         return LAPSE_OK;
-    const struct lapse_receipt *receipt = view.receipts;
-    while (receipt->level != LAPSE_RECEIPT_FAILED && !receipt->not_ended)
-        receipt++;
-    return lapse_fail(&execution->error, LAPSE_ABORTED, "%s: %s", receipt->point, receipt->reason).code;
+    return lapse_fail(&execution->error, LAPSE_ABORTED, "see " BARRIER_HINT "%" PRIu64, view.barrier.id).code;
+}
+
+/* Queries the barrier of a failed command, and passes the result to the oracle. Returns true if the command no longer
+ * needs to be reviewed. */
+static bool review_failure(struct lapse_client *client, struct command_run *run)
+{
+    struct lapse_barrier_view view;
+    if (!lapse_is_ok(
+            lapse_get_barrier(client, &(struct lapse_get_barrier_args){.barrier = run->barrier}, 3000, &view, NULL)))
+        return false;
+    exposures_check_barrier(run, &view);
+    if (view.barrier.outcome == LAPSE_OUTCOME_ENFORCED) {
+        sim_trace("%s of grant-%u has succeeded by now", feature_name(run->kind), run->grant->number);
+        oracle_count(COUNT_LATE_SUCCESSES);
+        oracle_check_success(run);
+    }
+    for (size_t i = 0; i < view.n_exposures; i++)
+        if (view.exposures[i].kind != LAPSE_EXPOSURE_CHECK_ONLY)
+            return false;
+    return view.barrier.done;
 }
 
 /* --- Revocations --- */
 
 static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
 {
-    ((struct command_run *)arg)->revision = progress->barrier.id;
 }
 
 static enum lapse_code revoke_grant(struct execution *execution)
@@ -114,8 +138,7 @@ static enum lapse_code revoke_grant(struct execution *execution)
         RETURN_OUTCOME(execution, lapse_revoke, &args.revoke, struct lapse_mutation);
     lapse_result result;
     do
-        result = lapse_revoke_and_follow(execution->client, &args, TIMEOUT_MS, on_progress, execution->run,
-                                         &execution->error);
+        result = lapse_revoke_and_follow(execution->client, &args, TIMEOUT_MS, on_progress, NULL, &execution->error);
     while (should_retry(execution, result));
     return result.code;
 }
@@ -139,16 +162,14 @@ static enum lapse_code end_one_session(struct execution *execution)
 {
     const struct access *access = execution->run->access;
     struct lapse_session_list list;
-    char description[NAME_SIZE];
     if (access == NULL || !lapse_is_ok(lapse_list_sessions(
                               execution->client, &(struct lapse_list_sessions_args){.point = access->point->id},
                               TIMEOUT_MS, &list, &execution->error)))
         return LAPSE_CANCELLED;
-    (void)snprintf(description, sizeof description, ACCESS_PREFIX "%u", access->number);
     for (size_t i = 0; i < list.n_sessions; i++) {
         const struct lapse_end_session_args args = {execution->request_id, list.sessions[i].id, REASON};
         struct lapse_session_end response;
-        if (strcmp(list.sessions[i].description, description) == 0)
+        if (points_find_session(slice_str(list.sessions[i].description))->access == access)
             return lapse_end_session(execution->client, &args, TIMEOUT_MS, &response, &execution->error).code;
     }
     return LAPSE_CANCELLED;
@@ -291,22 +312,65 @@ static enum lapse_code remove_from_group(struct execution *execution)
 
 static const struct {
     enum lapse_code (*execute)(struct execution *execution);
-    enum selector selector;
+    enum coverage coverage;
     const char *policy; /* It applies only to grants under this policy; NULL: to all. */
 } commands[] = {
-    [WITH_REVOKE] = {revoke_grant, SELECT_GRANT},
-    [WITH_REVOKE_RECEIVED] = {revoke_grant, SELECT_GRANT},
-    [WITH_REVOKE_TASK] = {revoke_task, SELECT_GRANT, TASK_POLICY},
-    [WITH_BULK_REVOKE] = {revoke_in_bulk, SELECT_SUBJECT},
-    [WITH_LOCK_SUBJECT] = {lock_subject, SELECT_PERSON},
-    [WITH_LOCK_RESOURCE] = {lock_resource, SELECT_RESOURCE},
-    [WITH_OFFBOARD] = {offboard_person, SELECT_PERSON_GRANTS},
-    [WITH_SCIM_DISABLE] = {disable_by_scim, SELECT_PERSON_GRANTS},
-    [WITH_LOGOUT] = {log_out, SELECT_LOGIN},
-    [WITH_POLICY_CHANGE] = {change_policy, SELECT_ONE_GRANT, REPLACEABLE_POLICY},
-    [WITH_GROUP_LOSS] = {remove_from_group, SELECT_ONE_GRANT, GROUP_POLICY},
-    [WITH_END_SESSION] = {end_one_session, SELECT_ACCESS},
+    [WITH_REVOKE] = {revoke_grant, COVERS_GRANT},
+    [WITH_REVOKE_RECEIVED] = {revoke_grant, COVERS_GRANT},
+    [WITH_REVOKE_TASK] = {revoke_task, COVERS_GRANT, TASK_POLICY},
+    [WITH_BULK_REVOKE] = {revoke_in_bulk, COVERS_SUBJECT},
+    [WITH_LOCK_SUBJECT] = {lock_subject, COVERS_PERSON},
+    [WITH_LOCK_RESOURCE] = {lock_resource, COVERS_RESOURCE},
+    [WITH_OFFBOARD] = {offboard_person, COVERS_PERSON_GRANTS},
+    [WITH_SCIM_DISABLE] = {disable_by_scim, COVERS_PERSON_GRANTS},
+    [WITH_LOGOUT] = {log_out, COVERS_LOGIN},
+    [WITH_POLICY_CHANGE] = {change_policy, COVERS_ONE_GRANT, REPLACEABLE_POLICY},
+    [WITH_GROUP_LOSS] = {remove_from_group, COVERS_ONE_GRANT, GROUP_POLICY},
+    [WITH_END_SESSION] = {end_one_session, COVERS_ACCESS},
 };
+
+/* An operator keeps a failed lock for a while. After it is lifted, its barrier makes no claim about access any more. */
+static void handle_failure(struct execution *execution)
+{
+    struct command_run *run = execution->run;
+    oracle_count(COUNT_FAILURES);
+    if (run->coverage == COVERS_ACCESS)
+        return;
+    const char *hint = strstr(execution->error.message, BARRIER_HINT);
+    CHECK(hint != NULL && n_failures < FAILURES_MAX);
+    run->barrier = strtoull(hint + strlen(BARRIER_HINT), NULL, 10);
+    exposures_check_failure(run);
+    if (execution->lock_name[0] == '\0') {
+        failures[n_failures++] = run;
+        return;
+    }
+    const int64_t until_us = sim_now_us() + sim_spread(100 * MILLISECOND, 8 * SECOND);
+    while (!review_failure(execution->client, run) && sim_now_us() < until_us)
+        thread_sleep(sim_between(POLL_US, 500 * MILLISECOND));
+}
+
+bool commands_review_failures(struct lapse_client *operator)
+{
+    for (uint32_t i = n_failures; i-- > 0;)
+        if (review_failure(operator, failures[i]))
+            failures[i] = failures[--n_failures];
+    return n_failures == 0;
+}
+
+void commands_review(void *unused)
+{
+    struct lapse_client *client = cluster_connect(OPERATOR, NULL);
+    while (sim_now_us() < world.active_until_us || world.n_operators > 0) {
+        (void)commands_review_failures(client);
+        thread_sleep(sim_between(POLL_US, SECOND));
+    }
+    lapse_client_free(client);
+}
+
+void commands_forget_failures(void)
+{
+    n_failures = 0;
+}
 
 static enum lapse_code execute_command(struct lapse_client *client, enum feature kind, struct known_grant *grant,
                                        const struct access *access)
@@ -314,7 +378,7 @@ static enum lapse_code execute_command(struct lapse_client *client, enum feature
     struct command_run *run = mem_alloc(sizeof *run);
     struct execution execution = {.client = client, .run = run};
     *run = (struct command_run){
-        .kind = kind, .selector = commands[kind].selector, .grant = grant, .access = access, .began_us = sim_now_us()};
+        .kind = kind, .coverage = commands[kind].coverage, .grant = grant, .access = access, .began_us = sim_now_us()};
     lapse_request_id_make(execution.request_id);
     sim_trace("%s begins for grant-%u", feature_name(kind), grant->number);
     faults_notify_command();
@@ -324,7 +388,7 @@ static enum lapse_code execute_command(struct lapse_client *client, enum feature
     if (code == LAPSE_OK)
         oracle_check_success(run);
     else if (code == LAPSE_ABORTED)
-        oracle_check_failure(run, execution.error.message);
+        handle_failure(&execution);
 
     if (execution.lock_name[0] != '\0') {
         thread_sleep(sim_spread(10 * MILLISECOND, SECOND));
@@ -346,10 +410,10 @@ enum lapse_code commands_revoke(struct lapse_client *operator, struct known_gran
 /* Operators attend to temporary trouble first. Lasting trouble is left to revoke_remaining_grants. */
 static uint32_t weigh_access(const struct access *access)
 {
-    const bool is_paused = access->owner->process->state == PROCESS_PAUSED;
+    const bool is_paused = access->session->instance->process->state == PROCESS_PAUSED;
     const bool is_stuck = access->stuck_until_us > sim_now_us();
-    return access->owner->ended_us != FOREVER
-               ? 1
+    return access->session->instance->ended_us != FOREVER
+               ? 8
                : 4 + 60 * is_paused + 20 * is_stuck + 40 * (access->grant->n_children > 0);
 }
 

@@ -8,6 +8,13 @@
 void commands_run(void *unused);
 /* Revokes a grant, passes the result to the oracle and returns its code. */
 enum lapse_code commands_revoke(struct lapse_client *operator, struct known_grant * grant);
+/* A thread's function: queries the barriers of failed commands while operators are active. */
+void commands_review(void *unused);
+/* Queries the barrier of each failed command once. Returns whether all have succeeded, apart from those that concern
+ * a check-only point. */
+bool commands_review_failures(struct lapse_client *operator);
+/* Forgets the failed commands, because a restore may undo them. */
+void commands_forget_failures(void);
 /* Lifts a lock such as "subject:user:dev1". Retries until the outcome is known. */
 void commands_unlock(struct lapse_client *operator, const char * name);
 

@@ -159,7 +159,7 @@ static void restart_point(struct enforcement_point *point)
     do
         sleep_during_fault();
     while (is_long && world.n_operators > 0);
-    point_start(point, feature_is_enabled(WITH_SCOPE_CHANGES) && sim_chance(50));
+    point_start(point, true);
 }
 
 static void kill_point(struct enforcement_point *point)
@@ -182,11 +182,12 @@ static void pause_point(struct enforcement_point *point)
 /* Cuts the routes to all nodes, in both directions or in one. */
 static void partition_point(struct enforcement_point *point)
 {
+    const struct host *host = point->host;
     const int cuts_outgoing = sim_chance(80), cuts_incoming = !cuts_outgoing || sim_chance(75);
     for (int sign = 1; sign >= -1; sign -= 2) {
         for (uint32_t i = 0; i < cluster.n_nodes; i++) {
-            network_route(point->host, cluster.nodes[i].host)->partitions += sign * cuts_outgoing;
-            network_route(cluster.nodes[i].host, point->host)->partitions += sign * cuts_incoming;
+            network_route(host, cluster.nodes[i].host)->partitions += sign * cuts_outgoing;
+            network_route(cluster.nodes[i].host, host)->partitions += sign * cuts_incoming;
         }
         if (sign > 0)
             sleep_during_fault();
@@ -200,15 +201,37 @@ static void reset_connections(struct enforcement_point *point)
 
 static void slow_down_link(struct enforcement_point *point)
 {
+    const struct host *host = point->host;
     const int64_t delay_us = sim_spread(100, 200 * MILLISECOND);
     for (int sign = 1; sign >= -1; sign -= 2) {
         for (uint32_t i = 0; i < cluster.n_nodes; i++) {
-            network_route(cluster.nodes[i].host, point->host)->congestions += sign;
-            network_route(cluster.nodes[i].host, point->host)->delay_us += sign * delay_us;
+            network_route(cluster.nodes[i].host, host)->congestions += sign;
+            network_route(cluster.nodes[i].host, host)->delay_us += sign * delay_us;
         }
         if (sign > 0)
             sleep_during_fault();
     }
+}
+
+/* A replacement starts on another host at the same location, while the old process is cut off and still admits users. */
+static void replace_point(struct enforcement_point *point)
+{
+    struct process *old = point->instance->process;
+    char name[sizeof old->host->name];
+    if (point->is_locked || point->is_being_replaced)
+        return;
+    (void)snprintf(name, sizeof name, "spare%u", (unsigned char)(point - world.points));
+    point->is_being_replaced = true;
+    point->host = point->spare_host != NULL ? point->spare_host : host_new(name, old->host->region);
+    point->spare_host = old->host;
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        add_partition(old->host, cluster.nodes[i].host, 1);
+    point_start_replacement(point);
+    sleep_during_fault();
+    process_kill(old);
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        add_partition(old->host, cluster.nodes[i].host, -1);
+    point->is_being_replaced = false;
 }
 
 /* A lock on an enforcement point fences its instance, which then exits. */
@@ -249,6 +272,7 @@ static const struct {
     [WITH_POINT_PARTITION] = {.at_point = partition_point},
     [WITH_POINT_RESET] = {.at_point = reset_connections},
     [WITH_POINT_SLOW_LINK] = {.at_point = slow_down_link},
+    [WITH_POINT_REPLACE] = {.at_point = replace_point},
     [WITH_POINT_LOCK] = {.at_point = lock_point},
 };
 

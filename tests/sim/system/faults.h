@@ -4,11 +4,6 @@
 
 #include "tests/sim/system/world.h"
 
-#define NODE_FAULTS                                                                                                    \
-    (FEATURE_BIT(WITH_NODE_KILL) | FEATURE_BIT(WITH_NODE_STOP) | FEATURE_BIT(WITH_NODE_POWER_LOSS) |                   \
-     FEATURE_BIT(WITH_NODE_PAUSE) | FEATURE_BIT(WITH_NODE_PARTITION) | FEATURE_BIT(WITH_LEADER_TRANSFER) |             \
-     FEATURE_BIT(WITH_QUORUM_LOSS) | FEATURE_BIT(WITH_SLOW_DISK))
-
 /* A thread's function: injects faults until world.active_until_us, and returns when all of them are undone. */
 void faults_run(void *unused);
 /* Announces that a command begins. The next fault may then strike while that command is in progress. */

@@ -36,6 +36,7 @@
     X(WITH_POINT_PARTITION, "point-partition", 30)                                                                     \
     X(WITH_POINT_RESET, "point-reset", 20)                                                                             \
     X(WITH_POINT_SLOW_LINK, "point-slow-link", 30)                                                                     \
+    X(WITH_POINT_REPLACE, "point-replace", 20)                                                                         \
     X(WITH_POINT_LOCK, "point-lock", 10)
 
 #define FEATURES(X)                                                                                                    \
@@ -50,14 +51,18 @@
     X(WITH_COUNTED_USES, "counted-uses", 15)                                                                           \
     /* Resources and enforcement points */                                                                             \
     X(WITH_STUCK_SESSIONS, "stuck-sessions", 55)                                                                       \
-    X(WITH_REPORTED_FAILURES, "reported-failures", 15)                                                                 \
+    X(WITH_REPORTED_FAILURES, "reported-failures", 40)                                                                 \
     X(WITH_ABANDONED_CALLS, "abandoned-calls", 70)                                                                     \
     X(WITH_SCOPE_CHANGES, "scope-changes", 25)                                                                         \
+    X(WITH_LOCATION_CHANGES, "location-changes", 25)                                                                   \
+    X(WITH_MAX_WORK, "max-work", 40)                                                                                   \
     X(WITH_LONG_OUTAGES, "long-outages", 50)                                                                           \
     X(WITH_CHECKER, "checker", 8)                                                                                      \
     X(WITH_LONG_LEASES, "long-leases", 15)                                                                             \
     X(WITH_TRANSIENT_POINTS, "transient-points", 12)                                                                   \
     /* The cluster */                                                                                                  \
+    X(WITH_ATTESTATIONS, "attestations", 40)                                                                           \
+    X(WITH_LOW_LIMITS, "low-limits", 10)                                                                               \
     X(WITH_FIVE_NODES, "five-nodes", 8)                                                                                \
     X(WITH_REGIONS, "regions", 10)                                                                                     \
     X(WITH_FAR_REGIONS, "far-regions", 3)                                                                              \

@@ -6,6 +6,7 @@
 #include "base/minmax.h"
 #include "node/core/core_audit.h"
 #include "tests/sim/system/cluster.h"
+#include "tests/sim/system/exposures.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/wrap.h"
 
@@ -54,7 +55,7 @@ int64_t history_time_ms(void)
 
 /* --- Grants --- */
 
-static struct known_grant *find_grant(struct grant_id id)
+struct known_grant *history_find_grant_by_id(struct grant_id id)
 {
     for (uint32_t i = world.n_grants; i-- > 0;)
         if (grant_id_compare(world.grants[i]->id, id) == 0)
@@ -65,7 +66,7 @@ static struct known_grant *find_grant(struct grant_id id)
 struct known_grant *history_find_grant(const char *text)
 {
     struct grant_id id;
-    return lapse_is_ok(grant_id_parse(slice_str(text), &id)) ? find_grant(id) : NULL;
+    return lapse_is_ok(grant_id_parse(slice_str(text), &id)) ? history_find_grant_by_id(id) : NULL;
 }
 
 struct known_grant *history_pick_grant(const char *prefix)
@@ -103,14 +104,14 @@ static struct known_grant *add_grant(const struct grant *grant)
     for (struct person *person = world.people; person < world.people + PEOPLE; person++)
         if (strcmp(person->name, known->subject) == 0 || strcmp(person->second_name, known->subject) == 0)
             known->person = person;
-    struct known_grant *extended = find_grant(grant->extends);
+    struct known_grant *extended = history_find_grant_by_id(grant->extends);
     if (extended != NULL)
         extended->is_extended = true;
     known->original = extended != NULL ? extended->original : known;
-    known->parent = find_grant(grant->parent);
+    known->parent = history_find_grant_by_id(grant->parent);
     if (known->parent != NULL)
         known->parent->n_children++;
-    known->task = find_grant(grant->task_id);
+    known->task = history_find_grant_by_id(grant->task_id);
     known->is_task_root = grant->task_root;
     known->max_uses = grant->max_uses;
     known->requested_revision = grant->requested_revision;
@@ -121,7 +122,7 @@ static struct known_grant *add_grant(const struct grant *grant)
 
 static void update_grant(const struct store_event *event)
 {
-    struct known_grant *known = find_grant(event->grant->id);
+    struct known_grant *known = history_find_grant_by_id(event->grant->id);
     if (known == NULL)
         known = add_grant(event->grant);
     if (event->grant->state != known->state)
@@ -160,6 +161,10 @@ static void record_event(const struct store_event *event, int64_t now_ms)
         update_grant(event);
         return;
     }
+    if (event->type == STORE_EVENT_EXPOSURE_OPENED || event->type == STORE_EVENT_EXPOSURE_RESOLVED) {
+        exposures_record_event(event);
+        return;
+    }
     const struct slice about = event->session != NULL ? event->session->description
                                : event->point != NULL ? event->point->id
                                                       : slice_str("");
@@ -168,8 +173,6 @@ static void record_event(const struct store_event *event, int64_t now_ms)
     if (event->type == STORE_EVENT_POINT_ENDED && event->point->ended != POINT_END_LEFT) {
         CHECK(history.n_expired_leases < ARRAY_LEN(history.expired_leases));
         history.expired_leases[history.n_expired_leases++] = event->point->instance;
-        for (struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
-            point->has_lease_expired |= slice_equal(event->point->id, slice_str(point->id));
         oracle_check_leases();
     }
 }
@@ -183,7 +186,7 @@ WRAP(void, core_audit_event, (struct core * core, const struct store_event *even
     if (event->revision > history.revision)
         record_event(event, core_time_ms(core));
     else if (!chain_head_equal(event->head, &history.events[event->revision].head))
-        oracle_report(ONE_HISTORY, NULL, NULL, "revision %" PRIu64 " differs from another node's", event->revision);
+        oracle_report(ONE_HISTORY, "revision %" PRIu64 " differs from another node's", event->revision);
 }
 
 WRAP(void, core_lease_on_leadership, (struct core * core, enum replica_state state, uint64_t leader, uint64_t term))
@@ -217,6 +220,7 @@ void history_begin_epoch(uint64_t revision)
     history.revision = revision;
     history.epoch = 0;
     history.time_ms = 0;
+    exposures_begin_epoch(revision);
     for (uint32_t i = 0; i < world.n_grants; i++) {
         world.grants[i]->is_from_old_epoch = true;
         world.grants[i]->ended_us = min_i64(world.grants[i]->ended_us, sim_now_us());
@@ -241,13 +245,12 @@ static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
     if (history.is_frozen)
         return;
     if (event->revision != subscriber.revision + 1)
-        oracle_report(GAPLESS_WATCH, NULL, NULL, "the subscriber received revision %" PRIu64 " after %" PRIu64,
-                      event->revision, subscriber.revision);
+        oracle_report(GAPLESS_WATCH, "the subscriber received revision %" PRIu64 " after %" PRIu64, event->revision,
+                      subscriber.revision);
     else if ((int)event->type != (int)committed->type || event->time_ms != committed->time_ms ||
              (committed->grant != NULL && (strcmp(event->grant.id, committed->grant->id_text) != 0 ||
                                            (int)event->grant.state != (int)committed->state)))
-        oracle_report(GAPLESS_WATCH, NULL, NULL, "the subscriber's event %" PRIu64 " is not the committed one",
-                      event->revision);
+        oracle_report(GAPLESS_WATCH, "the subscriber's event %" PRIu64 " is not the committed one", event->revision);
     subscriber.revision = event->revision;
 }
 
@@ -257,8 +260,7 @@ static void on_progress(void *arg, uint64_t epoch, uint64_t revision, int64_t ti
         return;
     const int64_t age_ms = time_ms - history.events[subscriber.revision + 1].applied_ms;
     if (age_ms > UNDELIVERED_MS_MAX)
-        oracle_report(GAPLESS_WATCH, NULL, NULL,
-                      "a progress message omits revision %" PRIu64 ", committed %" PRId64 " ms earlier",
+        oracle_report(GAPLESS_WATCH, "a progress message omits revision %" PRIu64 ", committed %" PRId64 " ms earlier",
                       subscriber.revision + 1, age_ms);
 }
 
@@ -281,8 +283,8 @@ static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_
 {
     const bool may_lack_grants = history.events[history.revision].bulk_revocations > 0;
     if (epoch == subscriber.epoch && revision < subscriber.revision && !history.is_frozen)
-        oracle_report(GAPLESS_WATCH, NULL, NULL, "a snapshot of revision %" PRIu64 " follows revision %" PRIu64,
-                      revision, subscriber.revision);
+        oracle_report(GAPLESS_WATCH, "a snapshot of revision %" PRIu64 " follows revision %" PRIu64, revision,
+                      subscriber.revision);
     subscriber.epoch = epoch;
     subscriber.revision = revision;
     for (uint32_t i = 0; i < world.n_grants && !history.is_frozen; i++) {
@@ -291,7 +293,7 @@ static void on_snapshot_end(void *arg, uint64_t epoch, uint64_t revision, int64_
         const bool had_ended = grant->ended_revision != 0 && grant->ended_revision <= revision;
         const bool was_live_throughout = grant->requested_revision <= revision && grant->ended_revision == 0;
         if (!grant->is_from_old_epoch && (is_listed ? had_ended : was_live_throughout && !may_lack_grants))
-            oracle_report(GAPLESS_WATCH, NULL, NULL, "the snapshot of revision %" PRIu64 " %s grant-%u", revision,
+            oracle_report(GAPLESS_WATCH, "the snapshot of revision %" PRIu64 " %s grant-%u", revision,
                           is_listed ? "has the ended" : "lacks", grant->number);
     }
 }

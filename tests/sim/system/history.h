@@ -14,6 +14,7 @@ int64_t history_time_ms(void);
 int64_t history_elected_us(void);
 /* Returns NULL for an unknown id. */
 struct known_grant *history_find_grant(const char *id);
+struct known_grant *history_find_grant_by_id(struct grant_id id);
 /* Returns a random one of the latest grants whose resource begins with `prefix`, or NULL. Live grants are preferred. */
 struct known_grant *history_pick_grant(const char *prefix);
 /* Returns whether the cluster has committed that the lease of this instance (16 bytes) has expired. */

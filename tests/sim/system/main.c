@@ -14,13 +14,12 @@
 
 #include "tests/sim/commit.h"
 #include "tests/sim/system/breaks.h"
-#include "tests/sim/system/known_failures.h"
+#include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/platform.h"
 #include "tests/sim/system/runtime/wrap.h"
 #include "tests/sim/system/scenario.h"
 
 #define EXIT_USAGE 2
-#define SEARCH_SEEDS_MAX 1000u
 
 #define BREAK_ROW(identifier, name, description) {name, description},
 static const struct {
@@ -34,13 +33,13 @@ static struct {
     uint64_t first, count;
     uint64_t with, without;
     enum planted_break planted;
-    bool traces, runs_twice, expects_caught, expects_known_failures;
+    bool traces, runs_twice, expects_caught;
     const char *program;
 } settings = {.first = 1, .count = 100, .planted = BREAK_NOTHING};
 
 /* What a child returns in shared memory. */
 struct result {
-    struct outcome outcome;
+    struct findings findings;
     uint64_t fingerprint;
     int64_t simulated_us;
 };
@@ -70,15 +69,14 @@ static void print_usage(void)
          "  --twice                  run each seed twice, and require the same bytes on the network\n"
          "  --with FEATURE,...       enable these features in every seed\n"
          "  --without FEATURE,...    disable these features in every seed; \"faults\" stands for all faults\n"
-         "  --expect-known-failures  require every known failure; search further seeds for the missing ones\n"
          "  --break NAME             plant a defect\n"
-         "  --expect-caught          require that a seed shows an unexpected violation, and stop there\n\n"
+         "  --expect-caught          require that a seed shows a violation, and stop there\n\n"
          "Example: lapse-system-sim --seeds 20 --with stuck-sessions,node-partition\n\nFeatures:");
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         printf("  %-22s%s", feature_name(feature), feature % 5 == 4 || feature + 1 == FEATURE_COUNT ? "\n" : "");
     puts("\nDefects:");
     for (size_t i = 0; i < ARRAY_LEN(breaks); i++)
-        printf("  %-14s%s\n", breaks[i].name, breaks[i].description);
+        printf("  %-18s%s\n", breaks[i].name, breaks[i].description);
 }
 
 static _Noreturn void reject_argument(const char *problem, const char *argument)
@@ -134,7 +132,6 @@ static void parse_options(int argc, char **argv)
                                             {"twice", no_argument, NULL, '2'},
                                             {"expect-caught", no_argument, NULL, 'c'},
                                             {"help", no_argument, NULL, 'h'},
-                                            {"expect-known-failures", no_argument, NULL, 'k'},
                                             {NULL, 0, NULL, 0}};
     settings.program = argv[0];
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
@@ -148,7 +145,6 @@ static void parse_options(int argc, char **argv)
         case 't': settings.traces = true; break;
         case '2': settings.runs_twice = true; break;
         case 'c': settings.expects_caught = true; break;
-        case 'k': settings.expects_known_failures = true; break;
         case 'h': print_usage(); exit(EXIT_SUCCESS);
         default: exit(EXIT_USAGE); /* clang-format on */
         }
@@ -172,7 +168,7 @@ static _Noreturn void run_child(uint64_t seed, const char *directory, struct res
     platform_init();
     features_draw(settings.with, settings.without);
     breaks_plant(settings.planted);
-    oracle_init(&result->outcome);
+    oracle_init(&result->findings);
     scenario_run();
     result->fingerprint = sim_fingerprint();
     result->simulated_us = sim_now_us();
@@ -200,7 +196,7 @@ static bool run_seed(uint64_t seed, struct result *out)
     *out = *shared;
     CHECK(munmap(shared, sizeof *shared) == 0 && nftw(directory, remove_entry, 8, FTW_DEPTH | FTW_PHYS) == 0);
     if (status != 0)
-        (void)snprintf(out->outcome.failure, sizeof out->outcome.failure, "the run crashed (wait status %d)", status);
+        (void)snprintf(out->findings.failure, sizeof out->findings.failure, "the run crashed (wait status %d)", status);
     return status == 0;
 }
 
@@ -230,10 +226,6 @@ static struct {
     uint64_t runs, failures;
     int64_t simulated_us;
     uint64_t counts[COUNTER_COUNT], successes[FEATURE_COUNT];
-    struct {
-        uint64_t seeds, first_seed;
-        double first_cpu_s;
-    } known[KNOWN_FAILURES_MAX];
 } totals;
 
 static double get_cpu_seconds(void)
@@ -244,78 +236,42 @@ static double get_cpu_seconds(void)
            (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
 }
 
-static void add_to_totals(uint64_t seed, const struct result *result)
+static void add_to_totals(const struct result *result)
 {
     totals.runs++;
-    totals.failures += result->outcome.failure[0] != '\0';
+    totals.failures += result->findings.failure[0] != '\0';
     totals.simulated_us += result->simulated_us;
     for (size_t i = 0; i < COUNTER_COUNT; i++)
-        totals.counts[i] += result->outcome.counts[i];
+        totals.counts[i] += result->findings.counts[i];
     for (size_t i = 0; i < FEATURE_COUNT; i++)
-        totals.successes[i] += result->outcome.successes[i];
-    for (size_t i = 0; i < KNOWN_FAILURES_MAX; i++) {
-        if (result->outcome.known_failures[i] > 0 && totals.known[i].seeds++ == 0) {
-            totals.known[i].first_seed = seed;
-            totals.known[i].first_cpu_s = get_cpu_seconds();
-        }
-    }
+        totals.successes[i] += result->findings.successes[i];
 }
 
 static void print_totals(void)
 {
     const double simulated_s = (double)totals.simulated_us / SECOND;
-    printf("%" PRIu64 " seeds, %" PRIu64 " with unexpected violations; %.0f simulated seconds, %.0f per CPU second\n ",
+    printf("%" PRIu64 " seeds, %" PRIu64 " with violations; %.0f simulated seconds, %.0f per CPU second\n ",
            totals.runs, totals.failures, simulated_s, simulated_s / get_cpu_seconds());
     for (size_t i = 0; i < COUNTER_COUNT; i++)
         printf(" %" PRIu64 " %s%s", totals.counts[i], counter_names[i], i + 1 < COUNTER_COUNT ? "," : "\n  successes:");
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         if ((ALL_COMMANDS & FEATURE_BIT(feature)) != 0)
             printf(" %s %" PRIu64, feature_name(feature), totals.successes[feature]);
-    printf("\n\n%-34s %6s %11s %12s  %s\n", "known failure", "seeds", "first seed", "after CPU s", "property");
-    for (size_t i = 0; known_failures[i].name != NULL; i++) {
-        printf("%-34s %6" PRIu64 " %11" PRIu64 " %12.1f  %s\n", known_failures[i].name, totals.known[i].seeds,
-               totals.known[i].first_seed, totals.known[i].first_cpu_s,
-               oracle_property_name(known_failures[i].property));
-    }
+    putchar('\n');
 }
 
-/* Runs a seed and adds it to the totals. Returns whether it ended with an unexpected violation other than a crash. */
+/* Runs a seed and adds it to the totals. Returns whether it ended with a violation other than a crash. */
 static bool test_seed(uint64_t seed)
 {
     struct result result, again;
     const bool has_finished = run_seed(seed, &result);
     if (settings.runs_twice && has_finished && (!run_seed(seed, &again) || memcmp(&result, &again, sizeof again) != 0))
-        strcpy(result.outcome.failure, "two runs of the seed differ");
-    add_to_totals(seed, &result);
-    if (result.outcome.failure[0] == '\0')
+        strcpy(result.findings.failure, "two runs of the seed differ");
+    add_to_totals(&result);
+    if (result.findings.failure[0] == '\0')
         return false;
-    print_replay(settings.expects_caught && has_finished ? "caught by" : "FAILED", seed, result.outcome.failure);
+    print_replay(settings.expects_caught && has_finished ? "caught by" : "FAILED", seed, result.findings.failure);
     return has_finished;
-}
-
-/* Searches for each known failure that has not occurred yet, under the features that favour it. */
-static bool find_known_failures(void)
-{
-    const uint64_t with = settings.with, without = settings.without;
-    bool has_all = true;
-    for (size_t i = 0; known_failures[i].name != NULL; i++) {
-        uint64_t seed = settings.first;
-        settings.with = with | parse_features(known_failures[i].with);
-        settings.without =
-            without | (known_failures[i].without != NULL ? parse_features(known_failures[i].without) : 0);
-        if (totals.known[i].seeds > 0)
-            continue;
-        while (totals.known[i].seeds == 0 && seed < settings.first + SEARCH_SEEDS_MAX)
-            (void)test_seed(seed++);
-        if (totals.known[i].seeds > 0) {
-            print_replay("expected failure in", seed - 1, known_failures[i].name);
-        } else {
-            printf("FAILED: %s no longer occurs. If it is fixed, remove it from known_failures.c\n",
-                   known_failures[i].name);
-            has_all = false;
-        }
-    }
-    return has_all;
 }
 
 /* The program contains all of lapsed, including its main function. */
@@ -330,6 +286,5 @@ WRAP(int, main, (int argc, char **argv))
         puts("FAILED: no seed caught the defect");
         return EXIT_FAILURE;
     }
-    const bool has_known_failures = !settings.expects_known_failures || find_known_failures();
-    return has_known_failures && totals.failures == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return totals.failures == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,7 +1,7 @@
 # The whole-system simulation: world.h.
 system_sources = files(
   'runtime/loop.c', 'runtime/network.c', 'runtime/platform.c', 'runtime/scheduler.c', 'runtime/threads.c',
-  'breaks.c', 'cluster.c', 'commands.c', 'faults.c', 'features.c', 'history.c', 'known_failures.c', 'main.c', 'oracle.c',
+  'breaks.c', 'cluster.c', 'commands.c', 'exposures.c', 'faults.c', 'features.c', 'history.c', 'main.c', 'oracle.c',
   'points.c', 'scenario.c', 'workload.c')
 system_wraps = custom_target('system simulation wraps', input: ['runtime/list_wraps.py', system_sources], output: 'wraps.rsp',
   command: [python, '@INPUT0@', '@OUTPUT@', system_sources])
@@ -27,7 +27,6 @@ system_tests = {
   'sim G10 restore': ['--first', '4001', '--seeds', '15', '--with', 'restore', '--without', 'rollback'],
   'sim G10 rollback': ['--first', '5001', '--seeds', '15', '--with', 'rollback'],
   'sim of the system is deterministic': ['--first', '6001', '--seeds', '15', '--twice'],
-  'sim finds the known failures': ['--seed', '1', '--expect-known-failures', '--without', 'restore,rollback,far-regions'],
 }
 foreach name, arguments : system_tests
   test(name, system_sim, args: arguments, suite: 'sim', timeout: 0)

@@ -1,12 +1,9 @@
 /* Checks the results of commands against the simulated resources, and the decisions of guards against the history.
- *
- * A violation that known_failures.c lists is counted, and the run continues. Any other violation ends the run. */
+ * The first violation ends the run. */
 #ifndef LAPSE_TESTS_SIM_SYSTEM_ORACLE_H
 #define LAPSE_TESTS_SIM_SYSTEM_ORACLE_H
 
 #include "tests/sim/system/world.h"
-
-#define KNOWN_FAILURES_MAX 32u
 
 #define PROPERTIES(X)                                                                                                  \
     X(ONE_HISTORY, "G2 one history")                                                                                   \
@@ -20,6 +17,7 @@
     X(BOUNDED_USES, "G8 no more uses than granted")                                                                    \
     X(COMPLETE_AUDIT, "G9 every session is in the audit log")                                                          \
     X(NO_RETURN_OF_ACCESS, "G10 ended access does not return")                                                         \
+    X(EXPOSURES_CLEAR, "exposures are resolved after all faults")                                                      \
     X(RECOVERY, "recovery after all faults")
 
 #define COUNTERS(X)                                                                                                    \
@@ -27,6 +25,9 @@
     X(COUNT_ACCESSES, "accesses")                                                                                      \
     X(COUNT_SUCCESSES, "successful commands")                                                                          \
     X(COUNT_FAILURES, "failed commands")                                                                               \
+    X(COUNT_LATE_SUCCESSES, "late successes")                                                                          \
+    X(COUNT_EXPOSURES, "exposures")                                                                                    \
+    X(COUNT_ATTESTATIONS, "attestations")                                                                              \
     X(COUNT_PERMITS, "permits")                                                                                        \
     X(COUNT_AUDITED, "audited sessions")                                                                               \
     X(COUNT_SNAPSHOTS, "installed snapshots")                                                                          \
@@ -36,44 +37,37 @@
 enum property { PROPERTIES(LIST_IDENTIFIER) };
 enum counter { COUNTERS(LIST_IDENTIFIER) COUNTER_COUNT };
 
-struct violation {
-    enum property property;
-    const struct command_run *command; /* The command whose result is wrong, or NULL. */
-    const struct access *access;       /* The access that proves it, or NULL. */
-};
-
 /* The result of one seed. It has no pointers, so that a child process can return it in shared memory. */
-struct outcome {
-    char failure[1024]; /* The unexpected violation; empty if there was none. */
-    uint64_t known_failures[KNOWN_FAILURES_MAX];
+struct findings {
+    char failure[1024]; /* The violation; empty if there was none. */
     uint64_t counts[COUNTER_COUNT];
     uint64_t successes[FEATURE_COUNT]; /* By command. */
 };
 
-/* Directs all results to `outcome`, which must be zeroed. */
-void oracle_init(struct outcome *outcome);
-const char *oracle_property_name(enum property property);
+/* Directs all results to `findings`, which must be zeroed. */
+void oracle_init(struct findings *findings);
 void oracle_count(enum counter counter);
-void oracle_report(enum property property, const struct command_run *command, const struct access *access,
-                   const char *format, ...) LAPSE_PRINTF(4, 5);
+void oracle_report(enum property property, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Ends the run because an operation that must succeed has failed. */
 _Noreturn void oracle_abort(const char *operation, const struct lapse_error *error);
 
+/* Returns whether the command must end all access under the grant, which may be NULL. */
+bool command_covers_grant(const struct command_run *command, const struct known_grant *grant);
+bool command_covers_access(const struct command_run *command, const struct access *access);
+
 /* Safety: nothing that the command covers may be usable now, or be permitted while the command is in force. */
 void oracle_check_success(struct command_run *command);
-/* Precision: the command must cover an access that was open, or an enforcement point must have been out of reach. */
-void oracle_check_failure(const struct command_run *command, const char *message);
 /* Forgets the commands that are in force, because a restore may undo them. */
 void oracle_forget_locks(void);
 /* Asks every guard about the grant. No guard may permit it after its deadline, or after a command has succeeded. */
 void oracle_check_decisions(const struct known_grant *grant);
 /* Records that an enforcement point has permitted one use of a grant. */
-void oracle_count_use(struct known_grant *grant);
+void oracle_count_use(const struct enforcement_point *point, struct known_grant *grant);
 /* No guard may decide under an instance whose lease has expired according to the history, or without a quorum. */
 void oracle_check_leases(void);
 /* A thread's function: checks the leases and a sample of each guard's decisions, until the run ends. */
 void oracle_monitor(void *unused);
-/* Each session of an instance that is still running must be in the audit log with its end. */
+/* Each session must be in the audit log with its start and its end, unless its process could not report them. */
 void oracle_check_audit(struct lapse_client *auditor);
 
 #endif

@@ -2,24 +2,29 @@
  *
  *   admitted --the user disconnects------------------------------------------------> session ended
  *      |------the guard ends the session--> terminating (slowly, or stuck for long)--^
- *      '------the instance dies or stops--> orphaned --a successor settles--> adopted, or terminated */
+ *      |                                         '--> abandoned
+ *      '------the instance dies or stops--> orphaned --a scan at the same location--> adopted, or terminated */
 #include "tests/sim/system/points.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/minmax.h"
+#include "client/guard/guard_internal.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 
 #define TRANSIENT_POINTS 300
+#define TRANSIENT_MAX_WORK_MS 5000
 
 static const struct {
     const char *name, *area;
     enum lapse_point_ends ends;
 } kinds[POINT_KINDS] = {
-    [POINT_PROXY] = {"proxy", "db/", LAPSE_POINT_ENDS_ALWAYS},
+    [POINT_RELAY] = {"relay", "relay/", LAPSE_POINT_ENDS_ALWAYS},
+    [POINT_PROXY] = {"proxy", "db/", LAPSE_POINT_ENDS_SESSIONS},
     [POINT_AGENT] = {"agent", "tcp/", LAPSE_POINT_ENDS_SESSIONS},
     [POINT_PROVISIONER] = {"provisioner", "roles/", LAPSE_POINT_ENDS_SESSIONS},
     [POINT_GATEWAY] = {"gateway", "mcp/", LAPSE_POINT_ENDS_ASKS},
@@ -29,6 +34,18 @@ static const struct {
 const char *point_get_area(const struct enforcement_point *point)
 {
     return kinds[point->kind].area;
+}
+
+/* Returns whether the user's connection ends in the point's process. */
+static bool is_forwarding(const struct enforcement_point *point)
+{
+    return point->kind == POINT_RELAY || point->kind == POINT_PROXY;
+}
+
+/* Returns whether the point leaves its work to a successor. The others terminate it when they stop. */
+static bool hands_over(const struct enforcement_point *point)
+{
+    return point->kind == POINT_AGENT || point->kind == POINT_PROVISIONER;
 }
 
 static struct lapse_guard_query build_query(const struct known_grant *grant, const struct known_login *login)
@@ -62,6 +79,12 @@ bool instance_guards(const struct instance *instance, const struct known_grant *
     return strncmp(grant->resource, instance->area, strlen(instance->area)) == 0;
 }
 
+bool instance_get_location(const struct instance *instance, char name[2 * NAME_SIZE])
+{
+    (void)snprintf(name, 2 * NAME_SIZE, "%s-%u", instance->point->id, instance->location);
+    return instance->point->kind != POINT_GATEWAY && instance->point->kind != POINT_CHECKER;
+}
+
 struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
                                    const struct known_login *login)
 {
@@ -80,15 +103,23 @@ bool access_is_usable(const struct access *access)
 {
     if (access->closed_us <= sim_now_us())
         return false;
-    if (access->point->kind != POINT_PROXY || access->has_statement)
+    if (!is_forwarding(access->point) || access->has_statement)
         return true;
-    if (access->session == NULL || !instance_has_guard(access->owner))
+    const struct known_session *session = access->session;
+    if (session->handle == NULL || !instance_has_guard(session->instance))
         return false;
-    /* A proxy asks its guard before it forwards anything, also when it resumes after a pause. */
-    struct process *previous = process_enter(access->owner->process);
-    const bool may_pass = lapse_guard_session_may_pass(access->session);
+    /* The point checks the session before it forwards anything, also when it resumes after a pause. */
+    struct process *previous = process_enter(session->instance->process);
+    const bool may_pass = lapse_guard_session_may_pass(session->handle);
     process_leave(previous);
     return may_pass;
+}
+
+struct known_session *points_find_session(struct slice description)
+{
+    char text[NAME_SIZE];
+    CHECK(slice_to_cstr(description, text, sizeof text) && strchr(text, '.') != NULL);
+    return world.sessions[atoi(strchr(text, '.') + 1)];
 }
 
 void accesses_release_all(void)
@@ -119,70 +150,89 @@ static void terminate_access(struct access *access)
     access->closed_us = min_i64(access->closed_us, sim_now_us());
 }
 
-static void end_session(struct access *access, const struct lapse_guard_session_end *end)
+static void release_session(struct known_session *session, const struct lapse_guard_session_end *end)
 {
-    struct instance *owner = access->owner;
-    struct lapse_guard_session *session = access->session;
-    if (owner->guard == NULL)
+    struct instance *instance = session->instance;
+    struct lapse_guard_session *handle = session->handle;
+    if (instance->guard == NULL)
         return;
-    sim_trace("ends the session of " ACCESS_PREFIX "%u%s", access->number,
-              access->closed_us > sim_now_us() ? ", which is still open" : "");
-    access->session = NULL;
-    access->released_us = sim_now_us();
-    owner->guard_calls++;
-    lapse_guard_session_ended(session, end);
-    owner->guard_calls--;
+    session->handle = NULL;
+    session->is_abandoned = end->failure != NULL || end->call_end == LAPSE_CALL_ASKED;
+    sim_trace("%s %s", session->is_abandoned ? "abandons" : "releases", session->description);
+    instance->guard_calls++;
+    lapse_guard_session_ended(handle, end);
+    instance->guard_calls--;
+}
+
+/* Retries the termination until it succeeds, and reports each failed attempt. */
+static void retry_termination(struct known_session *session)
+{
+    struct instance *instance = session->instance;
+    struct access *access = session->access;
+    for (uint32_t attempt = 1; min_i64(access->stuck_until_us, access->closed_us) > sim_now_us(); attempt++) {
+        if (instance->guard == NULL)
+            break;
+        sim_trace("fails to terminate %s", session->description);
+        instance->guard_calls++;
+        lapse_guard_session_failed(session->handle, attempt % 2 == 1 ? "permission denied" : "timeout");
+        instance->guard_calls--;
+        wait_while_open(access, sim_now_us() + attempt * attempt * sim_spread(10 * MILLISECOND, SECOND));
+    }
+    terminate_access(access);
 }
 
 static void run_session(void *arg)
 {
-    struct access *access = arg;
-    const enum point_kind kind = access->point->kind;
+    struct known_session *session = arg;
+    struct access *access = session->access;
+    const bool is_call = access->point->kind == POINT_GATEWAY;
     struct lapse_guard_session_end end = {0};
-    char failure[NAME_SIZE];
     /* An AI agent may abandon a tool call, which then continues at the server. */
-    const int64_t abandoned_us = kind == POINT_GATEWAY && feature_is_enabled(WITH_ABANDONED_CALLS) && sim_chance(80)
+    const int64_t abandoned_us = is_call && feature_is_enabled(WITH_ABANDONED_CALLS) && sim_chance(60)
                                      ? sim_now_us() + sim_spread(MILLISECOND, SECOND)
                                      : FOREVER;
-    while (!access->must_end && sim_now_us() < min_i64(abandoned_us, access->closed_us))
+    while (!session->must_end && sim_now_us() < min_i64(abandoned_us, access->closed_us))
         (void)thread_wait(&access->changed, min_i64(abandoned_us, access->closed_us));
 
-    if (kind == POINT_GATEWAY) {
-        wait_while_open(access, sim_now_us() + sim_spread(100, 50 * MILLISECOND));
+    if (is_call) {
+        /* The server ignores the cancellation. The gateway may keep waiting for its response. */
+        const bool waits = session->must_end && sim_chance(50);
+        wait_while_open(access, waits ? FOREVER : sim_now_us() + sim_spread(100, 50 * MILLISECOND));
         end.call_end = access->closed_us <= sim_now_us() ? LAPSE_CALL_ANSWERED : LAPSE_CALL_ASKED;
-    } else if (min_i64(access->stuck_until_us, access->closed_us) > sim_now_us() &&
-               feature_is_enabled(WITH_REPORTED_FAILURES) && sim_chance(50)) {
-        (void)snprintf(failure, sizeof failure, "cannot terminate " ACCESS_PREFIX "%u", access->number);
+    } else if (access->stuck_until_us > sim_now_us() && feature_is_enabled(WITH_REPORTED_FAILURES) && sim_chance(80)) {
         wait_while_open(access, sim_now_us() + sim_spread(100, access->point->session_end_ms * MILLISECOND));
-        access->was_given_up = access->closed_us > sim_now_us();
-        end.failure = access->was_given_up ? failure : NULL;
+        if (sim_chance(60))
+            retry_termination(session);
+        end.failure = access->closed_us > sim_now_us() ? "the resource is unreachable" : NULL;
     } else {
         terminate_access(access);
     }
-    end_session(access, &end);
+    release_session(session, &end);
 }
 
-/* Asks the guard for a session. On success the instance owns the access, and a new thread watches it. */
+/* Begins a session at the guard. On success the instance is responsible for the access, and a new thread watches it. */
 static bool begin_session(struct instance *instance, struct access *access, bool requires_grant)
 {
-    char description[NAME_SIZE];
+    struct known_session *session = mem_alloc(sizeof *session);
+    *session = (struct known_session){.access = access, .instance = instance};
+    CHECK(world.n_sessions < SESSIONS_MAX);
+    (void)snprintf(session->description, NAME_SIZE, ACCESS_PREFIX "%u.%u", access->number, world.n_sessions);
+    world.sessions[world.n_sessions++] = session;
     const struct lapse_guard_session_options options = {.query = build_query(access->grant, access->login),
                                                         .grant = requires_grant ? access->grant->id_text : NULL,
-                                                        .description = description,
-                                                        .data = access,
+                                                        .description = session->description,
+                                                        .data = session,
                                                         .stays = instance->point->kind == POINT_PROVISIONER};
     struct lapse_guard_decision decision;
-    struct lapse_guard_session *session;
-    (void)snprintf(description, sizeof description, ACCESS_PREFIX "%u", access->number);
-    access->must_end = false;
-    if (!lapse_is_ok(lapse_guard_session_begin(instance->guard, &options, &decision, &session, NULL)) ||
-        !decision.permit)
+    if (!lapse_is_ok(lapse_guard_session_begin(instance->guard, &options, &decision, &session->handle, NULL)) ||
+        !decision.permit) {
+        session->instance = NULL;
         return false;
-    access->owner = instance;
+    }
+    session->previous = access->session;
     access->session = session;
-    access->released_us = FOREVER;
     access->grant = history_find_grant(decision.grant);
-    (void)thread_spawn(run_session, access);
+    (void)thread_spawn(run_session, session);
     return true;
 }
 
@@ -195,7 +245,7 @@ static void admit_user(struct instance *instance, struct known_grant *grant)
         const struct lapse_guard_query query = build_query(grant, login);
         struct lapse_guard_decision decision;
         if (lapse_is_ok(lapse_guard_use(instance->guard, &query, 1000, &decision, NULL)) && decision.permit)
-            oracle_count_use(history_find_grant(decision.grant));
+            oracle_count_use(point, history_find_grant(decision.grant));
         return;
     }
     CHECK(world.n_accesses < ACCESSES_MAX);
@@ -205,15 +255,14 @@ static void admit_user(struct instance *instance, struct known_grant *grant)
                               .grant = grant,
                               .login = login,
                               .has_statement = point->kind == POINT_PROXY && sim_chance(50),
-                              .end_requested_us = FOREVER,
-                              .released_us = FOREVER};
+                              .location = instance->location};
     world.accesses[access->number] = access;
     if (!begin_session(instance, access, is_role))
         return; /* It stays in the list as an access that was never open. */
-    access->admitted_by = instance;
     access->opened_us = sim_now_us();
-    access->closed_us = is_role ? FOREVER : sim_now_us() + sim_spread(100 * MILLISECOND, 100 * SECOND);
-    const bool can_be_stuck = point->kind != POINT_PROXY || access->has_statement;
+    const int64_t longest_us = point->max_work_ms != 0 ? point->max_work_ms * MILLISECOND * 98 / 100 : 100 * SECOND;
+    access->closed_us = is_role ? FOREVER : sim_now_us() + sim_spread(100 * MILLISECOND, longest_us);
+    const bool can_be_stuck = !is_forwarding(point) || access->has_statement;
     if (can_be_stuck && feature_is_enabled(WITH_STUCK_SESSIONS) && sim_chance(30))
         access->stuck_until_us = sim_chance(25) ? FOREVER : sim_now_us() + sim_spread(3 * SECOND, 100 * SECOND);
     oracle_count(COUNT_ACCESSES);
@@ -221,41 +270,82 @@ static void admit_user(struct instance *instance, struct known_grant *grant)
               access->has_statement ? ", with a statement" : "", access->stuck_until_us != 0 ? ", stuck" : "");
 }
 
+/* --- Scans --- */
+
+/* Returns whether a scan by the instance finds the access, and finds that it is another instance's work. */
+static bool is_orphan_of(const struct access *access, const struct instance *instance)
+{
+    for (const struct known_session *session = access->session; session != NULL; session = session->previous)
+        if (session->instance == instance)
+            return false;
+    return access->point == instance->point && access->location == instance->location &&
+           access->closed_us > sim_now_us() && instance_guards(instance, access->grant);
+}
+
+static void terminate_orphan(void *arg)
+{
+    terminate_access(arg);
+}
+
+/* Adopts each orphaned access that its grant still allows, if the point is of such a kind. Terminates the others. */
+static void run_scan(void *arg)
+{
+    struct instance *instance = arg;
+    thread_sleep(sim_spread(100, SECOND));
+    const uint32_t n_accesses = world.n_accesses;
+    struct thread **terminators = mem_calloc(n_accesses + 1, sizeof *terminators), **end = terminators;
+    sim_trace("scans location %u", instance->location);
+    for (uint32_t i = 0; i < n_accesses && instance->guard != NULL; i++) {
+        struct access *access = world.accesses[i];
+        instance->guard_calls++;
+        if (is_orphan_of(access, instance) && !(hands_over(instance->point) && begin_session(instance, access, true)))
+            *end++ = thread_spawn(terminate_orphan, access);
+        instance->guard_calls--;
+    }
+    while (end > terminators)
+        thread_join(*--end);
+    thread_sleep(sim_spread(100, SECOND));
+    if (instance->guard == NULL)
+        return;
+    sim_trace("has completed its scan");
+    instance->guard_calls++;
+    lapse_guard_scan_complete(instance->guard);
+    instance->guard_calls--;
+}
+
 /* --- The guard's callbacks --- */
 
-static void on_end_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+static void on_end_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_ending *ending)
 {
-    struct access *access = lapse_guard_session_data(session);
-    sim_trace("must end " ACCESS_PREFIX "%u: %s", access->number, ending->reason);
-    access->must_end = true;
-    access->end_revision = ending->revision;
-    access->end_requested_us = min_i64(access->end_requested_us, sim_now_us());
-    thread_wake_all(&access->changed);
+    struct known_session *session = lapse_guard_session_data(handle);
+    sim_trace("must end %s: %s", session->description, ending->reason);
+    session->must_end = true;
+    thread_wake_all(&session->access->changed);
 }
 
-static void on_move_session(void *arg, struct lapse_guard_session *session, const char *grant)
+static void on_move_session(void *arg, struct lapse_guard_session *handle, const char *grant)
 {
-    struct access *access = lapse_guard_session_data(session);
-    access->grant = history_find_grant(grant);
-    sim_trace("moves " ACCESS_PREFIX "%u to grant-%u", access->number, access->grant->number);
+    const struct known_session *session = lapse_guard_session_data(handle);
+    session->access->grant = history_find_grant(grant);
+    sim_trace("moves %s to grant-%u", session->description, session->access->grant->number);
 }
 
-static void on_warn_session(void *arg, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+static void on_warn_session(void *arg, struct lapse_guard_session *handle, const struct lapse_guard_ending *ending)
 {
-    sim_trace("warns " ACCESS_PREFIX "%u", ((struct access *)lapse_guard_session_data(session))->number);
+    sim_trace("warns %s", ((struct known_session *)lapse_guard_session_data(handle))->description);
 }
 
 static void on_state(void *arg, enum lapse_guard_state state, const char *message)
 {
     struct instance *instance = arg;
     sim_trace("is %s %s", lapse_guard_state_name(state), message);
-    for (uint32_t i = 0; i < world.n_accesses && state != LAPSE_GUARD_DECIDING; i++) {
-        struct access *access = world.accesses[i];
-        if (access->owner == instance && access->released_us >= sim_now_us() - instance->point->lease_ms * MILLISECOND)
-            access->lease_lost_us = sim_now_us();
-    }
     instance->is_stopping |= state == LAPSE_GUARD_FENCED;
     thread_wake_all(&instance->changed);
+}
+
+static void on_scan(void *instance)
+{
+    (void)thread_spawn(run_scan, instance);
 }
 
 static void on_grant(void *arg, const struct lapse_grant *grant)
@@ -286,7 +376,8 @@ static void open_guard(struct instance *instance)
 {
     const struct enforcement_point *point = instance->point;
     const bool keeps_history = point->history.epoch != 0 && !is_broken(BREAK_PUT_BACK);
-    char scope[NAME_SIZE];
+    char scope[NAME_SIZE], location[2 * NAME_SIZE];
+    const bool can_scan = instance_get_location(instance, location);
     (void)snprintf(scope, sizeof scope, "%s*", instance->area);
     struct lapse_guard_options options = {.client = cluster_client_options(ENFORCER),
                                           .id = point->id,
@@ -295,24 +386,28 @@ static void open_guard(struct instance *instance)
                                           .lease_ms = point->lease_ms,
                                           .use_share = 1 + sim_below(2),
                                           .ends = kinds[point->kind].ends,
-                                          .end_sessions_when_stale = point->kind == POINT_PROVISIONER,
-                                          .unsettled = !instance->is_settled,
+                                          .end_sessions_when_stale =
+                                              point->kind == POINT_PROVISIONER || point->kind == POINT_PROXY,
+                                          .locations = &(struct lapse_guard_location){scope, location},
+                                          .n_locations = can_scan,
+                                          .max_work_ms = point->max_work_ms,
                                           .session_end_ms = point->session_end_ms,
                                           .head = {point->audit_head.data, keeps_history ? point->audit_head.len : 0},
                                           .history = keeps_history ? &point->history : NULL,
-                                          .misses_use = point->kind == POINT_PROVISIONER,
-                                          .calls = point->kind == POINT_GATEWAY};
+                                          .misses_use = point->kind == POINT_PROVISIONER};
     /* A point that knows only the node in its own region cannot move to the leader to obtain its leases. */
     if (feature_is_enabled(WITH_FAR_REGIONS) && (point - world.points) % 2 == 0)
         options.client.endpoints = cluster_find_local_endpoint(point->host);
-    if (is_broken(BREAK_ENDS) && point->kind == POINT_AGENT)
+    if ((is_broken(BREAK_ENDS) && point->kind == POINT_AGENT) ||
+        (is_broken(BREAK_ENDS_PROXY) && point->kind == POINT_PROXY))
         options.ends = LAPSE_POINT_ENDS_ALWAYS;
     struct lapse_guard_callbacks callbacks = {.on_state = on_state,
                                               .on_end_session = point->kind != POINT_CHECKER ? on_end_session : NULL,
                                               .on_move_session = on_move_session,
                                               .on_warn_session = on_warn_session,
                                               .on_head = on_head,
-                                              .on_history = on_history};
+                                              .on_history = on_history,
+                                              .on_scan = can_scan ? on_scan : NULL};
     if (point->kind == POINT_PROVISIONER) {
         callbacks.on_grant = on_grant;
         callbacks.on_grant_gone = on_grant_gone;
@@ -320,44 +415,7 @@ static void open_guard(struct instance *instance)
     struct lapse_error error;
     if (!lapse_is_ok(lapse_guard_open(&options, &callbacks, instance, &instance->guard, &error)))
         oracle_abort("lapse_guard_open", &error);
-}
-
-static bool is_orphan_of(const struct access *access, const struct instance *instance)
-{
-    return access->point == instance->point && access->owner != instance && access->closed_us > sim_now_us() &&
-           strcmp(instance->area, point_get_area(access->point)) == 0;
-}
-
-static void terminate_orphan(void *arg)
-{
-    terminate_access(arg);
-}
-
-/* Adopts each orphaned access that its grant still allows, and terminates the others. An instance with another scope
- * does not find them, like a provisioner whose file no longer names the database. */
-static void settle_orphans(void *arg)
-{
-    struct instance *instance = arg;
-    struct thread **terminators = mem_calloc(world.n_accesses + 1, sizeof *terminators), **end = terminators;
-    const uint32_t n_accesses = world.n_accesses;
-    while (!instance->is_stopping && !instance_is_deciding(instance))
-        (void)thread_wait(&instance->changed, FOREVER);
-    thread_sleep(sim_spread(MILLISECOND, 2 * SECOND));
-    for (uint32_t i = 0; i < n_accesses && instance->guard != NULL; i++) {
-        instance->guard_calls++;
-        if (is_orphan_of(world.accesses[i], instance) && !begin_session(instance, world.accesses[i], true))
-            *end++ = thread_spawn(terminate_orphan, world.accesses[i]);
-        instance->guard_calls--;
-    }
-    while (end > terminators)
-        thread_join(*--end);
-    if (instance->guard == NULL)
-        return;
-    sim_trace("has settled");
-    instance->is_settled = true;
-    instance->guard_calls++;
-    lapse_guard_settled(instance->guard);
-    instance->guard_calls--;
+    memcpy(instance->process_id, instance->guard->process_id, sizeof instance->process_id);
 }
 
 static bool has_open_access(const struct enforcement_point *point, const struct known_grant *grant)
@@ -370,21 +428,23 @@ static bool has_open_access(const struct enforcement_point *point, const struct 
     return false;
 }
 
-/* A proxy or a gateway ends its sessions before it exits. The others leave them to their successor. */
+static void end_all_sessions(const struct instance *instance)
+{
+    const int64_t deadline_us = sim_now_us() + instance->point->session_end_ms * MILLISECOND;
+    for (uint32_t i = 0; i < world.n_sessions; i++) {
+        world.sessions[i]->must_end |= world.sessions[i]->instance == instance;
+        thread_wake_all(&world.sessions[i]->access->changed);
+    }
+    for (uint32_t i = 0; i < world.n_sessions; i++)
+        while (world.sessions[i]->instance == instance && world.sessions[i]->handle != NULL &&
+               sim_now_us() < deadline_us)
+            thread_sleep(MILLISECOND);
+}
+
 static void close_guard(struct instance *instance)
 {
-    const struct enforcement_point *point = instance->point;
-    const int64_t deadline_us = sim_now_us() + point->session_end_ms * MILLISECOND;
-    for (uint32_t i = 0; i < world.n_accesses && (point->kind == POINT_PROXY || point->kind == POINT_GATEWAY); i++) {
-        world.accesses[i]->must_end |= world.accesses[i]->owner == instance;
-        thread_wake_all(&world.accesses[i]->changed);
-    }
-    for (uint32_t i = 0; i < world.n_accesses; i++) {
-        const struct access *access = world.accesses[i];
-        while (access->owner == instance && access->must_end && access->session != NULL && sim_now_us() < deadline_us &&
-               (point->kind == POINT_PROXY || point->kind == POINT_GATEWAY))
-            thread_sleep(MILLISECOND);
-    }
+    if (!hands_over(instance->point))
+        end_all_sessions(instance);
     struct lapse_guard *guard = instance->guard;
     instance->guard = NULL;
     while (instance->guard_calls > 0)
@@ -393,14 +453,15 @@ static void close_guard(struct instance *instance)
     lapse_guard_close(guard);
 }
 
-/* The watchdog of a proxy cancels its statements when the proxy dies. */
+/* Forwarded connections die with the process. A proxy's watchdog cancels the statements, unless it has died, too. */
 static void finish_instance(void *arg)
 {
     struct instance *instance = arg;
+    const bool has_watchdog = sim_chance(50);
     instance->ended_us = sim_now_us();
-    for (uint32_t i = 0; i < world.n_accesses && instance->point->kind == POINT_PROXY; i++) {
-        struct access *access = world.accesses[i];
-        if (access->owner == instance)
+    for (uint32_t i = 0; i < world.n_sessions && is_forwarding(instance->point); i++) {
+        struct access *access = world.sessions[i]->access;
+        if (world.sessions[i]->instance == instance && (has_watchdog || !access->has_statement))
             access->closed_us = min_i64(access->closed_us, max_i64(sim_now_us(), access->stuck_until_us));
     }
 }
@@ -410,39 +471,45 @@ static void run_instance(void *arg)
     struct instance *instance = arg;
     const struct enforcement_point *point = instance->point;
     open_guard(instance);
-    if (!instance->is_settled)
-        (void)thread_spawn(settle_orphans, instance);
     while (!instance->is_stopping) {
         struct known_grant *grant = history_pick_grant(instance->area);
         if (grant != NULL && sim_now_us() < world.active_until_us && !history_is_frozen() &&
-            (point->kind != POINT_PROVISIONER || (instance->is_settled && !has_open_access(point, grant))))
+            (point->kind != POINT_PROVISIONER || !has_open_access(point, grant)))
             admit_user(instance, grant);
         if (!instance->is_stopping)
             (void)thread_wait(&instance->changed, sim_now_us() + sim_spread(20 * MILLISECOND, SECOND));
     }
     close_guard(instance);
     sim_trace("has exited");
+    instance->has_exited_cleanly = true;
     process_kill(process_current());
 }
 
-void point_start(struct enforcement_point *point, bool changes_scope)
+static void start_instance(struct enforcement_point *point, const char *area, uint32_t location)
 {
-    if (point->is_locked || (point->instance != NULL && point->instance->ended_us == FOREVER))
-        return;
     struct instance *instance = mem_alloc(sizeof *instance);
-    *instance =
-        (struct instance){.point = point,
-                          .previous = point->instance,
-                          .area = changes_scope ? "other/" : point_get_area(point),
-                          .is_settled = point->instance == NULL || kinds[point->kind].ends != LAPSE_POINT_ENDS_SESSIONS,
-                          .ended_us = FOREVER,
-                          .quorum_seen_us = sim_now_us()};
+    *instance = (struct instance){
+        .point = point, .area = area, .location = location, .ended_us = FOREVER, .quorum_seen_us = sim_now_us()};
     point->instance = instance;
-    sim_trace("starts %s for %s", point->id, instance->area);
+    sim_trace("starts %s for %s at location %u", point->id, area, location);
     instance->process = process_start(point->host, point->id, run_instance, instance);
     struct process *previous = process_enter(instance->process);
     process_on_exit(finish_instance, instance);
     process_leave(previous);
+}
+
+void point_start(struct enforcement_point *point, bool may_move)
+{
+    if (point->is_locked || (point->instance != NULL && point->instance->ended_us == FOREVER))
+        return;
+    const bool changes_scope = may_move && feature_is_enabled(WITH_SCOPE_CHANGES) && sim_chance(50);
+    const bool changes_location = may_move && feature_is_enabled(WITH_LOCATION_CHANGES) && sim_chance(50);
+    start_instance(point, changes_scope ? "other/" : point_get_area(point), changes_location);
+}
+
+void point_start_replacement(struct enforcement_point *point)
+{
+    start_instance(point, point->instance->area, point->instance->location);
 }
 
 void point_kill(struct enforcement_point *point)
@@ -469,6 +536,8 @@ void points_create(void)
                                      : has_regions                        ? sim_between(3000, 5000)
                                                                           : sim_between(1000, 3000));
         point->session_end_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
+        if (feature_is_enabled(WITH_MAX_WORK) && (point->kind == POINT_GATEWAY || point->kind == POINT_PROXY))
+            point->max_work_ms = (uint32_t)sim_between(2000, 15000);
         buf_init(&point->audit_head, LAPSE_GUARD_HEAD_MAX);
         point_start(point, false);
     }
@@ -488,6 +557,7 @@ static void run_transient_point(void *arg)
                                                 .scope = (const char *const[]){TRANSIENT_AREA "*"},
                                                 .n_scope = 1,
                                                 .lease_ms = 1000,
+                                                .max_work_ms = TRANSIENT_MAX_WORK_MS,
                                                 .ends = LAPSE_POINT_ENDS_SESSIONS};
     struct lapse_guard *guard;
     struct lapse_error error;

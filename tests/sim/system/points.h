@@ -11,8 +11,10 @@
 void points_create(void);
 /* Returns the path below which the resources of this kind of enforcement point are, such as "db/". */
 const char *point_get_area(const struct enforcement_point *point);
-/* Starts a new instance unless one is running. With `changes_scope`, it guards other resources than usual. */
-void point_start(struct enforcement_point *point, bool changes_scope);
+/* Starts a new instance unless one is running. With `may_move`, it may get another scope or location than usual. */
+void point_start(struct enforcement_point *point, bool may_move);
+/* Starts a new instance on the point's current host, even if another one is running. */
+void point_start_replacement(struct enforcement_point *point);
 void point_kill(struct enforcement_point *point);
 /* Acts like SIGTERM, and returns at once. */
 void point_stop(struct enforcement_point *point);
@@ -26,11 +28,15 @@ bool instance_has_guard(const struct instance *instance);
 bool instance_is_deciding(const struct instance *instance);
 /* Returns whether the resource of `grant` is in the instance's scope. */
 bool instance_guards(const struct instance *instance, const struct known_grant *grant);
+/* Formats the name of the instance's location. Returns false if this kind of point cannot scan. */
+bool instance_get_location(const struct instance *instance, char name[2 * NAME_SIZE]);
 /* Returns the grant by which the guard would now admit the subject of `grant` to its resource, or NULL. */
 struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
                                    const struct known_login *login);
 /* Returns whether the user can still work through this access, or the server still works for it. */
 bool access_is_usable(const struct access *access);
+/* Returns the session with this description. */
+struct known_session *points_find_session(struct slice description);
 /* Makes all accesses closable, and lets users disconnect. */
 void accesses_release_all(void);
 

@@ -2,6 +2,7 @@
 
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
+#include "tests/sim/system/exposures.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
@@ -18,12 +19,15 @@ struct world world;
 /* Runs people, operators and faults for `duration_us`, and then waits until all of them have finished. */
 static void run_activity(int64_t duration_us, struct lapse_client *operator, bool saves_state)
 {
-    struct thread *threads[PEOPLE + OPERATORS + 1], **end = threads;
+    struct thread *threads[PEOPLE + OPERATORS + 3], **end = threads;
     world.active_until_us = sim_now_us() + duration_us;
     for (uint32_t i = 0; i < PEOPLE; i++)
         *end++ = thread_spawn(workload_run, &world.people[i]);
     for (uint32_t i = 0; i < OPERATORS; i++)
         *end++ = thread_spawn(commands_run, NULL);
+    *end++ = thread_spawn(commands_review, NULL);
+    if (feature_is_enabled(WITH_ATTESTATIONS))
+        *end++ = thread_spawn(exposures_run_attestations, NULL);
     *end++ = thread_spawn(faults_run, NULL);
     thread_sleep(sim_between(0, duration_us / 2));
     if (saves_state && feature_is_enabled(WITH_ROLLBACK))
@@ -44,7 +48,7 @@ static void wait_until(bool (*is_met)(void), int64_t stable_us, const char *cond
         else if (sim_now_us() - unmet_us >= stable_us)
             return;
         if (unmet_us > deadline_us)
-            oracle_report(RECOVERY, NULL, NULL, "timed out waiting until %s", condition);
+            oracle_report(RECOVERY, "timed out waiting until %s", condition);
     }
 }
 
@@ -54,7 +58,7 @@ static bool are_all_points_deciding(void)
     bool are_deciding = true;
     for (struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
         point_start(point, false);
-        are_deciding = are_deciding && instance_is_deciding(point->instance) && point->instance->is_settled;
+        are_deciding = are_deciding && instance_is_deciding(point->instance);
     }
     return are_deciding;
 }
@@ -94,23 +98,27 @@ static void check_point_recovered(struct lapse_client *operator, struct lapse_cl
     while (grant != NULL && instance_check(point->instance, grant, NULL) == NULL && sim_now_us() < deadline_us)
         thread_sleep(20 * MILLISECOND);
     if (grant == NULL || instance_check(point->instance, grant, NULL) == NULL) {
-        oracle_report(RECOVERY, NULL, NULL, "%s does not permit a new grant", point->id);
+        oracle_report(RECOVERY, "%s does not permit a new grant", point->id);
         return;
     }
     const enum lapse_code code = commands_revoke(operator, grant);
     if (code != LAPSE_OK && code != LAPSE_ABORTED)
-        oracle_report(RECOVERY, NULL, NULL, "a revocation at %s returned %s", point->id, lapse_code_name(code));
+        oracle_report(RECOVERY, "a revocation at %s returned %s", point->id, lapse_code_name(code));
 }
 
 static void check_recovery(struct lapse_client *operator)
 {
     sim_trace("all faults are over");
-    accesses_release_all();
     lift_all_locks(operator);
     /* Between distant regions, leases that are too short would make the points alternate between deciding and stale. */
     const int64_t stable_us = feature_is_enabled(WITH_FAR_REGIONS) ? 20 * SECOND : SECOND;
     wait_until(are_all_points_deciding, stable_us, "all enforcement points decide");
     wait_until(are_active_grants_permitted, 0, "all enforcement points permit all active grants");
+    (void)commands_review_failures(operator);
+    accesses_release_all();
+    exposures_check_cleared(operator, RECOVERY_US);
+    if (!commands_review_failures(operator))
+        oracle_report(EXPOSURES_CLEAR, "a command is still unsuccessful, although no exposure is open");
     struct lapse_client *requester = cluster_connect(BYSTANDER, NULL);
     for (uint32_t i = 0; i < world.n_points; i++)
         check_point_recovered(operator, requester, &world.points[i]);
@@ -175,6 +183,7 @@ static void run_scenario(void *unused)
     if (feature_is_enabled(WITH_RESTORE)) {
         struct fault *restore = faults_record(WITH_RESTORE, NULL);
         oracle_forget_locks();
+        commands_forget_failures();
         cluster_restore(operator);
         lift_all_locks(operator);
         restore->ended_us = sim_now_us();
@@ -187,7 +196,7 @@ static void run_scenario(void *unused)
 
 static void report_hang(void *arg, uint64_t tag)
 {
-    oracle_report(RECOVERY, NULL, NULL, "the run has not finished");
+    oracle_report(RECOVERY, "the run has not finished");
 }
 
 void scenario_run(void)

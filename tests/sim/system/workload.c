@@ -28,7 +28,7 @@ static lapse_result apply_policy(struct lapse_client *operator, const char * nam
         .name = "all",
         .requesters = STRINGS(requesters),
         .subjects = STRINGS("user:*"),
-        .resources = STRINGS("db/*", "tcp/*", "roles/*", "mcp/*", "web/*", TRANSIENT_AREA "*"),
+        .resources = STRINGS("relay/*", "db/*", "tcp/*", "roles/*", "mcp/*", "web/*", TRANSIENT_AREA "*"),
         .actions = STRINGS(action),
         .automatic = true,
         .delegation_depth = 2,

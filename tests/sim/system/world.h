@@ -4,7 +4,7 @@
  *   workload.c ---requests grants---> +-----------+ <---revokes, locks--- commands.c
  *                                     | cluster.c |                           | result
  *   points.c: guards <----------------+-----------+---events--> history.c     v
- *      | admit, terminate                   ^                       '----> oracle.c --> known_failures.c
+ *      | admit, terminate                   ^                       '----> oracle.c, exposures.c
  *      v                                faults.c                              |
  *   struct access: who is really connected <-------------inspects-------------'
  *
@@ -26,12 +26,13 @@
 #define PEOPLE 4u
 #define GRANTS_MAX 4096u
 #define ACCESSES_MAX 8192u
+#define SESSIONS_MAX 16384u
 #define FAULTS_MAX 1024u
 #define NAME_SIZE 64
 
 /* The only action of all grants. */
 #define ACTION "use"
-/* A session's description is this prefix and the number of its access. */
+/* A session's description is this prefix, the number of its access, a full stop, and its own number. */
 #define ACCESS_PREFIX "access-"
 
 /* --- People and grants --- */
@@ -69,6 +70,7 @@ struct known_grant {
     uint64_t requested_revision, ended_revision;
     uint64_t barrier;                     /* The id of the barrier of its end; 0 if there is none. */
     int64_t requested_us, ended_us;       /* `ended_us` is FOREVER while it is live. */
+    bool was_checked;                     /* A point that only answers checks has permitted it. */
     bool is_reserved;                     /* A command is working on it; another one must not lock it. */
     bool is_from_old_epoch;               /* The cluster was restored after it was requested. */
     const struct command_run *revoked_by; /* The first successful command that covers it permanently. */
@@ -77,6 +79,7 @@ struct known_grant {
 /* --- Enforcement points and resources --- */
 
 enum point_kind {
+    POINT_RELAY,       /* Only forwards data, so no work continues while its process is dead or frozen. */
     POINT_PROXY,       /* Connections die with its process, but a statement at the server runs until it is cancelled. */
     POINT_AGENT,       /* Connections belong to another program and outlive it; its successor finds them. */
     POINT_PROVISIONER, /* Creates a role for each active grant. Roles outlive it and never expire by themselves. */
@@ -90,23 +93,26 @@ struct enforcement_point {
     char id[NAME_SIZE];
     enum point_kind kind;
     struct host *host;
+    struct host *spare_host; /* Where a replacement starts; NULL until one is needed. */
     uint32_t lease_ms, session_end_ms;
+    uint32_t max_work_ms;      /* 0: its work has no maximum duration. */
     struct instance *instance; /* The latest process, which may be dead. */
     struct lapse_guard_history history;
     struct buf audit_head;
     uint64_t revision_before_rollback; /* The revision in `history` when the cluster was rolled back. */
     bool is_locked;
-    bool has_lease_expired; /* The cluster has ended one of its instances without its consent. */
+    bool is_being_replaced;
 };
 
 /* One process of an enforcement point. */
 struct instance {
     struct enforcement_point *point;
-    struct instance *previous;
     struct process *process;
     struct lapse_guard *guard; /* NULL before it is open, and from the start of lapse_guard_close. */
     const char *area;          /* Its scope is all resources below this path. */
-    bool is_settled;           /* It has adopted or terminated the accesses that its predecessors left in its scope. */
+    uint32_t location;         /* It finds only the work of instances with the same location. */
+    uint8_t process_id[16];    /* The ID by which the cluster recognizes the process. */
+    bool has_exited_cleanly;
     bool is_stopping;
     int64_t ended_us;       /* FOREVER while it runs. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
@@ -118,46 +124,51 @@ struct instance {
 struct access {
     uint32_t number; /* Its index in world.accesses. */
     struct enforcement_point *point;
-    struct instance *admitted_by;
-    struct instance *owner;              /* The latest instance that has been responsible for it. */
-    struct lapse_guard_session *session; /* The owner's session; NULL if it has none. */
-    struct known_grant *grant;           /* The grant under which it runs; changes when the session moves. */
-    const struct known_login *login;     /* The login that was presented, or NULL. */
-    bool has_statement;                  /* Behind a proxy, the server works for it without further traffic. */
+    uint32_t location;
+    struct known_session *session;   /* Its latest session; NULL if it was never admitted. */
+    struct known_grant *grant;       /* The grant under which it runs; changes when the session moves. */
+    const struct known_login *login; /* The login that was presented, or NULL. */
+    bool has_statement;              /* Behind a proxy, the server works for it without further traffic. */
     int64_t opened_us;
-    int64_t closed_us;        /* When it ceases to exist, unless it is terminated earlier. */
-    int64_t stuck_until_us;   /* It cannot be terminated before this time. */
-    int64_t end_requested_us; /* When a guard first asked for its termination; FOREVER until then. */
-    int64_t released_us;      /* When the owner reported the end of its session; FOREVER until then. */
-    int64_t lease_lost_us;    /* When its owner last lost the lease before the session's end was recorded, or 0. */
-    uint64_t end_revision;    /* The change for which a guard last asked for its termination; 0 if there was none. */
-    bool must_end;            /* The owner's guard has asked for its termination. */
-    bool was_given_up;        /* The owner reported that it could not terminate it. */
+    int64_t closed_us;      /* When it ceases to exist, unless it is terminated earlier. */
+    int64_t stuck_until_us; /* It cannot be terminated before this time. */
     struct thread_queue changed;
+};
+
+/* An instance's responsibility for an access. Each successor that adopts the access has a session of its own. */
+struct known_session {
+    char description[NAME_SIZE];
+    struct access *access;
+    struct instance *instance;
+    struct known_session *previous;        /* The same access's earlier session, or NULL. */
+    struct lapse_guard_session *handle;    /* NULL after the instance has released it. */
+    bool must_end;                         /* The guard has requested its termination, or the instance is stopping. */
+    bool is_abandoned;                     /* The instance has released it without verifying its termination. */
+    bool has_start_record, has_end_record; /* In the audit log. */
 };
 
 /* --- Commands that end access --- */
 
-enum selector {
-    SELECT_GRANT,         /* A grant with its extensions and descendants, and its task if it is the task's root. */
-    SELECT_ONE_GRANT,     /* A grant with its descendants. Another policy may still allow its extensions. */
-    SELECT_SUBJECT,       /* The existing grants of one subject name. */
-    SELECT_PERSON,        /* Everything of a person, under all names. */
-    SELECT_PERSON_GRANTS, /* The same, and all grants that derive from the person's grants or belong to their tasks. */
-    SELECT_RESOURCE,
-    SELECT_LOGIN,
-    SELECT_ACCESS
+enum coverage {
+    COVERS_GRANT,         /* A grant with its extensions and descendants, and its task if it is the task's root. */
+    COVERS_ONE_GRANT,     /* A grant with its descendants. Another policy may still allow its extensions. */
+    COVERS_SUBJECT,       /* The existing grants of one subject name. */
+    COVERS_PERSON,        /* Everything of a person, under all names. */
+    COVERS_PERSON_GRANTS, /* The same, and all grants that derive from the person's grants or belong to their tasks. */
+    COVERS_RESOURCE,
+    COVERS_LOGIN,
+    COVERS_ACCESS
 };
 
 /* One execution of a command. */
 struct command_run {
     enum feature kind;
-    enum selector selector;
-    struct known_grant *grant;   /* The selector's argument is this grant, its subject, its person or its resource, */
+    enum coverage coverage;
+    struct known_grant *grant;   /* The command's argument is this grant, its subject, its person or its resource, */
     const struct access *access; /* or this access, or its login. */
     int64_t began_us;
-    uint64_t revision; /* At which it was committed; set if it succeeds, except for SELECT_ACCESS. */
-    bool is_in_force;  /* It succeeded, and its lock (if any) has not been lifted. */
+    uint64_t barrier; /* The barrier of a failed command; 0 if it has none. */
+    bool is_in_force; /* It succeeded, and its lock (if any) has not been lifted. */
     SLIST_ENTRY(command_run) entry;
 };
 
@@ -177,6 +188,8 @@ extern struct world {
     uint32_t n_grants;
     struct access *accesses[ACCESSES_MAX];
     uint32_t n_accesses;
+    struct known_session *sessions[SESSIONS_MAX];
+    uint32_t n_sessions;
     struct fault faults[FAULTS_MAX];
     uint32_t n_faults;
     uint32_t n_operators;    /* Threads that are in commands_run. */

@@ -1,0 +1,307 @@
+#include "tests/sim/system/exposures.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/guard/guard_internal.h"
+#include "proto/model.h"
+#include "store/store.h"
+#include "tests/sim/system/cluster.h"
+#include "tests/sim/system/history.h"
+#include "tests/sim/system/oracle.h"
+#include "tests/sim/system/points.h"
+
+#define EXPOSURES_MAX 8192u
+#define ATTESTATION "verified at the resource"
+
+/* An exposure according to the committed history. */
+struct known_exposure {
+    struct exposure opened;                /* As in its event EXPOSURE_OPENED. */
+    const struct enforcement_point *point; /* NULL for a transient point, or for an exposure without a point. */
+    const struct known_session *session;   /* NULL unless it is about one session. */
+    uint64_t resolved_revision;            /* 0 while it is open. */
+    int64_t resolved_us;                   /* FOREVER while it is open. */
+};
+
+static struct known_exposure exposures[EXPOSURES_MAX];
+static uint32_t n_exposures;
+
+static struct known_exposure *find_exposure(uint64_t id)
+{
+    for (uint32_t i = n_exposures; i-- > 0;)
+        if (exposures[i].opened.id == id)
+            return &exposures[i];
+    return NULL;
+}
+
+/* Removes the first grant from an exposure's list and returns it. Returns NULL at the end. */
+static struct known_grant *take_grant(struct slice *grants)
+{
+    struct exposed_grant exposed;
+    return exposed_grant_next(grants, &exposed) ? history_find_grant_by_id(exposed.grant) : NULL;
+}
+
+/* Returns whether the cluster may be unable to list the grants in a scope, because of a limit or a restore. */
+static bool may_widen(struct slice scope)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < world.n_grants; i++)
+        n += scope_overlaps(scope, slice_str(world.grants[i]->resource));
+    return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || history_epoch() > 1;
+}
+
+/* --- The history --- */
+
+static void check_cause(const struct known_exposure *known)
+{
+    const struct exposure *exposure = &known->opened;
+    const struct known_session *session = known->session;
+    if (session != NULL && !session->must_end && !session->is_abandoned)
+        oracle_report(PRECISION, "exposure %" PRIu64 " names %s, which is still allowed", exposure->id,
+                      session->description);
+    if (exposure->widened && exposure->kind != EXPOSURE_UNCONFIRMED && !may_widen(exposure->scope))
+        oracle_report(PRECISION, "exposure %" PRIu64 " is widened without need", exposure->id);
+    struct slice grants = exposure->grants;
+    for (const struct known_grant *grant; (grant = take_grant(&grants)) != NULL;)
+        if (session != NULL ? grant->original != session->access->grant->original
+                            : !scope_overlaps(exposure->scope, slice_str(grant->resource)))
+            oracle_report(PRECISION, "exposure %" PRIu64 " lists the unrelated grant-%u", exposure->id, grant->number);
+}
+
+static void record_opening(struct slice encoded)
+{
+    CHECK(n_exposures < EXPOSURES_MAX);
+    struct known_exposure *known = &exposures[n_exposures++];
+    *known = (struct known_exposure){.resolved_us = FOREVER};
+    void *copy = memcpy(mem_alloc(encoded.len), encoded.data, encoded.len);
+    CHECK(exposure_read(slice_of(copy, encoded.len), &known->opened));
+    for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
+        if (slice_equal(known->opened.point, slice_str(point->id)))
+            known->point = point;
+    if (known->opened.session.description.len > 0)
+        known->session = points_find_session(known->opened.session.description);
+    oracle_count(COUNT_EXPOSURES);
+    check_cause(known);
+}
+
+void exposures_record_event(const struct store_event *event)
+{
+    struct exposure exposure = {0};
+    char grants[256] = "";
+    CHECK(exposure_read(event->object->value, &exposure));
+    struct slice rest = exposure.grants;
+    for (const struct known_grant *grant; sim_is_tracing() && (grant = take_grant(&rest)) != NULL;)
+        (void)snprintf(grants + strlen(grants), sizeof grants - strlen(grants), " grant-%u", grant->number);
+    const struct slice reason = exposure.resolution != 0 ? exposure.resolution_reason : exposure.reason;
+    sim_trace("revision %" PRIu64 ": %s %" PRIu64 " %s %.*s %.*s%s (%.*s)", event->revision,
+              store_event_name(event->type), exposure.id,
+              lapse_exposure_kind_name((enum lapse_exposure_kind)exposure.kind), (int)exposure.point.len,
+              (const char *)exposure.point.data, (int)exposure.session.description.len,
+              (const char *)exposure.session.description.data, exposure.widened ? " widened" : grants, (int)reason.len,
+              (const char *)reason.data);
+    if (event->type == STORE_EVENT_EXPOSURE_OPENED) {
+        record_opening(event->object->value);
+        return;
+    }
+    struct known_exposure *known = find_exposure(exposure.id);
+    CHECK(known != NULL && known->resolved_revision == 0);
+    known->resolved_revision = event->revision;
+    known->resolved_us = sim_now_us();
+}
+
+void exposures_begin_epoch(uint64_t revision)
+{
+    while (n_exposures > 0 && exposures[n_exposures - 1].opened.id > revision)
+        n_exposures--;
+    for (struct known_exposure *known = exposures; known < exposures + n_exposures; known++) {
+        if (known->resolved_revision > revision) {
+            known->resolved_revision = 0;
+            known->resolved_us = FOREVER;
+        }
+    }
+}
+
+/* --- Precision --- */
+
+/* Returns whether the command would end some session under this grant. */
+static bool may_end_use(const struct command_run *command, const struct known_grant *grant)
+{
+    const struct known_grant *target = command->grant;
+    if (grant == NULL)
+        return false;
+    switch (command->coverage) {
+    case COVERS_ONE_GRANT: /* The barrier belongs to all grants that the change has revoked. */
+        return strcmp(grant->policy, target->policy) == 0;
+    case COVERS_PERSON: /* A lock also suspends the grants for which the person is responsible. */
+        return grant->person == target->person || may_end_use(command, grant->parent);
+    case COVERS_LOGIN:
+        return grant->person == target->person;
+    case COVERS_RESOURCE: /* The pattern of a parent includes the resources of its children. */
+        return grant->original == target->original ||
+               (target->parent != NULL && grant->original == target->parent->original);
+    default:
+        return command_covers_grant(command, grant);
+    }
+}
+
+/* Returns whether the command's selector is confined to resources outside of `scope`. */
+static bool is_out_of_scope(const struct command_run *command, struct slice scope)
+{
+    const bool has_resource =
+        command->coverage == COVERS_RESOURCE || (command->coverage == COVERS_GRANT && !command->grant->is_task_root);
+    return has_resource && !scope_overlaps(scope, slice_str(command->grant->resource));
+}
+
+static bool concerns(const struct command_run *command, const struct known_exposure *known)
+{
+    if (known->opened.widened)
+        return !is_out_of_scope(command, known->opened.scope);
+    if (known->session != NULL && (command->coverage == COVERS_LOGIN || command->coverage == COVERS_RESOURCE))
+        return command_covers_access(command, known->session->access);
+    struct slice grants = known->opened.grants;
+    for (const struct known_grant *grant; (grant = take_grant(&grants)) != NULL;)
+        if (may_end_use(command, grant))
+            return true;
+    return false;
+}
+
+static bool concerns_checker(const struct command_run *command)
+{
+    const struct enforcement_point *checker = &world.points[0];
+    char scope[NAME_SIZE];
+    (void)snprintf(scope, sizeof scope, "%s*", point_get_area(checker));
+    if (checker->kind != POINT_CHECKER)
+        return false;
+    for (uint32_t i = 0; i < world.n_grants; i++)
+        if (scope_overlaps(slice_str(scope), slice_str(world.grants[i]->resource)) &&
+            may_end_use(command, world.grants[i]))
+            return true;
+    return may_widen(slice_str(scope)) && !is_out_of_scope(command, slice_str(scope));
+}
+
+void exposures_check_failure(const struct command_run *command)
+{
+    for (const struct known_exposure *known = exposures; known < exposures + n_exposures; known++)
+        if (known->resolved_us >= command->began_us && concerns(command, known))
+            return;
+    if (!concerns_checker(command))
+        oracle_report(PRECISION, "%s of grant-%u failed, but no exposure concerns it", feature_name(command->kind),
+                      command->grant->number);
+}
+
+void exposures_check_barrier(const struct command_run *command, const struct lapse_barrier_view *view)
+{
+    for (const struct lapse_exposure *listed = view->exposures; listed < view->exposures + view->n_exposures; listed++)
+        if (listed->kind == LAPSE_EXPOSURE_CHECK_ONLY ? !concerns_checker(command)
+                                                      : !concerns(command, find_exposure(listed->id)))
+            oracle_report(PRECISION, "%s of grant-%u is blamed for the unrelated exposure %" PRIu64,
+                          feature_name(command->kind), command->grant->number, listed->id);
+    if (view->barrier.done && view->barrier.outcome != LAPSE_OUTCOME_ENFORCED && view->n_exposures == 0 &&
+        !concerns_checker(command))
+        oracle_report(PRECISION, "%s of grant-%u is unsuccessful without an exposure", feature_name(command->kind),
+                      command->grant->number);
+}
+
+/* --- Attestations --- */
+
+/* Returns whether an operator who verifies the exposure has to inspect this access. */
+static bool is_exposed(const struct known_exposure *known, const struct access *access)
+{
+    if (known->session != NULL)
+        return access->point == known->point && access->grant->original == known->session->access->grant->original;
+    if (known->opened.kind == EXPOSURE_RESTORE)
+        return access->grant->is_from_old_epoch;
+    if (known->opened.point.len > 0 && access->point != known->point)
+        return false;
+    struct slice grants = known->opened.grants;
+    for (const struct known_grant *grant; (grant = take_grant(&grants)) != NULL;)
+        if (grant->original == access->grant->original)
+            return true;
+    return known->opened.widened;
+}
+
+/* Returns whether the access of the exposure has ended. With `part`, only the access that its revocation covers counts. */
+static bool has_ended(const struct known_exposure *known, struct known_grant *part)
+{
+    const struct command_run revocation = {.coverage = COVERS_GRANT, .grant = part};
+    /* A point that has not noticed a restore yet still admits users. */
+    for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
+        if (instance_is_deciding(point->instance) && point->instance->guard->state.epoch != history_epoch())
+            return false;
+    for (uint32_t i = 0; i < world.n_accesses; i++) {
+        const struct access *access = world.accesses[i];
+        if (access->closed_us > sim_now_us() && is_exposed(known, access) &&
+            (part == NULL || command_covers_access(&revocation, access)))
+            return false;
+    }
+    return true;
+}
+
+static void attest(struct lapse_client *operator, uint64_t id, const struct known_grant *part)
+{
+    const struct lapse_resolve_exposure_args args = {
+        .id = id, .reason = ATTESTATION, .selector.grant_id = part != NULL ? part->id_text : NULL};
+    struct lapse_roles_change change;
+    struct lapse_error error;
+    if (lapse_is_ok(lapse_resolve_exposure(operator, & args, 3000, &change, &error)))
+        oracle_count(COUNT_ATTESTATIONS);
+    else
+        sim_trace("the attestation of exposure %" PRIu64 " failed: %s", id, error.message);
+}
+
+void exposures_run_attestations(void *unused)
+{
+    struct lapse_client *client = cluster_connect(OPERATOR, NULL);
+    while (sim_now_us() < world.active_until_us || world.n_operators > 0) {
+        thread_sleep(sim_spread(10 * MILLISECOND, SECOND));
+        const struct known_exposure *known = n_exposures > 0 ? &exposures[sim_below(n_exposures)] : NULL;
+        if (known == NULL || known->resolved_revision != 0)
+            continue;
+        struct slice grants = known->opened.grants;
+        struct known_grant *part = NULL;
+        while (sim_chance(50))
+            part = take_grant(&grants);
+        if (has_ended(known, part))
+            attest(client, known->opened.id, part);
+    }
+    lapse_client_free(client);
+}
+
+/* --- Liveness --- */
+
+/* Returns whether neither a running point nor the passing of time can resolve the exposure. */
+static bool needs_attestation(const struct lapse_exposure *exposure)
+{
+    const struct known_exposure *known = find_exposure(exposure->id);
+    char location[2 * NAME_SIZE];
+    if (exposure->attest_ms != 0)
+        return false;
+    if (exposure->kind == LAPSE_EXPOSURE_RESTORE || exposure->kind == LAPSE_EXPOSURE_MERGED)
+        return true;
+    if (known->point == NULL || known->point->max_work_ms != 0)
+        return false;
+    if (exposure->session.abandoned)
+        return known->session->is_abandoned;
+    const struct instance *instance = known->point->instance;
+    if (memcmp(known->opened.process.bytes, instance->process_id, sizeof instance->process_id) == 0)
+        return false;
+    return !instance_get_location(instance, location) ||
+           strncmp(exposure->scope, instance->area, strlen(instance->area)) != 0 ||
+           (exposure->locations[0] != '\0' && strstr(exposure->locations, location) == NULL);
+}
+
+void exposures_check_cleared(struct lapse_client *operator, int64_t timeout_us)
+{
+    const int64_t deadline_us = sim_now_us() + timeout_us;
+    for (struct lapse_exposure_list list;; thread_sleep(500 * MILLISECOND)) {
+        MUST_SUCCEED(lapse_list_exposures, operator, &(struct lapse_list_exposures_args){.page_size = 1000}, &list);
+        if (list.n_exposures == 0)
+            return;
+        if (sim_now_us() > deadline_us)
+            oracle_report(EXPOSURES_CLEAR, "exposure %" PRIu64 " of %s is still open: %s", list.exposures[0].id,
+                          list.exposures[0].point, list.exposures[0].reason);
+        for (size_t i = 0; i < list.n_exposures; i++)
+            if (needs_attestation(&list.exposures[i]))
+                attest(operator, list.exposures[i].id, NULL);
+    }
+}

@@ -1,0 +1,26 @@
+/* The oracle for exposures (docs/decisions/0081-exposures.md), and an operator who attests them. oracle.c checks that no
+ * success is false. This file checks the opposite: that each failure has a cause, and that exposures are resolved. */
+#ifndef LAPSE_TESTS_SIM_SYSTEM_EXPOSURES_H
+#define LAPSE_TESTS_SIM_SYSTEM_EXPOSURES_H
+
+#include "tests/sim/system/world.h"
+
+struct store_event;
+
+/* Records the event EXPOSURE_OPENED or EXPOSURE_RESOLVED, and checks that a new exposure has a cause. */
+void exposures_record_event(const struct store_event *event);
+/* Undoes the events after `revision`, from which a restored cluster continues. */
+void exposures_begin_epoch(uint64_t revision);
+
+/* Precision: while the failed command ran, an exposure must have been open that concerns it. */
+void exposures_check_failure(const struct command_run *command);
+/* Precision: each exposure that the barrier of a failed command lists must concern that command. */
+void exposures_check_barrier(const struct command_run *command, const struct lapse_barrier_view *view);
+/* Liveness: call it when all points are running and all accesses are closed. Within `timeout_us`, only exposures that
+ * require an attestation may remain. Attests these, and then requires an empty list. */
+void exposures_check_cleared(struct lapse_client *operator, int64_t timeout_us);
+
+/* A thread's function: attests exposures whose access has really ended, while operators are active. */
+void exposures_run_attestations(void *unused);
+
+#endif
