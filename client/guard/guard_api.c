@@ -94,18 +94,29 @@ static lapse_result begin(struct lapse_guard *guard, const struct lapse_guard_se
         options->grant == NULL ? guard_decide(&view, &options->query, now_us, &question, &decided)
                                : guard_decide_under(&view, &options->query, named, now_us, &question, &decided);
     guard_read_end();
-    if (decided.permit) {
+    const bool adopts_denied = options->adopts && !decided.permit &&
+                               guard_view_state(&view, now_us) == LAPSE_GUARD_DECIDING &&
+                               strcmp(decided.verdict, "BAD_VALUE") != 0;
+    if (decided.permit || adopts_denied) {
+        const struct session_time now = guard_session_time(guard);
         const struct session_terms terms = {.query = &question.query,
                                             .description = options->description == NULL ? "" : options->description,
                                             .data = options->data,
                                             .stays = options->stays,
-                                            .unrecorded = options->unrecorded};
-        struct session_grant grant = {.deadline_ms = entry->deadline_ms};
-        CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &grant.id)));
-        session = guard_sessions_begin(&guard->sessions, &grant, &terms, guard_session_time(guard).ms);
+                                            .unrecorded = options->unrecorded || adopts_denied};
+        struct session_grant grant = {.id = named};
+        if (adopts_denied)
+            entry = guard_cache_get(guard->cache, named);
+        else
+            CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &grant.id)));
+        grant.deadline_ms = entry != NULL ? entry->deadline_ms : now.ms;
+        session = guard_sessions_begin(&guard->sessions, &grant, &terms, now.ms);
         if (session == NULL)
             return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "too many sessions are open or still to be reported");
         session->guard = guard;
+        if (adopts_denied)
+            guard_sessions_end_one(&guard->sessions, session,
+                                   strcmp(decided.verdict, "LOCKED") == 0 ? "LOCKED" : "ENDED", &now);
     }
     *decision = decided;
     *out = session;
@@ -122,6 +133,8 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
         return result;
     if (options->grant != NULL && !lapse_is_ok(grant_id_parse(slice_str(options->grant), &grant)))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant: not the id of a grant");
+    if (options->adopts && (options->grant == NULL || guard->callbacks.on_end_session == NULL))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "adopts: requires `grant` and the callback on_end_session");
     if (options->query.identifies && options->query.token_sha256.len == 0)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "identifies: without a token there is no grant for a session");
     result = printable_validate(slice_str(options->description), LIMIT_SESSION_DESCRIPTION, "description", error);
@@ -136,7 +149,7 @@ lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct l
         return result;
     guard_decided(guard, &options->query, decision);
     /* Unrecorded ones come with every request, so the guard's thread is left alone. */
-    if (*session != NULL && (sooner || !options->unrecorded))
+    if (*session != NULL && (sooner || !options->unrecorded || options->adopts))
         guard_wake(guard);
     return result;
 }
@@ -260,6 +273,9 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     memcpy(endpoint, guard->endpoint, sizeof endpoint);
     status->grants = guard_cache_grants(guard->cache);
     status->sessions = guard->sessions.n;
+    status->has_unreported_exposures =
+        guard->sessions.exposures.committed.version != guard->sessions.exposures.version ||
+        guard->sessions.exposures.committed.truncated;
     status->resyncs = guard->resyncs;
     status->reconnects = guard->reconnects;
     status->registrations = guard->registrations;

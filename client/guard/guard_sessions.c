@@ -265,6 +265,12 @@ void guard_sessions_end_those(struct guard_sessions *sessions,
         }
 }
 
+void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
+                            const struct session_time *now)
+{
+    end_session(sessions, session, &(struct session_end){.reason = reason, .detail = ""}, session->group->grant, now);
+}
+
 void guard_sessions_end_all(struct guard_sessions *sessions, const struct session_end *end,
                             const struct session_time *now)
 {

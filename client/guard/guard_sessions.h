@@ -167,6 +167,9 @@ struct session_terms {
 /* NULL when there are too many, or too many to be told of. */
 struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
                                                  const struct session_terms *terms, int64_t time_ms);
+/* Starts the termination of one session. `reason` is static. */
+void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
+                            const struct session_time *now);
 /* The application releases the session. `end` may be NULL. */
 void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
                            const struct lapse_guard_session_end *end, int64_t time_ms);

@@ -248,9 +248,13 @@ struct lapse_guard_session_options {
     void *data;              /* the application's */
     bool stays;              /* under the grant where it begins: no other carries it on */
     bool unrecorded;         /* for short ones in great number: the cluster isn't told of it */
+    /* A scan has found this work, which an earlier process admitted under `grant`. While the guard is DECIDING, the session
+     * begins even if the decision is a denial, and on_end_session follows at once. A failed termination then becomes an
+     * exposure of this session. Needs `grant` and on_end_session. */
+    bool adopts;
 };
 /* Checks and begins in one step, so that no end comes in between. A denial is OK, with decision->permit false and
- * *session NULL. RESOURCE_EXHAUSTED: too many are open. */
+ * *session NULL (but see `adopts`). RESOURCE_EXHAUSTED: too many are open. */
 lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
                                        struct lapse_guard_decision *decision, struct lapse_guard_session **session,
                                        struct lapse_error *error) LAPSE_MUST_USE;
@@ -297,6 +301,9 @@ struct lapse_guard_status {
     uint64_t checks_permitted, checks_denied; /* approximate */
     uint64_t resyncs, reconnects, registrations;
     bool history_refused; /* FAILED, since the cluster's history isn't the one that this guard knows */
+    /* The cluster has not committed the current set of unverified sessions. Keep the record of an abandoned session until
+     * this is false, so that a successor's scan finds it after a crash. */
+    bool has_unreported_exposures;
 };
 void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status *status);
 
