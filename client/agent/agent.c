@@ -1,8 +1,12 @@
 #include "client/agent/agent.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -12,6 +16,8 @@
 #include "client/agent/limits.h"
 #include "client/agent/sessions/local.h"
 #include "client/agent/sessions/pam_services.h"
+#include "client/point/location.h"
+#include "client/point/own_directory.h"
 #include "client/point/point.h"
 
 struct agent {
@@ -22,11 +28,15 @@ struct agent {
     struct worker_pool *pool; /* for decisions that wait for the cluster */
     struct agent_http *http;
     struct ext_authz *ext_authz;
-    struct agent_local *local;
     struct closer *closer; /* until `connections` has it; NULL: connections are not closed */
-    struct connections *connections;
-    /* NULL: what programs let in isn't ended. The metrics may be read before there are. */
+    /* An agent has at most one of these three kinds of work. Other threads may read them before they are set. */
+    _Atomic(struct agent_local *) local;
+    _Atomic(struct connections *) connections;
     _Atomic(struct programs *) programs;
+    _Atomic(bool) is_scan_requested;
+    /* The directory for programs or connections, below point.state-directory; "" if there is none. */
+    char directory[AGENT_PATH_SIZE + sizeof "/connections"];
+    int directory_lock; /* an agent that closes connections holds it until the process exits; otherwise -1 */
     bool stopping;
     bool closer_died; /* so what the cluster was promised can't be kept */
 };
@@ -43,6 +53,30 @@ static void on_end_session(void *point, struct lapse_guard_session *session, con
         programs_on_end_session(session, ending);
     else
         agent_local_on_end_session(point, session, ending);
+}
+
+/* Passes the guard's request on. It may arrive before the agent has opened its work, so both threads call this. */
+static void start_scan(struct agent *agent)
+{
+    const bool is_open = agent->connections != NULL || agent->programs != NULL || agent->local != NULL;
+    if (!is_open || !atomic_exchange(&agent->is_scan_requested, false))
+        return;
+    if (agent->programs != NULL) {
+        programs_scan(agent->programs);
+    } else if (agent->local != NULL) {
+        agent_local_scan(agent->local);
+    } else {
+        /* connections_open has closed every connection on the ports. No other instance at this location has admitted one
+         * since, because this process has held `directory_lock` throughout. */
+        lapse_guard_scan_complete(agent->point.guard);
+    }
+}
+
+static void on_scan(void *point)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    agent->is_scan_requested = true;
+    start_scan(agent);
 }
 
 /* Maps are always taken over: whether they differ nobody needs to know. */
@@ -105,6 +139,52 @@ static bool has_programs(const struct agent_config *config)
     return config->http[0] != '\0' && config->ends == LAPSE_POINT_ENDS_SESSIONS;
 }
 
+static void name_directory(struct agent *agent, const char *kind)
+{
+    const char *parent = agent->config->point.state_directory;
+    (void)own_directory_make(parent); /* a failure is reported when the directory is used */
+    (void)snprintf(agent->directory, sizeof agent->directory, "%s/%s", parent, kind);
+}
+
+static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
+{
+    const struct closer_ports *ports = &agent->config->ports;
+    char detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
+    if (agent->config->point.state_directory[0] == '\0') {
+        log_warn("point.state-directory is not set, so the next agent cannot resolve this agent's exposures");
+        return lapse_ok();
+    }
+    name_directory(agent, "connections");
+    if (own_directory_make(agent->directory))
+        agent->directory_lock = open(agent->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (agent->directory_lock < 0 || flock(agent->directory_lock, LOCK_EX | LOCK_NB) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,
+                          errno == EWOULDBLOCK ? "another agent is using it. Stop that agent, or use another directory"
+                                               : strerror(errno));
+    int len = sprintf(detail, "net:%" PRIu64, point_namespace("net"));
+    for (uint32_t i = 0; i < ports->n; i++)
+        len += sprintf(detail + len, ",%u", ports->ports[i]);
+    return point_location(agent->directory, detail, name, error);
+}
+
+/* Names the location of this agent's work. Leaves `name` empty if no later agent could find that work. */
+static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
+{
+    const struct agent_config *config = agent->config;
+    char detail[sizeof config->local_state + sizeof ",pid:18446744073709551615"];
+    if (agent->closer != NULL)
+        return locate_connections(agent, name, error);
+    if (config->ends == LAPSE_POINT_ENDS_NOTHING)
+        return lapse_ok();
+    if (has_programs(config)) {
+        name_directory(agent, "programs");
+        return point_location(config->point.state_directory, "programs", name, error);
+    }
+    /* The directory gets no ID. A reboot empties it and terminates all sessions, which the next scan must be able to report. */
+    (void)snprintf(detail, sizeof detail, "%s,pid:%" PRIu64, config->local_state, point_namespace("pid"));
+    return point_location("", detail, name, error);
+}
+
 static lapse_result begin(struct agent *agent, bool accept_new_history, struct lapse_error *error)
 {
     const struct agent_config *config = agent->config;
@@ -113,19 +193,29 @@ static lapse_result begin(struct agent *agent, bool accept_new_history, struct l
     uint32_t most_ms = config->point.lease_ms * 5 / 6;
     uint32_t end_ms = LOCAL_SESSION_END_MS < most_ms ? LOCAL_SESSION_END_MS : most_ms;
     const char *scope[LIMIT_SCOPE_PATTERNS];
-    for (uint32_t i = 0; i < config->n_scope; i++)
+    struct lapse_guard_location locations[LIMIT_SCOPE_PATTERNS];
+    char location[POINT_LOCATION_SIZE] = "";
+    lapse_result result = locate_work(agent, location, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (uint32_t i = 0; i < config->n_scope; i++) {
         scope[i] = config->scope[i];
+        locations[i] = (struct lapse_guard_location){scope[i], location};
+    }
     const struct point_options options = {
         .config = &config->point,
         .accept_new_history = accept_new_history,
         .guard = {.scope = scope,
                   .n_scope = config->n_scope,
+                  .locations = locations,
+                  .n_locations = location[0] == '\0' ? 0 : config->n_scope,
                   .ends = agent->closer != NULL ? LAPSE_POINT_ENDS_SESSIONS : config->ends,
                   .use_share = config->use_share,
                   .end_sessions_when_stale = config->end_when_stale || has_programs(config),
                   .session_end_ms = end_ms + end_ms / 10,
                   /* so that our own reason comes first */},
         .callbacks = {.guard = {.on_end_session = on_end_session,
+                                .on_scan = on_scan,
                                 .on_move_session = has_terminals ? agent_local_on_move_session : NULL,
                                 .on_warn_session = has_terminals ? agent_local_on_warn_session : NULL},
                       .reload = reload,
@@ -142,21 +232,20 @@ static lapse_result open_connections(struct agent *agent, struct lapse_error *er
     agent->closer = NULL;
     if (closer == NULL)
         return lapse_ok();
+    struct connections *connections = NULL;
     lapse_result result =
-        connections_open(closer, &agent->config->ports, agent->point.guard, &agent->connections, error);
-    lapse_guard_scan_complete(agent->point.guard); /* what there was is closed */
-    agent_decider_set_connections(agent->decider, agent->connections);
+        connections_open(closer, &agent->config->ports, agent->directory, agent->point.guard, &connections, error);
+    agent->connections = connections;
+    agent_decider_set_connections(agent->decider, connections);
     return result;
 }
 
 static lapse_result open_programs(struct agent *agent, struct lapse_error *error)
 {
-    char directory[AGENT_PATH_SIZE + sizeof "/programs"];
     if (!has_programs(agent->config))
         return lapse_ok();
-    (void)snprintf(directory, sizeof directory, "%s/programs", agent->config->point.state_directory);
     struct programs *programs = NULL;
-    lapse_result result = programs_open(directory, agent->point.guard, &programs, error);
+    lapse_result result = programs_open(agent->directory, agent->point.guard, &programs, error);
     agent->programs = programs;
     agent_decider_set_programs(agent->decider, programs);
     return result;
@@ -177,7 +266,9 @@ static lapse_result start_listeners(struct agent *agent, struct lapse_error *err
                      LOG_U64("port", agent_http_port(agent->http)));
     }
     if (lapse_is_ok(result) && config->local[0] != '\0') {
-        result = agent_local_start(&local, &agent->local, error);
+        struct agent_local *started = NULL;
+        result = agent_local_start(&local, &started, error);
+        agent->local = started;
         if (lapse_is_ok(result))
             log_info("listening for local programs", LOG_STR("address", config->local));
     }
@@ -217,7 +308,7 @@ static void stop(struct agent *agent)
 lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
                        struct lapse_error *error)
 {
-    struct agent agent = {.file = file, .config = config};
+    struct agent agent = {.file = file, .config = config, .directory_lock = -1};
     log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0117); /* sockets: their owner and its group */
@@ -240,8 +331,10 @@ lapse_result agent_run(const char *file, struct agent_config *config, bool accep
         result = open_programs(&agent, error);
     if (lapse_is_ok(result))
         result = start_listeners(&agent, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result)) {
+        start_scan(&agent);
         result = point_serve(&agent.point, error);
+    }
     stop(&agent);
     if (agent.closer_died)
         return lapse_fail(error, LAPSE_INTERNAL,

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -69,4 +70,19 @@ lapse_result point_location(const char *directory, const char *detail, char name
     *at++ = '#';
     slice_to_hex(slice_of(hash, HASH_BYTES), at);
     return result;
+}
+
+bool point_location_discard(const char *directory)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/" ID_FILE, directory);
+    return unlink(path) == 0 || errno == ENOENT;
+}
+
+uint64_t point_namespace(const char *kind)
+{
+    char path[LINE_SIZE];
+    struct stat namespace;
+    (void)snprintf(path, sizeof path, "/proc/self/ns/%s", kind);
+    return stat(path, &namespace) == 0 ? namespace.st_ino : 0;
 }

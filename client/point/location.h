@@ -2,6 +2,9 @@
 #ifndef LAPSE_CLIENT_POINT_LOCATION_H
 #define LAPSE_CLIENT_POINT_LOCATION_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 #include "base/result.h"
 #include "proto/command/exposure.h"
 
@@ -16,5 +19,11 @@
  * written. */
 lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
                             struct lapse_error *error) LAPSE_MUST_USE;
+/* Gives later processes another location for `directory`. Call it before admitting work that no scan can find. Returns
+ * false, with errno set, on failure. */
+bool point_location_discard(const char *directory) LAPSE_MUST_USE;
+/* Returns a number that identifies one of this process's namespaces ("net", "pid", "cgroup"), or 0 if /proc does not show
+ * it. The kernel reuses a number only after the namespace has been destroyed with all of its processes and sockets. */
+uint64_t point_namespace(const char *kind);
 
 #endif

@@ -1,5 +1,6 @@
 #include "client/agent/connections/connections.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/queue.h>
@@ -10,18 +11,22 @@
 #include "base/thread.h"
 #include "client/agent/connections/sockets.h"
 #include "client/agent/limits.h"
+#include "client/point/location.h"
 #include "proto/grant/hash.h"
 
 #define BUCKETS 16384u
 /* With two looked at for each that comes, there are never more dead ones than living and a second's. */
 #define LOOKED_AT 2
 #define OLD_US 1000000
+/* Interval between attempts to verify that a connection is closed. */
+#define RETRY_MS 500
 
 #define SEVERAL 0 /* questions */
 #define LAST_USE "the grant's last use may still be under way"
 #define NOT_KNOWN "let in by a request whose connection the agent can't know"
 
 struct connection;
+TAILQ_HEAD(tie_queue, tie);
 
 struct tie {
     LIST_ENTRY(tie) in_connection;
@@ -31,8 +36,9 @@ struct tie {
     char grant[27];
     uint64_t asked; /* the question's hash, or SEVERAL */
     /* Under `ending_lock`. */
-    bool must_end;
+    struct tie_queue *queue; /* `ending`, `retrying`, or NULL */
     bool is_used_up;
+    bool has_failed; /* under `lock`: an attempt to close its connection has failed */
     TAILQ_ENTRY(tie) in_ending;
 };
 
@@ -49,29 +55,53 @@ struct connection {
 struct connections {
     struct lapse_guard *guard;
     struct closer *closer;
-    pthread_mutex_t lock; /* the three below, and all that they lead to */
+    pthread_mutex_t lock;  /* the four below, and all that they lead to */
+    const char *directory; /* of the location; "" if there is none, or if it has been discarded */
     struct sockets sockets;
     struct connection *buckets[BUCKETS];
     TAILQ_HEAD(, connection) by_age; /* known ones; what was looked at longest ago comes first */
     /* Taken last, and never while the guard is called: its callback takes it, too. */
     pthread_mutex_t ending_lock;
     pthread_cond_t wake;
-    TAILQ_HEAD(, tie) ending;
+    struct tie_queue ending, retrying;
+    int64_t retry_ms; /* when `retrying` is appended to `ending` */
     bool stopping;
     pthread_t thread;
 };
 
 /* ---- Ties */
 
-/* `failure` NULL: nothing flows any more. */
+/* Moves the tie to the end of `queue`, or out of its queue if that is NULL. The caller holds `ending_lock`. */
+static void tie_enqueue(struct tie *tie, struct tie_queue *queue)
+{
+    if (tie->queue != NULL)
+        TAILQ_REMOVE(tie->queue, tie, in_ending);
+    tie->queue = queue;
+    if (queue != NULL)
+        TAILQ_INSERT_TAIL(queue, tie, in_ending);
+}
+
+/* Reports the tie as an exposure, and schedules another attempt. Only the thread that closes connections calls this. */
+static void tie_fail(struct tie *tie, const char *reason)
+{
+    struct connections *connections = tie->owner;
+    tie->has_failed = true;
+    lapse_guard_session_failed(tie->session, reason);
+    pthread_mutex_lock(&connections->ending_lock);
+    if (TAILQ_EMPTY(&connections->retrying))
+        connections->retry_ms = clock_boot_ms() + RETRY_MS;
+    tie_enqueue(tie, &connections->retrying);
+    pthread_mutex_unlock(&connections->ending_lock);
+}
+
+/* Frees the tie. `failure` is NULL if no data flows any more, and otherwise the reason for abandoning the session. */
 static void tie_drop(struct tie *tie, const char *failure)
 {
     struct connections *connections = tie->owner;
     const struct lapse_guard_session_end end = {.failure = failure};
     lapse_guard_session_ended(tie->session, &end);
     pthread_mutex_lock(&connections->ending_lock);
-    if (tie->must_end)
-        TAILQ_REMOVE(&connections->ending, tie, in_ending);
+    tie_enqueue(tie, NULL);
     pthread_mutex_unlock(&connections->ending_lock);
     LIST_REMOVE(tie, in_connection);
     tie->connection->n_ties--;
@@ -112,11 +142,11 @@ static void drop_if_unused(struct connections *connections, struct connection *c
     free(connection);
 }
 
-/* `failure` as above. */
-static void drop_all(struct connections *connections, struct connection *connection, const char *failure)
+/* Frees a connection that is verified as closed. */
+static void drop_all(struct connections *connections, struct connection *connection)
 {
     while (!LIST_EMPTY(&connection->ties))
-        tie_drop(LIST_FIRST(&connection->ties), failure);
+        tie_drop(LIST_FIRST(&connection->ties), NULL);
     drop_if_unused(connections, connection);
 }
 
@@ -134,7 +164,7 @@ static void look_at_oldest(struct connections *connections)
         if (oldest->looked_us + OLD_US > clock_boot_us())
             return;
         if (sockets_is_gone(&connections->sockets, &oldest->where, oldest->cookie))
-            drop_all(connections, oldest, NULL);
+            drop_all(connections, oldest);
         else
             was_looked_at(connections, oldest);
     }
@@ -158,9 +188,16 @@ static struct connection *get(struct connections *connections, const struct agen
     return connection;
 }
 
+/* No scan can find such a request, so a successor must not share this agent's location. Returns NULL if that fails. */
 static struct connection *get_unknown(struct connections *connections, const char *grant)
 {
     static const struct agent_connection unknown = {.family = 0};
+    if (connections->directory[0] != '\0' && !point_location_discard(connections->directory)) {
+        log_error("cannot record a request without a known connection, so it is denied",
+                  LOG_STR("directory", connections->directory), LOG_STR("error", strerror(errno)));
+        return NULL;
+    }
+    connections->directory = "";
     return get(connections, &unknown, hash_chain_text(0, slice_str(grant)));
 }
 
@@ -274,8 +311,7 @@ void connections_on_end_session(struct lapse_guard_session *session, const struc
     struct connections *connections = tie->owner;
     pthread_mutex_lock(&connections->ending_lock);
     tie->is_used_up = strcmp(ending->reason, "EXHAUSTED") == 0;
-    tie->must_end = true;
-    TAILQ_INSERT_TAIL(&connections->ending, tie, in_ending);
+    tie_enqueue(tie, &connections->ending);
     pthread_cond_signal(&connections->wake);
     pthread_mutex_unlock(&connections->ending_lock);
 }
@@ -283,22 +319,39 @@ void connections_on_end_session(struct lapse_guard_session *session, const struc
 static bool wait_for_ending(struct connections *connections)
 {
     pthread_mutex_lock(&connections->ending_lock);
-    while (TAILQ_EMPTY(&connections->ending) && !connections->stopping)
-        pthread_cond_wait(&connections->wake, &connections->ending_lock);
+    while (TAILQ_EMPTY(&connections->ending) && !connections->stopping) {
+        const int64_t left_ms = connections->retry_ms - clock_boot_ms();
+        if (TAILQ_EMPTY(&connections->retrying)) {
+            pthread_cond_wait(&connections->wake, &connections->ending_lock);
+        } else if (left_ms > 0) {
+            const struct timespec until = clock_moment_after((uint32_t)left_ms);
+            (void)pthread_cond_timedwait(&connections->wake, &connections->ending_lock, &until);
+        } else {
+            while (!TAILQ_EMPTY(&connections->retrying))
+                tie_enqueue(TAILQ_FIRST(&connections->retrying), &connections->ending);
+        }
+    }
     bool stopping = connections->stopping;
     pthread_mutex_unlock(&connections->ending_lock);
     return !stopping;
 }
 
-/* False when there is nothing to close: who used a grant for the last time may finish, and who is not known goes on. */
+/* Returns true if the tie's connection must be closed. Otherwise it handles the tie: an unknown connection is abandoned,
+ * and the last use of a grant may run until its connection is closed or carries the next request. */
 static bool must_close(struct tie *tie)
 {
     struct connections *connections = tie->owner;
     struct connection *connection = tie->connection;
-    if (is_known(connection) && !tie->is_used_up)
+    if (!is_known(connection)) {
+        tie_drop(tie, NOT_KNOWN);
+        drop_if_unused(connections, connection);
+    } else if (!tie->is_used_up) {
         return true;
-    tie_drop(tie, tie->is_used_up ? LAST_USE : NOT_KNOWN);
-    drop_if_unused(connections, connection);
+    } else if (sockets_is_gone(&connections->sockets, &connection->where, connection->cookie)) {
+        drop_all(connections, connection);
+    } else {
+        tie_fail(tie, LAST_USE);
+    }
     return false;
 }
 
@@ -317,12 +370,12 @@ static void close_target(struct connections *connections, const struct target *t
     struct connection *connection = *place_of(connections, target->where.family, target->cookie);
     struct tie *tie = connection == NULL ? NULL : find_tie(connection, target->grant);
     if (closed && connection != NULL) {
-        drop_all(connections, connection, NULL);
+        drop_all(connections, connection);
     } else if (tie != NULL) {
-        log_error("access has ended, but not its connection", LOG_STR("grant", target->grant),
-                  LOG_STR("reason", error.message));
-        tie_drop(tie, error.message);
-        drop_if_unused(connections, connection);
+        if (!tie->has_failed)
+            log_error("access has ended, but not its connection", LOG_STR("grant", target->grant),
+                      LOG_STR("reason", error.message));
+        tie_fail(tie, error.message);
     }
     pthread_mutex_unlock(&connections->lock);
 }
@@ -337,10 +390,8 @@ static void *run(void *arg)
         /* There may be none: its request was over in time. */
         pthread_mutex_lock(&connections->ending_lock);
         struct tie *tie = TAILQ_FIRST(&connections->ending);
-        if (tie != NULL) {
-            TAILQ_REMOVE(&connections->ending, tie, in_ending);
-            tie->must_end = false;
-        }
+        if (tie != NULL)
+            tie_enqueue(tie, NULL);
         pthread_mutex_unlock(&connections->ending_lock);
         bool closes = tie != NULL && must_close(tie);
         if (closes) {
@@ -387,17 +438,19 @@ static lapse_result close_left_behind(struct connections *connections, const str
     return result;
 }
 
-lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, struct lapse_guard *guard,
-                              struct connections **out, struct lapse_error *error)
+lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
+                              struct lapse_guard *guard, struct connections **out, struct lapse_error *error)
 {
     struct connections *connections = mem_calloc(1, sizeof *connections);
     connections->closer = closer;
     connections->guard = guard;
+    connections->directory = directory;
     CHECK(pthread_mutex_init(&connections->lock, NULL) == 0);
     CHECK(pthread_mutex_init(&connections->ending_lock, NULL) == 0);
-    CHECK(pthread_cond_init(&connections->wake, NULL) == 0);
+    clock_condition_init(&connections->wake);
     TAILQ_INIT(&connections->by_age);
     TAILQ_INIT(&connections->ending);
+    TAILQ_INIT(&connections->retrying);
     CHECK(sockets_open(&connections->sockets));
     CHECK(pthread_create(&connections->thread, NULL, run, connections) == 0);
     lapse_result result = close_left_behind(connections, ports, error);
@@ -417,7 +470,6 @@ bool connections_can_close(const struct connections *connections)
 
 void connections_stop(struct connections *connections)
 {
-    struct connection *connection;
     if (connections == NULL)
         return;
     pthread_mutex_lock(&connections->ending_lock);
@@ -425,10 +477,13 @@ void connections_stop(struct connections *connections)
     pthread_cond_signal(&connections->wake);
     pthread_mutex_unlock(&connections->ending_lock);
     CHECK(pthread_join(connections->thread, NULL) == 0);
-    while ((connection = TAILQ_FIRST(&connections->by_age)) != NULL) {
+    /* A connection that stays open keeps its sessions, so the cluster opens an exposure that the next agent can resolve. */
+    for (struct connection *next, *connection = TAILQ_FIRST(&connections->by_age); connection != NULL;
+         connection = next) {
         struct lapse_error error;
-        bool closed = lapse_is_ok(closer_end(connections->closer, &connection->where, connection->cookie, &error));
-        drop_all(connections, connection, closed ? NULL : error.message);
+        next = TAILQ_NEXT(connection, by_age);
+        if (lapse_is_ok(closer_end(connections->closer, &connection->where, connection->cookie, &error)))
+            drop_all(connections, connection);
     }
 }
 

@@ -7,7 +7,7 @@
  * over, and so is its tie. Elsewhere (HTTP/2) all requests may still flow, so ties add up: one for each grant.
  *
  * A request whose connection can't be known (nobody tells of it, HTTP/3, a proxy in another network namespace) is tied as
- * well, and when its grant ends that is reported as what it is: not ended.
+ * well. When its grant ends, the session is abandoned. A connection that cannot be closed is an exposure until a retry succeeds.
  *
  * Ties are looked for by the kernel's cookie, so a later connection from the same port is never taken for an earlier one.
  * Those whose connections are gone are found when new ones come. Any thread. */
@@ -20,9 +20,11 @@
 struct connections;
 
 /* Takes the closer over. First it closes the connections that there are on its ports: an agent before this one may have
- * let them in, and nobody knows any more under which grants. UNAVAILABLE. */
-lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, struct lapse_guard *guard,
-                              struct connections **connections, struct lapse_error *error) LAPSE_MUST_USE;
+ * let them in, and nobody knows any more under which grants. Borrows `directory`, which was passed to point_location, or
+ * is "". UNAVAILABLE. */
+lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
+                              struct lapse_guard *guard, struct connections **connections,
+                              struct lapse_error *error) LAPSE_MUST_USE;
 /* False: the closer has died, and no connection can be ended any more. */
 bool connections_can_close(const struct connections *connections);
 /* Closes those that are open, since nobody would look after them. Nobody is let in any more. Accepts NULL. */

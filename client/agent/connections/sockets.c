@@ -154,7 +154,8 @@ int sockets_each(struct sockets *sockets,
     for (size_t i = 0; i < ARRAY_LEN(families) && failed == 0; i++) {
         const struct agent_connection any = {.family = families[i]};
         struct question question = question_about(sockets, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &any, 0);
-        question.about.idiag_states = 1u << TCP_ESTABLISHED | 1u << TCP_FIN_WAIT1 | 1u << TCP_CLOSE_WAIT;
+        question.about.idiag_states =
+            1u << TCP_ESTABLISHED | 1u << TCP_FIN_WAIT1 | 1u << TCP_CLOSE_WAIT | 1u << TCP_CLOSING | 1u << TCP_LAST_ACK;
         failed = write(sockets->fd, &question, sizeof question) < 0 ? errno : receive(sockets, &answer, &len);
         while (failed == 0 && !take_part(&answer.header, (uint32_t)len, each, arg))
             failed = receive(sockets, &answer, &len);

@@ -57,6 +57,7 @@ struct programs {
     char directory[512];
     pthread_mutex_t lock; /* the rest. Never held while the guard is called: its callback takes it, too */
     bool stopping;
+    bool is_scanning; /* the guard has requested a scan, and it is not complete */
     LIST_HEAD(, program) all;
     uint32_t n, n_unconfirmed;
     struct connection_list buckets[BUCKETS];
@@ -243,14 +244,43 @@ static lapse_result enter(struct programs *programs, const char *name, const cha
     return result;
 }
 
-/* Whether nothing is unknown any more of what programs held under an agent before this one. */
-static bool all_known(struct programs *programs)
+static void remember(void *arg, const char *name)
+{
+    struct lapse_error error;
+    if (lapse_is_ok(object_name_validate(slice_str(name), "program", &error)) && find_named(arg, name) == NULL)
+        (void)add_program(arg, name);
+}
+
+/* Returns true if each program in the directory has begun a run with this agent. A program does that only after it has
+ * closed all connections that other agents admitted. */
+static bool have_all_returned(struct programs *programs)
 {
     const struct program *program;
+    struct lapse_error error;
+    if (!lapse_is_ok(program_files_load(programs->directory, remember, programs, &error)))
+        return false;
     LIST_FOREACH (program, &programs->all, entry)
         if (program->id[0] == '\0')
             return false;
     return true;
+}
+
+static void continue_scan(struct programs *programs)
+{
+    pthread_mutex_lock(&programs->lock);
+    const bool is_complete = programs->is_scanning && have_all_returned(programs);
+    programs->is_scanning = programs->is_scanning && !is_complete;
+    pthread_mutex_unlock(&programs->lock);
+    if (is_complete)
+        lapse_guard_scan_complete(programs->guard);
+}
+
+void programs_scan(struct programs *programs)
+{
+    pthread_mutex_lock(&programs->lock);
+    programs->is_scanning = true;
+    pthread_mutex_unlock(&programs->lock);
+    continue_scan(programs);
 }
 
 lapse_result programs_enter(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
@@ -259,11 +289,9 @@ lapse_result programs_enter(struct programs *programs, const char *name, const c
     struct connection_list over = LIST_HEAD_INITIALIZER(over);
     pthread_mutex_lock(&programs->lock);
     lapse_result result = enter(programs, name, id, stream, &over, error);
-    bool settled = all_known(programs);
     pthread_mutex_unlock(&programs->lock);
     let_go(&over);
-    if (settled)
-        lapse_guard_scan_complete(programs->guard);
+    continue_scan(programs);
     return result;
 }
 
@@ -484,6 +512,7 @@ void programs_tick(struct programs *programs)
         complain(program, clock_boot_us());
     }
     pthread_mutex_unlock(&programs->lock);
+    continue_scan(programs);
 }
 
 void programs_get_status(struct programs *programs, struct programs_status *status)
@@ -500,13 +529,6 @@ void programs_get_status(struct programs *programs, struct programs_status *stat
     pthread_mutex_unlock(&programs->lock);
 }
 
-static void remember(void *arg, const char *name)
-{
-    struct lapse_error error;
-    if (lapse_is_ok(object_name_validate(slice_str(name), "program", &error)))
-        (void)add_program(arg, name);
-}
-
 lapse_result programs_open(const char *directory, struct lapse_guard *guard, struct programs **out,
                            struct lapse_error *error)
 {
@@ -520,8 +542,6 @@ lapse_result programs_open(const char *directory, struct lapse_guard *guard, str
         programs_free(programs);
         return result;
     }
-    if (programs->n == 0)
-        lapse_guard_scan_complete(guard);
     *out = programs;
     return result;
 }

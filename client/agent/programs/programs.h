@@ -12,8 +12,8 @@
  *   (unknown) --opens a stream--> CONNECTED --the stream breaks--> SILENT --brings its id, within any time--> CONNECTED
  *                                                                    '--opens one without an id: nothing of before goes on
  *
- * What a silent program holds counts as open: when access ends, the guard reports it as not ended, by name. So does an agent
- * that is started anew: it finds in files which programs there were, and confirms nothing before each has come back.
+ * The connections of a silent program count as open. When their access ends, each becomes an exposure until the program
+ * confirms that it is closed. Each program has a file, and a restarted agent's scan is complete when all have returned.
  * Why: docs/decisions/0044-programs.md.
  *
  * Any thread. */
@@ -32,14 +32,16 @@ struct program_stream {
     bool rests; /* not the owner's */
 };
 
-/* `directory` remembers programs over restarts of the agent; made when it isn't there. Borrows the guard, which must be
- * unsettled. UNAVAILABLE. */
+/* `directory` remembers programs over restarts of the agent; made when it isn't there. Borrows the guard.
+ * UNAVAILABLE. */
 lapse_result programs_open(const char *directory, struct lapse_guard *guard, struct programs **programs,
                            struct lapse_error *error) LAPSE_MUST_USE;
 /* All streams are over, and no new ones begin. Accepts NULL. */
 void programs_stop(struct programs *programs);
 /* After the guard's end and that of the streams. Accepts NULL. */
 void programs_free(struct programs *programs);
+/* Starts the scan that the guard has requested. */
+void programs_scan(struct programs *programs);
 /* Twice a second: streams show that they live, and the log names programs that don't. Accepts NULL. */
 void programs_tick(struct programs *programs);
 

@@ -384,6 +384,11 @@ lapse_result agent_local_start(const struct agent_local_options *options, struct
     return lapse_ok();
 }
 
+void agent_local_scan(struct agent_local *local)
+{
+    local_sessions_scan(&local->sessions);
+}
+
 void agent_local_stop(struct agent_local *local)
 {
     const uint64_t one = 1;

@@ -25,6 +25,8 @@ struct agent_local_options {
 /* Borrows everything in `options`. UNAVAILABLE (the socket), FAILED_PRECONDITION (the directory of sessions). */
 lapse_result agent_local_start(const struct agent_local_options *options, struct agent_local **local,
                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Starts the scan that the guard has requested. Any thread. */
+void agent_local_scan(struct agent_local *local);
 /* Ends all connections and the thread; sessions go on, and the next agent adopts them. The pool must have ended.
  * Accepts NULL. */
 void agent_local_stop(struct agent_local *local);

@@ -15,12 +15,11 @@
 #include "base/log.h"
 #include "client/agent/sessions/local_sessions.h"
 
-#define GIVE_UP_US 60000000 /* what can't be killed in a minute hangs in the kernel */
-#define KILL_ROUNDS 50      /* of stopping what was found and looking for more, before it is killed */
-#define GROUPS_MAX 64       /* of processes that are killed in one step */
-#define STOP_US 200         /* what was told to stop does so within this, mostly */
-#define STOP_US_MAX 500000  /* for all rounds: others wait for an answer meanwhile */
-#define TARGETS_MAX 1024    /* of one session, at once: the others come when these are gone */
+#define KILL_ROUNDS 50     /* of stopping what was found and looking for more, before it is killed */
+#define GROUPS_MAX 64      /* of processes that are killed in one step */
+#define STOP_US 200        /* what was told to stop does so within this, mostly */
+#define STOP_US_MAX 500000 /* for all rounds: others wait for an answer meanwhile */
+#define TARGETS_MAX 1024   /* of one session, at once: the others come when these are gone */
 
 /* For what carries a terminal to end after its shell, by itself, and for the client to end after all others: a fifth of
  * what processes get. */
@@ -233,24 +232,28 @@ static void name_failure(const struct local_session *session, char *out, size_t 
                        session->obstacle == NULL ? "" : session->obstacle, (int)process->pid, process->name);
 }
 
-static void report_failure(struct local_session *session)
+static void log_failure(struct local_session *session, const char *failure)
 {
-    char failure[LIMIT_RECEIPT_REASON + 1];
-    if (session->failed)
-        return;
-    name_failure(session, failure, sizeof failure);
-    log_error("session not ended", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
-              LOG_STR("failure", failure));
-    if (session->guarded != NULL) {
-        session->record.named = true;
-        local_session_write_again(session);
-    }
-    local_session_tell_guard(session, failure);
+    if (!session->failed)
+        log_error("session not ended", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
+                  LOG_STR("failure", failure));
+    session->failed = true;
 }
 
-static void give_up(struct local_session *session)
+/* Opens an exposure, which the guard resolves when the session's termination is verified. */
+static void report_failure(struct local_session *session, const char *failure)
 {
-    report_failure(session);
+    log_failure(session, failure);
+    lapse_guard_session_failed(session->guarded, failure);
+}
+
+/* Gives up a session whose processes cannot be found. Only an attestation resolves its exposure. */
+static void abandon(struct local_session *session)
+{
+    char failure[LIMIT_RECEIPT_REASON + 1];
+    name_failure(session, failure, sizeof failure);
+    log_failure(session, failure);
+    local_session_tell_guard(session, failure);
     session->phase = LOCAL_OVER;
     if (session->reaper == REAPER_STOPPED)
         signal_one(session, &session->client, SIGKILL);
@@ -298,15 +301,10 @@ bool local_session_has_services(struct local_session *session)
     return !sessions->table_is_new || find_service(session);
 }
 
-/* What was named once need not be named by the next agent, too. */
 void local_session_leave(struct local_session *session, const char *failure)
 {
-    if (session->guarded != NULL)
-        local_record_remove(session->owner->directory, session->record.id);
-    log_error("session not ended", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
-              LOG_STR("failure", failure));
-    local_session_tell_guard(session, failure);
-    session->phase = LOCAL_OVER;
+    report_failure(session, failure);
+    session->phase = LOCAL_RUNS_ON;
 }
 
 void local_session_leave_running(struct local_session *session)
@@ -317,10 +315,12 @@ void local_session_leave_running(struct local_session *session)
     bool has_services = local_session_has_services(session);
     if (lapse_is_ok(process_table_read(table, &error)))
         find_targets(session, table);
-    if (session->n_targets == 0 && !session->unseen && !has_services)
-        return;
-    name_failure(session, failure, sizeof failure);
-    local_session_leave(session, failure);
+    if (session->unseen) {
+        abandon(session);
+    } else if (session->n_targets > 0 || has_services) {
+        name_failure(session, failure, sizeof failure);
+        local_session_leave(session, failure);
+    }
 }
 
 /* The table was read after the client had been looked at: what it started before it left is in there. */
@@ -339,7 +339,7 @@ static void look_at_processes(struct local_session *session, int64_t now_us)
     if (session->n_targets > 0 || session->has_more || !session->client_left)
         return;
     if (session->unseen)
-        give_up(session);
+        abandon(session);
     else if (!has_cgroup(session) || (session_cgroup_is_empty(&session->record.cgroup) && !find_service(session)))
         finish(session, now_us);
 }
@@ -395,13 +395,11 @@ static void signal_session(struct local_session *session, int64_t now_us)
 
 static void look_at_clock(struct local_session *session, int64_t now_us)
 {
-    int64_t past_us = now_us - session->ending_us;
-    if (past_us >= session->owner->failed_us)
-        report_failure(session);
-    if (past_us < GIVE_UP_US)
+    char failure[LIMIT_RECEIPT_REASON + 1];
+    if (session->failed || now_us - session->ending_us < session->owner->failed_us)
         return;
-    log_error("session given up", LOG_STR("session", session->record.id));
-    give_up(session);
+    name_failure(session, failure, sizeof failure);
+    report_failure(session, failure);
 }
 
 /* ---- All that end */

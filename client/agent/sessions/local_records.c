@@ -48,12 +48,11 @@ lapse_result local_record_write(const char *directory, const struct local_record
     path_of(directory, record->id, ".new", fresh);
     char boot[CLOCK_BOOT_ID_SIZE];
     clock_boot_id(boot);
-    json_t *object =
-        json_pack("{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b,s:b}", "boot", boot, "question",
-                  pack_question(&record->question), "grant", record->grant, "description", record->description,
-                  "end_processes", record->end_processes, "pid", (int)record->client.pid, "start",
-                  (json_int_t)record->client.start, "cgroup", record->cgroup.path, "cgroup_before",
-                  record->cgroup.before, "left", record->left, "named", record->named, "expected", record->expected);
+    json_t *object = json_pack(
+        "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", boot, "question", pack_question(&record->question),
+        "grant", record->grant, "description", record->description, "end_processes", record->end_processes, "pid",
+        (int)record->client.pid, "start", (json_int_t)record->client.start, "cgroup", record->cgroup.path,
+        "cgroup_before", record->cgroup.before, "left", record->left, "expected", record->expected);
     int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (object == NULL || fd < 0 || json_dumpfd(object, fd, JSON_COMPACT) != 0 || rename(fresh, path) != 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
@@ -80,17 +79,16 @@ static bool unpack(const json_t *object, struct local_record *record)
     struct lapse_error error;
     json_t *question;
     const char *there, *grant, *description, *cgroup, *before;
-    int end, pid, left, named, expected;
+    int end, pid, left, expected;
     json_int_t start;
     clock_boot_id(boot);
-    if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b,s:b}", "boot", &there,
+    if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", &there,
                     "question", &question, "grant", &grant, "description", &description, "end_processes", &end, "pid",
-                    &pid, "start", &start, "cgroup", &cgroup, "cgroup_before", &before, "left", &left, "named", &named,
-                    "expected", &expected) != 0)
+                    &pid, "start", &start, "cgroup", &cgroup, "cgroup_before", &before, "left", &left, "expected",
+                    &expected) != 0)
         return false;
     record->end_processes = end != 0;
     record->left = left != 0;
-    record->named = named != 0;
     record->expected = expected != 0;
     record->client = (struct process){.pid = pid, .start = (uint64_t)start};
     return strcmp(there, boot) == 0 && pid > 1 &&
@@ -101,7 +99,9 @@ static bool unpack(const json_t *object, struct local_record *record)
            slice_to_cstr(slice_str(description), record->description, sizeof record->description);
 }
 
-static bool read_record(const char *directory, const char *name, struct local_record *record)
+/* Returns false if the file is not a record of this boot. Sets `result` if that is unknown. */
+static bool read_record(const char *directory, const char *name, struct local_record *record, lapse_result *result,
+                        struct lapse_error *error)
 {
     char path[PATH_SIZE];
     const char *suffix = strchr(name, '.');
@@ -110,7 +110,14 @@ static bool read_record(const char *directory, const char *name, struct local_re
         !slice_to_cstr(slice_of(name, (size_t)(suffix - name)), record->id, sizeof record->id) || !is_id(record->id))
         return false;
     path_of(directory, record->id, SUFFIX, path);
-    json_t *object = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        if (errno != ENOENT)
+            *result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s: %s", path, strerror(errno));
+        return false;
+    }
+    json_t *object = json_loadf(file, JSON_REJECT_DUPLICATES, NULL);
+    (void)fclose(file);
     bool good = object != NULL && unpack(object, record);
     json_decref(object);
     return good;
@@ -146,14 +153,14 @@ lapse_result local_records_load(const char *directory, void (*each)(void *arg, c
     lapse_result result = open_directory(directory, &opened, error);
     if (!lapse_is_ok(result))
         return result;
-    while ((entry = readdir(opened)) != NULL) {
+    while (lapse_is_ok(result) && (entry = readdir(opened)) != NULL) {
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
             continue;
-        if (read_record(directory, entry->d_name, &record))
+        if (read_record(directory, entry->d_name, &record, &result, error))
             each(arg, &record);
-        else if (strlen(entry->d_name) >= LOCAL_SESSION_ID_SIZE - 1)
+        else if (lapse_is_ok(result) && strlen(entry->d_name) >= LOCAL_SESSION_ID_SIZE - 1)
             (void)unlinkat(dirfd(opened), entry->d_name, 0);
     }
     (void)closedir(opened);
-    return lapse_ok();
+    return result;
 }

@@ -22,8 +22,8 @@
  * up by itself (session_end_ms), and before the cluster does (a lease after it knows that we have received). */
 #define TERM_US_MAX 1000000
 #define FAILED_US_MAX 1700000
-#define PLACED_US 1000000   /* after its beginning a session's PAM modules have run */
-#define UNKNOWN_US 60000000 /* how long what the guard can't name keeps it from confirming anything */
+#define PLACED_US 1000000      /* after its beginning a session's PAM modules have run */
+#define FAST_STEPS_US 10000000 /* a termination that takes longer is retried every LEFT_STEP_MS */
 #define DESCRIPTORS_MAX 65536u
 #define ENDING_STEP_MS 10
 #define ADOPTED_STEP_MS 200
@@ -67,7 +67,7 @@ static void keep(struct local_session *session)
 void local_session_tell_guard(struct local_session *session, const char *failure)
 {
     const struct lapse_guard_session_end end = {.failure = failure};
-    session->failed = session->failed || failure != NULL;
+    session->abandoned = session->abandoned || failure != NULL;
     if (session->guarded != NULL)
         lapse_guard_session_ended(session->guarded, &end);
     session->guarded = NULL;
@@ -148,7 +148,7 @@ static lapse_result open_client(struct local_sessions *sessions, const struct lo
     return result;
 }
 
-/* Without `guarded` its grant doesn't allow it any more, as `decision` says. */
+/* Begins the guard's session. If `guarded` stays NULL, `decision` has the reason. */
 static lapse_result enter(struct local_session *session, struct lapse_guard_decision *decision,
                           struct lapse_error *error)
 {
@@ -156,7 +156,8 @@ static lapse_result enter(struct local_session *session, struct lapse_guard_deci
                                                         .grant = session->record.grant,
                                                         .description = session->record.description,
                                                         .data = session,
-                                                        .unrecorded = session->record.expected};
+                                                        .unrecorded = session->record.expected,
+                                                        .adopts = session->phase == LOCAL_ADOPTED};
     return lapse_guard_session_begin(session->owner->guard, &options, decision, &session->guarded, error);
 }
 
@@ -250,7 +251,7 @@ lapse_result local_session_begin(struct local_sessions *sessions, const struct l
 
 /* ---- Closing */
 
-void local_session_write_again(const struct local_session *session)
+static void rewrite_record(const struct local_session *session)
 {
     struct lapse_error error;
     if (!lapse_is_ok(local_record_write(session->owner->directory, &session->record, &error)))
@@ -269,7 +270,7 @@ static void place(struct local_session *session)
     if (!session_cgroup_follow(cgroup, session->client.pid))
         session->unseen = session->unseen || process_is_alive(&session->client);
     else if (was_own && cgroup->before[0] == '\0')
-        local_session_write_again(session);
+        rewrite_record(session);
 }
 
 lapse_result local_session_end(struct local_sessions *sessions, const struct local_request *request, pid_t client,
@@ -364,52 +365,55 @@ static void begin_ending(struct local_session *session, int64_t now_us)
 
 /* ---- Adopting */
 
-/* Only a guard that decides knows that a grant has ended. */
-static bool is_decided(const struct lapse_guard_decision *decision)
-{
-    for (int state = LAPSE_GUARD_STARTING; state <= LAPSE_GUARD_FAILED; state++)
-        if (strcmp(decision->verdict, lapse_guard_state_name((enum lapse_guard_state)state)) == 0)
-            return false;
-    return true;
-}
-
-static void step_adopted(struct local_session *session, int64_t now_us)
+/* Hands the session to the guard, which has it terminated if its grant has ended. This fails while the guard is not
+ * deciding or has too many sessions, and the next step retries. */
+static void step_adopted(struct local_session *session)
 {
     struct lapse_error error;
     struct lapse_guard_decision decision;
-    if (session->ending_us != 0) {
-        begin_ending(session, now_us);
+    if (!lapse_is_ok(enter(session, &decision, &error)) || session->guarded == NULL)
         return;
-    }
-    if (!lapse_is_ok(enter(session, &decision, &error)))
-        return; /* too many: a place will be free */
-    if (session->guarded != NULL) {
-        session->phase = LOCAL_OPEN;
-        session->found = false;
-        log_info("session adopted", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
-                 LOG_I64("pid", session->record.client.pid));
-    } else if (is_decided(&decision)) {
-        log_info("the grant of an adopted session has ended", LOG_STR("session", session->record.id),
-                 LOG_STR("grant", session->record.grant), LOG_STR("verdict", decision.verdict));
-        leave_notice(session, &(struct lapse_guard_ending){.reason = "ENDED", .detail = ""});
-        begin_ending(session, now_us);
-    }
+    session->phase = LOCAL_OPEN;
+    log_info("session adopted", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
+             LOG_I64("pid", session->record.client.pid), LOG_STR("verdict", decision.verdict));
 }
 
 static void adopt(void *arg, const struct local_record *record)
 {
     struct local_sessions *sessions = arg;
+    struct local_session *session;
     struct process_handle handle = {.pid = record->client.pid, .start = record->client.start, .fd = -1};
-    bool lives = process_open(&record->client, &handle);
-    if (sessions->n >= LIMIT_LOCAL_SESSIONS || (!lives && !record->end_processes)) {
-        process_close(&handle);
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (strcmp(session->record.id, record->id) == 0)
+            return;
+    if (sessions->n >= LIMIT_LOCAL_SESSIONS) {
+        sessions->has_skipped_record = true;
+        return;
+    }
+    if (!process_open(&record->client, &handle) && !record->end_processes) {
         local_record_remove(sessions->directory, record->id);
         return;
     }
-    struct local_session *session = session_new(sessions, record, &handle);
+    session = session_new(sessions, record, &handle);
     session->phase = LOCAL_ADOPTED;
-    session->found = true;
     keep(session);
+}
+
+void local_sessions_scan(struct local_sessions *sessions)
+{
+    atomic_store(&sessions->is_scan_requested, true);
+    wake(sessions);
+}
+
+/* Adopts the sessions in the directory that this agent does not have. After a failure, the next step retries. */
+static void start_scan(struct local_sessions *sessions)
+{
+    struct lapse_error error;
+    sessions->has_skipped_record = false;
+    sessions->is_scanning =
+        lapse_is_ok(local_records_load(sessions->directory, adopt, sessions, &error)) && !sessions->has_skipped_record;
+    if (sessions->is_scanning)
+        atomic_store(&sessions->is_scan_requested, false);
 }
 
 /* ---- All of them */
@@ -450,21 +454,24 @@ void local_sessions_free(struct local_sessions *sessions)
     process_table_free(&sessions->table);
 }
 
-/* An earlier agent had let it in, its grant ended before this one could tell the guard of it, and it goes on: nobody can
- * name it, so nothing is called ended. */
-static bool is_unknown(const struct local_session *session, int64_t now_us)
+/* The file of an abandoned session stays until the cluster has committed the exposure. Otherwise a crash would lose both. */
+static bool awaits_commit(const struct local_session *session)
 {
-    return session->found && session->failed && !session->record.named && now_us - session->begun_us < UNKNOWN_US;
+    struct lapse_guard_status status;
+    if (!session->abandoned)
+        return false;
+    lapse_guard_get_status(session->owner->guard, &status);
+    return status.has_unreported_exposures;
 }
 
 /* The client is gone, and nothing that came from it runs on, as far as that can be known. Its word that the session is
  * closed isn't enough: sudoedit writes the files after that. */
-static bool is_over(struct local_session *session, int64_t now_us)
+static bool is_over(struct local_session *session)
 {
     const struct session_cgroup *cgroup = &session->record.cgroup;
     bool has_cgroup = cgroup->path[0] != '\0', lives = process_is_alive(&session->client);
     bool may_go_on = session->closed && !session->record.end_processes;
-    if (session->phase == LOCAL_ENDING || (lives && !may_go_on) || is_unknown(session, now_us))
+    if (session->phase == LOCAL_ENDING || (lives && !may_go_on) || awaits_commit(session))
         return false;
     if (session->record.end_processes && session->phase != LOCAL_OVER) {
         session->unseen = session->unseen || (!has_cgroup && !session->closed);
@@ -499,8 +506,9 @@ static bool any_to_look_at(const struct local_sessions *sessions)
 {
     const struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
-        if (session->record.cgroup.path[0] != '\0' &&
-            (!session->placed || session->closed || !process_is_alive(&session->client)))
+        if (session->abandoned || session->phase == LOCAL_ENDING ||
+            (session->record.cgroup.path[0] != '\0' &&
+             (!session->placed || session->closed || !process_is_alive(&session->client))))
             return true;
     return false;
 }
@@ -512,7 +520,7 @@ static void step_states(struct local_sessions *sessions, int64_t now_us)
         next = TAILQ_NEXT(session, entry);
         if (!session->placed && now_us - session->begun_us >= PLACED_US)
             place(session);
-        if (is_over(session, now_us)) {
+        if (is_over(session)) {
             forget(session);
             continue;
         }
@@ -520,12 +528,12 @@ static void step_states(struct local_sessions *sessions, int64_t now_us)
         if (session->phase == LOCAL_OPEN && session->closed && !process_is_alive(&session->client)) {
             session->phase = LOCAL_LEFT;
             session->record.left = true;
-            local_session_write_again(session);
+            rewrite_record(session);
         }
         if (session->phase < LOCAL_ADOPTED && atomic_load(&session->must_end))
             begin_ending(session, now_us);
         else if (session->phase == LOCAL_ADOPTED)
-            step_adopted(session, now_us);
+            step_adopted(session);
     }
 }
 
@@ -538,7 +546,7 @@ static void take_moves(struct local_sessions *sessions)
         if (grant == NULL)
             continue;
         CHECK(slice_to_cstr(slice_str(grant), session->record.grant, sizeof session->record.grant));
-        local_session_write_again(session);
+        rewrite_record(session);
         free(grant);
     }
 }
@@ -562,31 +570,34 @@ static void tell_sessions(struct local_sessions *sessions)
     }
 }
 
-/* Until then the guard confirms no revocation: it doesn't know yet who is inside. */
-static void settle(struct local_sessions *sessions, int64_t now_us)
+static bool any_ending_since(const struct local_sessions *sessions, int64_t since_us)
 {
     const struct local_session *session;
     TAILQ_FOREACH (session, &sessions->all, entry)
-        if (session->found && !session->record.named && (session->phase != LOCAL_OVER || is_unknown(session, now_us)))
-            return;
-    sessions->settled = true;
-    lapse_guard_scan_complete(sessions->guard);
+        if (session->phase == LOCAL_ENDING && session->ending_us >= since_us)
+            return true;
+    return false;
 }
 
 int local_sessions_step(struct local_sessions *sessions, int64_t now_us)
 {
     sessions->table_is_new = false;
+    if (atomic_load(&sessions->is_scan_requested))
+        start_scan(sessions);
     take_moves(sessions);
     step_states(sessions, now_us);
     tell_sessions(sessions);
     bool ending = any_in(sessions, LOCAL_ENDING);
     if (ending)
         local_sessions_step_ending(sessions, now_us);
-    if (!sessions->settled)
-        settle(sessions, now_us);
-    if (ending)
+    if (sessions->is_scanning && !any_in(sessions, LOCAL_ADOPTED)) {
+        sessions->is_scanning = false;
+        lapse_guard_scan_complete(sessions->guard);
+    }
+    /* One more step frees the sessions whose termination has just been verified. */
+    if (ending && (!any_in(sessions, LOCAL_ENDING) || any_ending_since(sessions, now_us - FAST_STEPS_US)))
         return ENDING_STEP_MS;
-    if (!sessions->settled || any_in(sessions, LOCAL_ADOPTED) || any_expected(sessions))
+    if (atomic_load(&sessions->is_scan_requested) || any_in(sessions, LOCAL_ADOPTED) || any_expected(sessions))
         return ADOPTED_STEP_MS;
     return any_to_look_at(sessions) ? LEFT_STEP_MS : -1;
 }

@@ -1,11 +1,14 @@
 /* Sessions of this machine, and how they are ended.
  *
  *   begin --> OPEN --its grant ends--> ENDING --all gone--> OVER --its client exits--> freed
- *               \                         '--not in time, or it must not: reported as FAILED, then the same
- *                '--its client exits--> freed, or LEFT when it had closed the session and something runs on
+ *               |                         '--not in time: an exposure, and it stays ENDING
+ *               |--its grant ends, but it must not be terminated--> RUNS_ON (an exposure) --all gone--> freed
+ *               '--its client exits--> freed, or LEFT when it had closed the session and something runs on
  *   LEFT --all gone--> freed
- *       '--its grant ends: reported as FAILED--> OVER
- *   ADOPTED --the guard decides again--> OPEN, or ENDING when the grant has ended meanwhile
+ *       '--its grant ends--> RUNS_ON
+ *   ADOPTED --the guard decides--> OPEN
+ *
+ * A session whose processes can no longer be found is abandoned when its grant ends, and becomes OVER.
  *
  * A session belongs to the process that opened it, its client (sudo, sshd). All that comes from the client are the
  * session's processes: they have a cgroup, or else the client adopts orphans (local_ending.c). To end it: SIGHUP, SIGTERM
@@ -34,7 +37,7 @@
 #include "client/agent/sessions/local_processes.h"
 #include "client/agent/sessions/session_cgroup.h"
 
-enum local_phase { LOCAL_OPEN, LOCAL_LEFT, LOCAL_ADOPTED, LOCAL_ENDING, LOCAL_OVER };
+enum local_phase { LOCAL_OPEN, LOCAL_LEFT, LOCAL_ADOPTED, LOCAL_ENDING, LOCAL_RUNS_ON, LOCAL_OVER };
 
 /* A client that adopts orphans, while its session ends: stopped, until all others are dead. */
 enum local_reaper { REAPER_RUNS, REAPER_STOPPED, REAPER_RELEASED };
@@ -56,7 +59,6 @@ struct local_record {
     struct process client; /* pid and start */
     struct session_cgroup cgroup;
     bool left;     /* closed, and something runs on */
-    bool named;    /* the guard was told that it isn't ended: the next agent need not hold others up for it */
     bool expected; /* a check has let the client in, and it hasn't opened a session yet */
 };
 
@@ -76,12 +78,12 @@ struct local_session {
     _Atomic(char *) notice; /* for the session's terminals */
     _Atomic(char *) moved;  /* the grant under which it goes on */
     enum local_phase phase;
-    bool found;           /* an earlier agent left it, and the guard doesn't know of it */
     bool closed;          /* the client said so */
     bool client_left;     /* before the table of processes was read */
     bool placed;          /* the PAM modules behind ours have run: the client stays in its cgroup */
     bool unseen;          /* something may live that can't be found any more */
-    bool failed;          /* it wasn't ended, and the guard was told, if it knew of it */
+    bool failed;          /* the session was reported as an exposure */
+    bool abandoned;       /* its termination can never be verified */
     int64_t begun_us;     /* or adopted */
     int64_t ending_us;    /* since when it is ENDING */
     const char *obstacle; /* why a process could not be signalled; NULL: all could */
@@ -107,7 +109,9 @@ struct local_sessions {
     int target_fd_max;          /* the descriptors of targets are below it */
     TAILQ_HEAD(, local_session) all;
     uint32_t n;
-    bool settled; /* what an earlier agent had left is adopted or ended, and the guard knows */
+    _Atomic(bool) is_scan_requested; /* set by the guard's thread */
+    bool is_scanning;
+    bool has_skipped_record; /* the last read of the directory found more sessions than the limit allows */
     struct process_table table;
     bool table_is_new;     /* read in this step */
     bool table_is_partial; /* /proc hides processes from this one */
@@ -135,6 +139,8 @@ lapse_result local_session_expect(struct local_sessions *sessions, const struct 
 lapse_result local_session_end(struct local_sessions *sessions, const struct local_request *request, pid_t client,
                                struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Requests a scan, which adopts the sessions of other agents and then calls lapse_guard_scan_complete. Any thread. */
+void local_sessions_scan(struct local_sessions *sessions);
 /* Does what is due; returns when to be called again in milliseconds, -1: when something happens. */
 int local_sessions_step(struct local_sessions *sessions, int64_t now_us);
 
@@ -142,7 +148,7 @@ int local_sessions_step(struct local_sessions *sessions, int64_t now_us);
 
 /* For all that are ENDING: looks, then does what is due. */
 void local_sessions_step_ending(struct local_sessions *sessions, int64_t now_us);
-/* It goes on, and the guard learns why. */
+/* Reports a session that must not be terminated as an exposure, until its processes exit. */
 void local_session_leave(struct local_session *session, const char *failure);
 /* The same for what was left running when it was closed: now, or in a later step when that can't be seen yet. */
 void local_session_leave_running(struct local_session *session);
@@ -150,9 +156,8 @@ void local_session_leave_running(struct local_session *session);
 bool local_session_has_services(struct local_session *session);
 /* Marks the session's processes, its client among them. */
 void local_session_mark(const struct local_session *session, struct process_table *table);
-/* Its file, after the record has changed; a failure is logged. (local_sessions.c) */
-void local_session_write_again(const struct local_session *session);
-/* No callback of the guard comes any more. `failure` NULL: it is over. (local_sessions.c) */
+/* Releases the guard's session. `failure` is NULL if the termination is verified, and otherwise the reason for abandoning
+ * the session. (local_sessions.c) */
 void local_session_tell_guard(struct local_session *session, const char *failure);
 
 /* ---- Files (local_records.c) */
@@ -162,7 +167,7 @@ lapse_result local_record_write(const char *directory, const struct local_record
                                 struct lapse_error *error) LAPSE_MUST_USE;
 void local_record_remove(const char *directory, const char *id);
 /* Calls back for each readable one of this boot; removes the others. FAILED_PRECONDITION when the directory is not only
- * ours. */
+ * ours; UNAVAILABLE when a file cannot be opened. */
 lapse_result local_records_load(const char *directory, void (*each)(void *arg, const struct local_record *record),
                                 void *arg, struct lapse_error *error) LAPSE_MUST_USE;
 

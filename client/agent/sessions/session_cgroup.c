@@ -59,7 +59,7 @@ static bool take_path(char *line, const char *root, char out[SESSION_CGROUP_SIZE
     return snprintf(out, SESSION_CGROUP_SIZE, "%s%s", root, path) < SESSION_CGROUP_SIZE;
 }
 
-static bool find_cgroup(pid_t pid, char out[SESSION_CGROUP_SIZE])
+bool session_cgroup_find(pid_t pid, char out[SESSION_CGROUP_SIZE])
 {
     char directory[32], *line = NULL;
     size_t size = 0;
@@ -115,7 +115,7 @@ bool session_cgroup_enter(struct session_cgroup *cgroup, const char *id, pid_t c
 {
     struct session_cgroup made;
     char below[SESSION_CGROUP_SIZE];
-    if (!find_cgroup(client, made.before))
+    if (!session_cgroup_find(client, made.before))
         return false;
     memcpy(below, made.before, sizeof below);
     if (!cut_to_roots(below) ||
@@ -134,7 +134,7 @@ bool session_cgroup_enter(struct session_cgroup *cgroup, const char *id, pid_t c
 bool session_cgroup_follow(struct session_cgroup *cgroup, pid_t client)
 {
     char now[SESSION_CGROUP_SIZE], roots[SESSION_CGROUP_SIZE];
-    if (!find_cgroup(client, now))
+    if (!session_cgroup_find(client, now))
         return false;
     if (is_within(now, cgroup->path))
         return true;
@@ -252,7 +252,7 @@ void session_cgroup_mark_services(const struct session_cgroup *cgroup, struct pr
 bool session_cgroup_kill(const struct session_cgroup *cgroup)
 {
     char own[SESSION_CGROUP_SIZE];
-    if (!find_cgroup(getpid(), own) || is_within(own, cgroup->path))
+    if (!session_cgroup_find(getpid(), own) || is_within(own, cgroup->path))
         return false;
     return write_number(cgroup->path, "cgroup.kill", 1);
 }

@@ -37,5 +37,7 @@ void session_cgroup_mark_services(const struct session_cgroup *cgroup, struct pr
 bool session_cgroup_kill(const struct session_cgroup *cgroup);
 /* When it is empty, and was made for the session. */
 void session_cgroup_remove(const struct session_cgroup *cgroup);
+/* Writes the directory of the process's cgroup. Returns false if cgroup version 2 is not mounted or does not show it. */
+bool session_cgroup_find(pid_t pid, char out[SESSION_CGROUP_SIZE]);
 
 #endif

@@ -182,9 +182,17 @@ void lapse_guard_session_ended(struct lapse_guard_session *session, const struct
     session->data = NULL;
 }
 
-void lapse_guard_settled(struct lapse_guard *guard)
+void lapse_guard_session_failed(struct lapse_guard_session *session, const char *reason)
 {
-    guard->settled = true;
+    CHECK(session->data != NULL);
+    if (session->n_failures == 0)
+        (void)snprintf(session->failure, sizeof session->failure, "%s", reason);
+    session->n_failures++;
+}
+
+void lapse_guard_scan_complete(struct lapse_guard *guard)
+{
+    guard->n_scans++;
 }
 
 const char *lapse_guard_state_name(enum lapse_guard_state state)

@@ -19,9 +19,10 @@ struct fake_grant {
 
 struct lapse_guard_session {
     struct lapse_guard *guard;
-    void *data;       /* NULL: it is over */
-    char grant[27];   /* "": it may go over to another one */
-    char failure[96]; /* why it was not ended */
+    void *data;                   /* NULL: it is over */
+    char grant[27];               /* "": it may go over to another one */
+    char failure[96];             /* why it was not ended */
+    _Atomic(uint32_t) n_failures; /* calls of lapse_guard_session_failed */
 };
 
 struct lapse_guard {
@@ -37,7 +38,7 @@ struct lapse_guard {
     _Atomic(uint32_t) holding;                                /* how many do */
     struct lapse_guard_session sessions[FAKE_GUARD_SESSIONS]; /* all that there were */
     _Atomic(uint32_t) n_sessions, n_open;
-    _Atomic(bool) settled;
+    _Atomic(uint32_t) n_scans; /* calls of lapse_guard_scan_complete */
     /* Not NULL: the guard's thread calls it for each session that is over, at that moment. */
     void (*on_end_session)(struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
     /* What it was opened with. */

@@ -217,7 +217,7 @@ static struct pair open_all(void)
     fake_guard_grant(&guard, "user:dev1", "web/b", "read")->id = "01M0000000000000000000000B";
     fake_guard_grant(&guard, "user:dev1", "web/b/2", "read")->id = "01M0000000000000000000000B";
     start(port);
-    expect(lapse_is_ok(connections_open(closer, &ports, &guard, &connections, &error)), "%s", error.message);
+    expect(lapse_is_ok(connections_open(closer, &ports, "", &guard, &connections, &error)), "%s", error.message);
     closer = NULL;
     return join(listener, "::1", port);
 }
@@ -315,9 +315,18 @@ Test(agent_connections, the_last_use_may_finish)
 {
     struct pair pair = open_all();
     expect(let_in(&pair.connection, "web/a"));
-    end_session(0, "EXHAUSTED");
+    connections_on_end_session(&guard.sessions[0], &(struct lapse_guard_ending){.reason = "EXHAUSTED"});
+    for (int waited = 0; guard.sessions[0].n_failures < 2 && waited < 5000; waited++)
+        (void)usleep(1000);
     expect(is_open(&pair));
+    expect_eq(guard.n_open, 1, "the session is an exposure while its connection is open");
     expect_str_eq(guard.sessions[0].failure, "the grant's last use may still be under way");
+    (void)close(pair.client);
+    (void)close(pair.proxy);
+    for (int waited = 0; guard.n_open > 0 && waited < 5000; waited++)
+        (void)usleep(1000);
+    expect_eq(guard.n_open, 0);
+    expect_str_eq(guard.sessions[0].failure, "", "the session is verified, not abandoned");
 }
 
 Test(agent_connections, those_that_are_gone_are_forgotten)

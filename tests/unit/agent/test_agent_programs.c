@@ -28,11 +28,12 @@ static void start(void)
     struct lapse_error error;
     const struct agent_http_options options = {"127.0.0.1:0", &config, NULL, NULL};
     log_setup(LOG_ERROR, LOG_TEXT, STDERR_FILENO);
-    guard.settled = false;
+    guard.n_scans = 0;
     decider = agent_decider_new(&guard, &counters, &config.maps);
     pool = worker_pool_new(1);
     expect(lapse_is_ok(programs_open(directory, &guard, &programs, &error)), "%s", error.message);
     agent_decider_set_programs(decider, programs);
+    programs_scan(programs);
     struct agent_http_options with = options;
     with.decider = decider;
     with.pool = pool;
@@ -214,24 +215,26 @@ Test(agent_programs, the_next_agent_confirms_nothing_before_the_program_is_back)
 {
     char id[33], fresh[33], request[256];
     struct reader stream = open_stream("", id);
-    expect(guard.settled);
+    expect_eq(guard.n_scans, 1);
     check("\"permit\":true", id, "c1");
     stop();
     start();
-    expect_not(guard.settled);
+    expect_eq(guard.n_scans, 0);
     (void)snprintf(request, sizeof request,
                    "GET /v1/connections?program=proxy HTTP/1.1\r\nHost: localhost\r\nLast-Event-ID: %s\r\n\r\n", id);
     struct reader late = ask(request);
     hears(&late, "HTTP/1.1 410 ");
     hears(&late, "end all connections");
-    expect_not(guard.settled);
+    expect_eq(guard.n_scans, 0);
     (void)close(stream.fd);
     stream = open_stream("", fresh);
-    expect(guard.settled);
+    expect_eq(guard.n_scans, 1);
+    programs_scan(programs);
+    expect_eq(guard.n_scans, 2, "a connected program does not delay another scan");
     break_stream(&stream);
     stop();
     start();
-    expect(guard.settled, "it held nothing");
+    expect_eq(guard.n_scans, 1, "it held nothing");
     (void)close(late.fd);
 }
 
