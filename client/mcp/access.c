@@ -129,7 +129,7 @@ static void uses_leave(struct mcp_ask *ask)
     if (--uses->n > 0)
         return;
     LIST_REMOVE(uses, entry);
-    if (!uses->used_up || uses->may_go_on || !worker_pool_submit(ask->access->spenders, &uses->job))
+    if (!uses->used_up || !worker_pool_submit(ask->access->spenders, &uses->job))
         free(uses);
 }
 
@@ -510,12 +510,6 @@ bool mcp_ask_may_pass(const struct mcp_ask *ask)
 {
     return lapse_guard_session_may_pass(ask->answer.session) &&
            (ask->answer.twin == NULL || lapse_guard_session_may_pass(ask->answer.twin));
-}
-
-void mcp_ask_may_go_on(struct mcp_ask *ask)
-{
-    if (ask->uses != NULL)
-        ask->uses->may_go_on = true;
 }
 
 void mcp_ask_free(struct mcp_ask *ask)

@@ -95,10 +95,6 @@ struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_quest
 /* lapse_guard_session_may_pass of both sessions; only while the answer's session is open. */
 bool mcp_ask_may_pass(const struct mcp_ask *ask);
 
-/* The call is over for the gateway, but may go on at the server. If it took a grant's last use, that grant then stays
- * until its deadline, so that a revocation still names the call. */
-void mcp_ask_may_go_on(struct mcp_ask *ask);
-
 /* Makes of a server's list what this agent is shown. `result` is that of any of the four lists;
  * it is held until the ask is freed, and changed in place: what the agent neither has nor may ask for is taken out,
  * and what it has to ask for says so and takes a reason. Without the cluster, only what the guard allows stays. */

@@ -58,7 +58,7 @@ struct mcp_uses {
     struct mcp_access *access;
     char grant[GRANT_ID_TEXT_SIZE];
     uint32_t n;
-    bool used_up, may_go_on;
+    bool used_up;
 };
 
 /*   NEW --> (the guard) --------------------------------------> ANSWERED

@@ -102,8 +102,6 @@ void mcp_call_finish(struct mcp_call *call, enum lapse_call_verdict verdict)
         const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
         const struct lapse_guard_session_end end = {.call_end = verdict, .advisory = advisory, .twin = call->twin};
         lapse_guard_session_ended(call->access, &end);
-        if (verdict == LAPSE_CALL_ASKED)
-            mcp_ask_may_go_on(call->ask);
         session->haunted |= call->access_ended && verdict == LAPSE_CALL_ASKED;
         session->core->verdicts[verdict]++;
     } else if (call->request.treatment == MCP_GUARDED) {

@@ -65,7 +65,7 @@ struct mcp_server_ops {
     /* Asks the server to stop a call, in the transport's way (see mcp_call_cancellation).
      * `enforce` false: the agent has cancelled it; a second stop with `enforce` may follow.
      * `enforce` true: access has ended, or the session is closed. Unless its result arrives first, call mcp_server_stopped
-     * within LIMIT_MCP_STOP_MS, or LIMIT_MCP_STOP_UNREAD_MS. */
+     * or mcp_server_stalled within LIMIT_MCP_STOP_MS, or LIMIT_MCP_STOP_UNREAD_MS. */
     void (*stop)(void *link, struct mcp_call *call, bool enforce);
     /* The core frees a call that was sent. Also from within mcp_server_message, _stopped and _gone. */
     void (*forget)(void *link, struct mcp_call *call);
@@ -91,7 +91,10 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 /* Nothing more will come for this call: after `stop`, or because its connection broke. `why` is for an agent that still
  * waits. */
 void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why);
-/* The same for all calls of the session, which can't go on: the process has ended, or the server has forgotten it. */
+/* The server's side has failed to terminate the call, and keeps trying. The agent gets an error, and the call is an exposure
+ * until mcp_server_stopped or its result. May be repeated. */
+void mcp_server_stalled(struct mcp_call *call, const char *why);
+/* As mcp_server_stopped for all calls of the session, which can't go on: the process has ended, or the server has forgotten it. */
 void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char *why);
 
 /* Whether the call's access still holds, by this moment's clock. */

@@ -219,12 +219,27 @@ void mcp_server_message(struct mcp_session *session, struct mcp_call *call, stru
 
 /* ---- When nothing more comes */
 
-void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why)
+static void fail_unanswered(struct mcp_call *call, enum mcp_fate fate, const char *why)
 {
     char text[600];
     (void)snprintf(text, sizeof text, "The gateway has no answer from the server: %.400s. %s", why,
                    fate == MCP_FATE_UNSENT ? "The call was not made." : "The call may have had an effect.");
     mcp_call_fail(call, text);
+}
+
+void mcp_server_stalled(struct mcp_call *call, const char *why)
+{
+    fail_unanswered(call, MCP_FATE_UNKNOWN, why);
+    mcp_call_set_state(call, CALL_STOPPING);
+    if (call->access != NULL)
+        lapse_guard_session_failed(call->access, why);
+    if (call->twin != NULL)
+        lapse_guard_session_failed(call->twin, why);
+}
+
+void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why)
+{
+    fail_unanswered(call, fate, why);
     mcp_call_finish(call, fate == MCP_FATE_UNSENT ? LAPSE_CALL_UNSENT
                           : fate == MCP_FATE_DEAD ? LAPSE_CALL_KILLED
                                                   : LAPSE_CALL_ASKED);

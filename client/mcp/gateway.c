@@ -21,6 +21,7 @@
 #include "client/mcp/limits.h"
 #include "client/mcp/stdio_front.h"
 #include "client/mcp/stdio_server.h"
+#include "client/point/location.h"
 #include "client/point/own_directory.h"
 
 /* The guard reports a call as failed when its verdict takes longer than this. */
@@ -28,6 +29,8 @@
 #define SESSION_END_HTTP_MS (LIMIT_MCP_STOP_UNREAD_MS + 1500)
 /* A client sends its first message at once, and gives up after a minute. */
 #define READY_MS 20000
+/* A scan that takes this many attempts logs the obstacles. Keepers normally exit before. */
+#define SCAN_WARNING_ATTEMPT 5
 
 struct gateway {
     struct point point;
@@ -40,9 +43,12 @@ struct gateway {
     struct stdio_server *stdio_server;
     struct http_front *http_front;
     struct stdio_front *stdio_front;
-    struct mcp_agent agent;       /* on standard input */
-    struct advisory_probe *probe; /* of a server with a URL */
-    const char *advisory;         /* what it has found */
+    struct mcp_agent agent;        /* on standard input */
+    struct advisory_probe *probe;  /* of a server with a URL */
+    const char *advisory;          /* what it has found */
+    struct server_records records; /* of the servers that the gateway starts */
+    _Atomic(bool) is_scan_requested;
+    uint32_t scan_attempts;
     enum { SERVING, DRAINING, STOPPING } phase;
 };
 
@@ -56,6 +62,11 @@ static struct gateway *gateway_of(void *point)
 static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
 {
     mcp_core_on_end_session(gateway_of(point)->core, session, ending);
+}
+
+static void on_scan(void *point)
+{
+    gateway_of(point)->is_scan_requested = true;
 }
 
 static void write_metrics(void *point, struct exposition *page)
@@ -110,11 +121,22 @@ static void on_stop(struct point *point, int signal)
         stop(gateway);
 }
 
+static void continue_scan(struct gateway *gateway)
+{
+    if (!gateway->is_scan_requested ||
+        !server_records_scan(&gateway->records, ++gateway->scan_attempts == SCAN_WARNING_ATTEMPT))
+        return;
+    gateway->is_scan_requested = false;
+    gateway->scan_attempts = 0;
+    lapse_guard_scan_complete(gateway->point.guard);
+}
+
 static void on_tick(struct point *point)
 {
     struct gateway *gateway = gateway_of(point);
     if (point->put_out || (gateway->phase == DRAINING && http_front_drain(gateway->http_front) == 0))
         stop(gateway);
+    continue_scan(gateway);
     mcp_core_tick(gateway->core);
     http_front_tick(gateway->http_front);
     if (gateway->stdio_server != NULL)
@@ -181,6 +203,13 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
         result = stdio_front_agent(&gateway->agent, error);
     if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
         result = take_number(&gateway->config->point, error);
+    /* No scan can find the calls at a URL, or the processes of a server without a record. */
+    const char *directory = has_url ? "" : gateway->config->point.state_directory;
+    const bool can_scan = directory[0] != '\0';
+    char location[POINT_LOCATION_SIZE] = "";
+    server_records_init(&gateway->records, directory);
+    if (can_scan && lapse_is_ok(result))
+        result = point_location(directory, "mcp", location, error);
     if (!lapse_is_ok(result))
         return result;
     const char *advisory = has_url ? advisory_of_settings(gateway->config) : gateway->agent.advisory;
@@ -188,20 +217,25 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
         log_warn("agents can get past this gateway", LOG_STR("reason", advisory));
     char below[LIMIT_RESOURCE + 1];
     (void)snprintf(below, sizeof below, "mcp/%s/*", gateway->config->name);
-    const struct point_options options = {.config = &gateway->config->point,
-                                          .accept_new_history = accept_new_history,
-                                          .guard = {.scope = (const char *const[]){below},
-                                                    .n_scope = 1,
-                                                    .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_ALWAYS,
-                                                    .advisory = advisory,
-                                                    .session_end_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
-                                          .callbacks = {.guard = {.on_end_session = on_end_session},
-                                                        .reload = reload,
-                                                        .renewed = on_renewed,
-                                                        .stop = on_stop,
-                                                        .tick = on_tick,
-                                                        .tick_ms = 500,
-                                                        .metrics = write_metrics}};
+    const struct point_options options = {
+        .config = &gateway->config->point,
+        .accept_new_history = accept_new_history,
+        .guard = {.scope = (const char *const[]){below},
+                  .n_scope = 1,
+                  .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_SESSIONS,
+                  .end_sessions_when_stale = true,
+                  .locations = &(struct lapse_guard_location){below, location},
+                  .n_locations = can_scan,
+                  .max_work_ms = has_url ? LIMIT_MCP_URL_WORK_MS : 0,
+                  .advisory = advisory,
+                  .session_end_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
+        .callbacks = {.guard = {.on_end_session = on_end_session, .on_scan = can_scan ? on_scan : NULL},
+                      .reload = reload,
+                      .renewed = on_renewed,
+                      .stop = on_stop,
+                      .tick = on_tick,
+                      .tick_ms = 500,
+                      .metrics = write_metrics}};
     return point_begin(&gateway->point, &options, error);
 }
 
@@ -217,7 +251,7 @@ static lapse_result serve(struct gateway *gateway, struct lapse_error *error)
     if (has_url)
         gateway->probe = advisory_probe_new(&gateway->point.loop, config, &gateway->advisory);
     else
-        gateway->stdio_server = stdio_server_new(&gateway->point, gateway->source->command);
+        gateway->stdio_server = stdio_server_new(&gateway->point, gateway->source->command, &gateway->records);
     gateway->core = mcp_core_new(
         &(struct mcp_core_options){.point = &gateway->point,
                                    .access = gateway->access,

@@ -44,6 +44,8 @@
 /* Replaces LIMIT_MCP_STOP_MS while an HTTP server has not shown that it has read the call. A busy server could still
  * start the call. */
 #define LIMIT_MCP_STOP_UNREAD_MS 5000u
+/* Default of point.max-work-ms for a server at a URL, whose calls the gateway cannot verify as stopped. */
+#define LIMIT_MCP_URL_WORK_MS (60u * 60 * 1000)
 /* Rounds of questions of one call that count as one use. */
 #define LIMIT_MCP_ROUNDS 10u
 /* How long the gateway waits for the result of a call that its agent has cancelled, or for a call's next round. */

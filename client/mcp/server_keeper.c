@@ -1,15 +1,18 @@
 #include "client/mcp/server_keeper.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "client/mcp/limits.h"
+#include "client/mcp/server_records.h"
 #include "client/program/keeper.h"
 #include "client/program/program.h"
 
@@ -20,13 +23,25 @@ struct job {
     struct server_keeper_page *page;
 };
 
+static void terminate_server(const struct job *job, int64_t grace_ms)
+{
+    job->page->all_dead = program_end_all(grace_ms);
+    if (job->page->all_dead)
+        server_record_clear(SERVER_KEEPER_RECORD_FD);
+}
+
 static int keep(void *arg)
 {
     const struct job *job = arg;
     struct lapse_error error;
-    pid_t pid;
+    pid_t pid = 0;
     int code = PROGRAM_NOT_RUN;
-    bool runs = lapse_is_ok(program_start(job->command, (const char *const[]){NULL}, &pid, &error));
+    job->page->keeper = getpid();
+    bool runs =
+        lapse_is_ok(server_record_fill(SERVER_KEEPER_RECORD_FD)
+                        ? program_start(job->command, (const char *const[]){NULL}, &pid, &error)
+                        : lapse_fail(&error, LAPSE_UNAVAILABLE,
+                                     "cannot write the server's record in point.state-directory: %s", strerror(errno)));
     if (!runs)
         fprintf(stderr, "lapse: %s\n", error.message);
     while (runs) {
@@ -35,14 +50,13 @@ static int keep(void *arg)
         runs = !program_has_ended(pid, &code) && (signal == 0 || signal == SIGCHLD) &&
                (until_ms == 0 || clock_boot_ms() < until_ms);
     }
-    job->page->all_dead = program_end_all(LIMIT_MCP_TERM_MS);
+    terminate_server(job, LIMIT_MCP_TERM_MS);
     return code;
 }
 
 static void was_killed(void *arg)
 {
-    const struct job *job = arg;
-    job->page->all_dead = program_end_all(0);
+    terminate_server(arg, 0);
 }
 
 /* For when both keepers are killed at once. Only they hold this pipe: the end that is closed first makes the kernel
@@ -61,11 +75,12 @@ int server_keeper_main(char *const *command)
 {
     const struct job job = {command,
                             mmap(NULL, sizeof *job.page, PROT_READ | PROT_WRITE, MAP_SHARED, SERVER_KEEPER_PAGE_FD, 0)};
-    if (job.page == MAP_FAILED || command[0] == NULL) {
+    if (job.page == MAP_FAILED || command[0] == NULL || fcntl(SERVER_KEEPER_RECORD_FD, F_SETFD, FD_CLOEXEC) != 0) {
         fputs("lapse: only `lapse mcp` starts a keeper\n", stderr);
         return EXIT_FAILURE;
     }
-    (void)close_range(SERVER_KEEPER_PAGE_FD, ~0u, 0);
+    (void)close(SERVER_KEEPER_PAGE_FD);
+    (void)close_range(SERVER_KEEPER_RECORD_FD + 1, ~0u, 0);
     (void)prctl(PR_SET_NAME, SERVER_KEEPER_NAME);
     (void)prctl(PR_SET_DUMPABLE, 0); /* the server, which has the same user, must not write to the page */
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);

@@ -15,9 +15,11 @@
 
 #define SERVER_KEEPER_NAME "lapse-keeper"
 #define SERVER_KEEPER_PAGE_FD 3
+#define SERVER_KEEPER_RECORD_FD 4 /* see server_records.h */
 
 struct server_keeper_page {
     pid_t gateway;
+    _Atomic(pid_t) keeper; /* 0 until the keeper has started */
     /* By clock_boot_ms; 0: no call with access is under way. The keeper looks at it twice a second. */
     _Atomic(int64_t) until_ms;
     _Atomic(bool) all_dead; /* also before COMMAND is started */

@@ -1,7 +1,7 @@
 /* See stdio_server.h. The process of a link:
  *
  *   NONE --a request--> GREETING --initialize is answered--> RUNNING --stop--> CANCELLING --> KILLING --it exits--> NONE
- *     '--the session's first one--------------------------------^--------results arrive--'       '--it doesn't--> NONE
+ *     '--the session's first one--------------------------------^--------results arrive--'       '--overdue: an exposure
  *
  * Requests that come in another state than RUNNING wait for the next process. */
 #include "client/mcp/stdio_server.h"
@@ -36,7 +36,8 @@ struct request {
 struct process {
     uv_process_t handle;
     struct stdio_server *server;
-    struct link *link; /* NULL: it was given up */
+    struct link *link;
+    uint64_t number; /* of its record */
     struct server_keeper_page *page;
 };
 
@@ -50,7 +51,8 @@ struct link {
     const char *why;     /* KILLING; NULL: the process ends by itself */
     json_t *greeting;    /* the agent's initialize; NULL: it has sent none */
     json_t *initialized; /* likewise */
-    int64_t due_ms;      /* CANCELLING, KILLING: the end of this state */
+    int64_t due_ms;      /* CANCELLING: the end of this state; KILLING: the next attempt */
+    bool is_overdue;     /* KILLING: the processes did not exit in time */
     uv_timer_t timer;
     TAILQ_HEAD(, request) requests;
 };
@@ -58,6 +60,8 @@ struct link {
 struct stdio_server {
     struct point *point;
     char **arguments, **environment;
+    const struct server_records *records;
+    uint64_t n_started;
     LIST_HEAD(, link) links;
     uint32_t n_processes;
     void (*done)(void *arg);
@@ -94,13 +98,35 @@ static void kill_process(struct link *link, const char *why)
     step_soon(link);
 }
 
+/* Reports the calls as exposures until the keeper exits. A server can stop its keepers, so each retry resumes them. */
+static void retry_kill(struct link *link)
+{
+    const pid_t keeper = link->process->page->keeper;
+    if (link->is_overdue) {
+        (void)uv_process_kill(&link->process->handle, SIGCONT);
+        if (keeper > 0)
+            (void)kill(keeper, SIGCONT);
+    } else {
+        log_error("processes of the MCP server have not ended in time", LOG_I64("keeper", link->process->handle.pid));
+    }
+    link->is_overdue = true;
+    link->due_ms = clock_boot_ms() + LIMIT_MCP_STOP_MS;
+    for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
+         request = TAILQ_NEXT(request, entry)) {
+        if (request->waiting != NULL)
+            request->unsent = "its previous process has not exited";
+        else if (request->unsent == NULL)
+            mcp_server_stalled(request->call, "some of its processes may be alive");
+    }
+}
+
 /* Tells the core the fate of all that the process has got. */
 static void leave_process(struct link *link, enum mcp_fate fate, const char *why)
 {
     link->state = LINK_KILLING;
     lines_drain(link->lines);
-    link->process->link = NULL;
     link->process = NULL;
+    link->is_overdue = false;
     for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
         next = TAILQ_NEXT(request, entry);
         if (request->waiting == NULL && request->unsent == NULL)
@@ -116,6 +142,8 @@ static void on_process_closed(uv_handle_t *handle)
 {
     struct process *process = CONTAINER_OF(handle, struct process, handle);
     struct stdio_server *server = process->server;
+    if (process->page->all_dead)
+        server_records_remove(server->records, process->number);
     (void)munmap(process->page, sizeof *process->page);
     free(process);
     server->n_processes--;
@@ -129,8 +157,6 @@ static void on_exit_of_keeper(uv_process_t *handle, int64_t code, int signal)
     const bool all_dead = process->page->all_dead;
     char why[80];
     uv_close((uv_handle_t *)handle, on_process_closed);
-    if (link == NULL)
-        return;
     (void)snprintf(why, sizeof why, "its process has ended with code %d", signal != 0 ? 128 + signal : (int)code);
     if (link->why == NULL) {
         log_warn("the MCP server has ended by itself", LOG_STR("error", why));
@@ -190,12 +216,17 @@ static bool start_process(struct link *link)
     if (server->n_processes < LIMIT_MCP_SERVERS && memory >= 0 && ftruncate(memory, sizeof *page) == 0 &&
         pipe2(to, O_CLOEXEC) == 0 && pipe2(from, O_CLOEXEC) == 0)
         page = mmap(NULL, sizeof *page, PROT_READ | PROT_WRITE, MAP_SHARED, memory, 0);
-    if (page != MAP_FAILED) {
+    const uint64_t number = ++server->n_started;
+    const int record = page == MAP_FAILED ? -1 : server_records_create(server->records, number);
+    if (page != MAP_FAILED && record < 0)
+        (void)munmap(page, sizeof *page);
+    if (record >= 0) {
         struct process *process = mem_alloc(sizeof *process);
         uv_stdio_container_t files[] = {{UV_INHERIT_FD, {.fd = to[0]}},
                                         {UV_INHERIT_FD, {.fd = from[1]}},
                                         {UV_INHERIT_FD, {.fd = STDERR_FILENO}},
-                                        [SERVER_KEEPER_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}}};
+                                        [SERVER_KEEPER_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}},
+                                        [SERVER_KEEPER_RECORD_FD] = {UV_INHERIT_FD, {.fd = record}}};
         /* In a session of its own: who kills the gateway's process group leaves the keeper to do its work. */
         const uv_process_options_t options = {.exit_cb = on_exit_of_keeper,
                                               .file = "/proc/self/exe",
@@ -204,7 +235,7 @@ static bool start_process(struct link *link)
                                               .flags = UV_PROCESS_DETACHED,
                                               .stdio_count = ARRAY_LEN(files),
                                               .stdio = files};
-        *process = (struct process){.server = server, .link = link, .page = page};
+        *process = (struct process){.server = server, .link = link, .number = number, .page = page};
         page->gateway = getpid();
         page->all_dead = true;
         server->n_processes++;
@@ -213,8 +244,8 @@ static bool start_process(struct link *link)
         else
             uv_close((uv_handle_t *)&process->handle, on_process_closed);
     }
-    const int unused[] = {memory, to[0], from[1], link->process == NULL ? to[1] : -1,
-                          link->process == NULL ? from[0] : -1};
+    const int unused[] = {
+        memory, record, to[0], from[1], link->process == NULL ? to[1] : -1, link->process == NULL ? from[0] : -1};
     for (size_t i = 0; i < ARRAY_LEN(unused); i++)
         if (unused[i] >= 0)
             (void)close(unused[i]);
@@ -275,10 +306,8 @@ static void step(uv_timer_t *timer)
 {
     struct link *link = CONTAINER_OF(timer, struct link, timer);
     bool must_end = false;
-    if (link->state == LINK_KILLING && clock_boot_ms() >= link->due_ms) {
-        log_error("processes of the MCP server have not ended in time", LOG_I64("keeper", link->process->handle.pid));
-        leave_process(link, MCP_FATE_UNKNOWN, "some of its processes may be alive");
-    }
+    if (link->state == LINK_KILLING && clock_boot_ms() >= link->due_ms)
+        retry_kill(link);
     for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
         next = TAILQ_NEXT(request, entry);
         const bool waits = request->waiting != NULL && request->unsent == NULL;
@@ -400,12 +429,13 @@ static bool is_private(const char *variable)
     return false;
 }
 
-struct stdio_server *stdio_server_new(struct point *point, char *const *command)
+struct stdio_server *stdio_server_new(struct point *point, char *const *command, const struct server_records *records)
 {
     static char name[] = SERVER_KEEPER_NAME;
     struct stdio_server *server = mem_calloc(1, sizeof *server);
     size_t n = 0;
     server->point = point;
+    server->records = records;
     while (command[n] != NULL)
         n++;
     server->arguments = mem_calloc(n + 2, sizeof *command);

@@ -7,12 +7,13 @@
 #define LAPSE_CLIENT_MCP_STDIO_SERVER_H
 
 #include "client/mcp/core.h"
+#include "client/mcp/server_records.h"
 
 struct stdio_server;
 extern const struct mcp_server_ops stdio_server_ops;
 
-/* Borrows both. `command` is ended by NULL. */
-struct stdio_server *stdio_server_new(struct point *point, char *const *command);
+/* Borrows all arguments. `command` is ended by NULL. */
+struct stdio_server *stdio_server_new(struct point *point, char *const *command, const struct server_records *records);
 /* Several times in a lease. */
 void stdio_server_tick(struct stdio_server *server);
 /* When the core has stopped: frees the server, and calls `done`, as soon as all its processes are over. */
