@@ -15,6 +15,11 @@
  * half of others' calls took 51 ms beside a thousand points that report without end, and with 32 they took 7 ms (three
  * nodes on two cores, which handled 5,900 and 4,100 reports a second). */
 #define LIMIT_EDGE_POINT_WRITES 32u
+/* Number of exposure reports that one stream may send in a burst ahead of all other reports. Further ones wait for their
+ * turn, and count as requests of the principal. */
+#define LIMIT_POINT_URGENT_REPORTS 32u
+/* Rate at which a stream regains its `LIMIT_POINT_URGENT_REPORTS`. */
+#define LIMIT_POINT_URGENT_REPORTS_PER_SECOND 1u
 /* How long after its lease a stream without any message is closed. */
 #define LIMIT_POINT_SILENT_MS 10000u
 /* How long a stream waits, after its goodbye, for the end of its instance to be committed. */

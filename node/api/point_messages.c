@@ -213,8 +213,7 @@ static lapse_result handle_ack(struct point_stream *stream, const lapse_v1_Subsc
     return result;
 }
 
-/* A message that the log or a report to the leader will carry counts as a request of its principal like any other, so
- * that a thousand streams are allowed no more than one. */
+/* A report counts as a request of its principal, so that a thousand streams are allowed no more than one. */
 static lapse_result count_request(const struct point_stream *stream, struct lapse_error *error)
 {
     return admission_request(stream->subscription.edge->admission, stream->subscription.entry, clock_boot_ms(), error);
@@ -243,7 +242,7 @@ static void begin_report(struct point_stream *stream, struct point_write *write,
 {
     if (lapse_is_ok(parsed))
         parsed = fill_write(write, command, error);
-    if (lapse_is_ok(parsed))
+    if (lapse_is_ok(parsed) && !write->is_urgent)
         parsed = count_request(write->stream, error);
     if (!lapse_is_ok(parsed))
         write->outcome = *error;
@@ -362,7 +361,8 @@ static lapse_result handle_use_batch(struct point_stream *stream, struct slice b
     return result;
 }
 
-/* A stream has one exposure report at a time, so the report is not charged to the principal's budget. */
+/* Revocations wait for an exposure report, so it overtakes the other reports and is not charged to the principal. Past
+ * the stream's budget it is an ordinary report, so that a point cannot flood the log. */
 static lapse_result handle_exposures(struct point_stream *stream, struct slice bytes, struct lapse_error *error)
 {
     struct command command = {.type = COMMAND_REPORT_EXPOSURES,
@@ -378,10 +378,9 @@ static lapse_result handle_exposures(struct point_stream *stream, struct slice b
         return result;
     struct point_write *write = point_write_new(stream, POINT_WRITE_EXPOSURES);
     memcpy(write->request_id, EXPOSURE_REPORT_ID, sizeof EXPOSURE_REPORT_ID);
-    if (!lapse_is_ok(fill_write(write, &command, error)))
-        write->outcome = *error;
+    write->is_urgent = h2_budget_take(&stream->urgent_reports, stream->heard_ms);
     stream->has_report = true;
-    point_write_begin(stream, write);
+    begin_report(stream, write, &command, result, error);
     return result;
 }
 

@@ -23,6 +23,7 @@ struct point_write {
     struct point_stream *stream;
     enum point_write_kind kind;
     bool repeats;                          /* REGISTER: of an instance that is registered */
+    bool is_urgent;                        /* EXPOSURES: it overtakes all other writes */
     struct buf command;                    /* encoded */
     uint64_t held;                         /* memory that its principal is charged for */
     struct random_id session;              /* SESSION */
@@ -75,7 +76,7 @@ struct point_stream {
     int64_t head_ms;          /* when that head was sent */
 
     bool has_batch; /* of use: not answered yet */
-    struct h2_budget pings, messages, refusals;
+    struct h2_budget pings, messages, refusals, urgent_reports;
     struct point_write_list asked;   /* at the core, LIMIT_POINT_WRITES at most together with `results` */
     struct point_write_list waiting; /* for their turn */
     struct point_write_list results; /* of uses, for the stream to be writable */

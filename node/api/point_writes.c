@@ -271,8 +271,7 @@ void point_write_begin(struct point_stream *stream, struct point_write *write)
                          "too many sessions and uses are reported at once: connect again, and report fewer at a time");
         return;
     }
-    /* Revocations wait for an exposure report, so it overtakes the other reports. A stream has one at a time. */
-    if (write->kind == POINT_WRITE_EXPOSURES && write->outcome.code == LAPSE_OK) {
+    if (write->is_urgent && write->outcome.code == LAPSE_OK) {
         ask(stream, write);
         return;
     }

@@ -368,6 +368,7 @@ static void open_stream(struct grpc_call *grpc, struct slice message)
     int64_t now_ms = clock_boot_ms();
     h2_budget_init(&stream->pings, LIMIT_POINT_PINGS_PER_SECOND, LIMIT_POINT_PINGS_PER_SECOND, now_ms);
     h2_budget_init(&stream->refusals, 2 * LIMIT_GUARD_REFUSAL_SETS, 2 * LIMIT_GUARD_REFUSAL_SETS, now_ms);
+    h2_budget_init(&stream->urgent_reports, LIMIT_POINT_URGENT_REPORTS_PER_SECOND, LIMIT_POINT_URGENT_REPORTS, now_ms);
     h2_budget_init(&stream->messages, LIMIT_POINT_MESSAGES_PER_SECOND, LIMIT_POINT_MESSAGES_PER_SECOND, now_ms);
     stream->in_revocation = true; /* it may begin in the middle of one */
     stream->asked.tail = &stream->asked.head;

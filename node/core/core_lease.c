@@ -1,5 +1,4 @@
 #include "node/core/core_lease.h"
-#include "store/exposures.h"
 
 #include <stdlib.h>
 

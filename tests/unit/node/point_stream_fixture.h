@@ -11,7 +11,7 @@
 
 #define EPOCH 7
 #define SEEN_MAX 4096
-#define ASKED_MAX 1024
+#define ASKED_MAX 1100
 #define TOLD_MAX 8192
 
 /* What the point got. */

@@ -6,6 +6,7 @@
 #include "net/grpc/grpc_client.h"
 #include "node/api/limits.h"
 #include "node/api/point_stream.h"
+#include "tests/unit/node/exposure_report.h"
 #include "tests/unit/node/point_stream_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -36,6 +37,19 @@ static void send_use(const char *request_id, const char *grant, uint32_t count)
     (void)snprintf(message.kind.use.request_id, sizeof message.kind.use.request_id, "%s", request_id);
     (void)snprintf(message.kind.use.grant_id, sizeof message.kind.use.grant_id, "%s", grant);
     say(&message);
+}
+
+static void send_exposures(uint64_t version)
+{
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    struct wire_writer writer = wire_writer(&bytes);
+    size_t mark = wire_begin(&writer, SAYS(exposures));
+    encode_exposure_report(&bytes, version, some_grant(), "pts/3 is still running");
+    wire_end(&writer, mark);
+    (void)grpc_request_send(f.request, buf_slice(&bytes));
+    buf_free(&bytes);
+    fixture_run();
 }
 
 static const char *grant_text(void)
@@ -178,9 +192,12 @@ Test(point_reports, G8_bounded_reports_are_requests_of_their_principal)
     send_session(true, 1);
     expect_eq(f.n_written, written, "nothing of it reaches the log");
     expect_not(f.ended);
-    say(&(lapse_v1_SubscribeRequest){.which_kind = SAYS(failure), .kind.failure.revision = 1});
-    expect(f.ended, "a failure can't be forgotten, so it is heard on another stream");
-    expect_eq(f.code, LAPSE_RESOURCE_EXHAUSTED);
+    for (unsigned i = 0; i < LIMIT_POINT_URGENT_REPORTS; i++)
+        send_exposures(2 + i);
+    expect_eq(f.n_written, written + LIMIT_POINT_URGENT_REPORTS, "exposure reports have their own budget");
+    send_exposures(100);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_RESOURCE_EXHAUSTED);
+    expect_eq(f.n_written, written + LIMIT_POINT_URGENT_REPORTS);
 }
 
 Test(point_reports, a_use_is_answered_by_its_request_id)
@@ -263,4 +280,63 @@ Test(point_reports, G8_what_people_have_a_point_refuse_takes_nothing_from_its_re
     send_session(true, 5);
     expect_eq(f.n_written, 2, "more than its principal's requests of a second were said before");
     expect_eq(f.written[1].type, COMMAND_SESSION_BEGIN);
+}
+
+Test(point_reports, a_session_report_gets_its_result_only_after_the_commit)
+{
+    lapse_v1_SubscribeRequest message = {.which_kind = SAYS(session_ended),
+                                         .kind.session_ended = {.session = {16, {1}}, .sequence = 7}};
+    be_served();
+    send_session(true, 1);
+    expect_eq(count_seen(KIND(write_result)), 0, "a report without a sequence number has no result");
+    f.holds_writes = true;
+    say(&message);
+    expect_eq(count_seen(KIND(write_result)), 0);
+    answer(f.asked[0], &(struct lapse_error){LAPSE_UNAVAILABLE, "no leader"});
+    fixture_run();
+    expect_str_eq(last_seen(KIND(write_result))->text, "session report 7");
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_UNAVAILABLE);
+    say(&message);
+    answer(f.asked[0], &f.write);
+    fixture_run();
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
+}
+
+Test(point_reports, an_exposure_report_overtakes_other_reports_and_gets_its_result_after_the_commit)
+{
+    be_served();
+    f.holds_writes = true;
+    for (unsigned i = 1; i <= 2 * LIMIT_POINT_WRITES; i++)
+        send_session(true, i);
+    send_exposures(2);
+    expect_eq(f.written[f.n_written - 1].type, COMMAND_REPORT_EXPOSURES);
+    expect_arr_eq(f.written[f.n_written - 1].instance.bytes, f.written[0].instance.bytes, 16);
+    expect_eq(count_seen(KIND(write_result)), 0);
+    answer(f.asked[f.n_asked - 1], &f.write);
+    fixture_run();
+    expect_str_eq(last_seen(KIND(write_result))->text, EXPOSURE_REPORT_ID);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_OK);
+}
+
+Test(point_reports, G8_bounded_a_flood_of_exposure_reports_waits_for_its_turn)
+{
+    be_served();
+    f.edge.reports.asked = LIMIT_EDGE_POINT_WRITES; /* Other streams occupy all slots. */
+    for (unsigned i = 0; i <= LIMIT_POINT_URGENT_REPORTS; i++)
+        send_exposures(2 + i);
+    expect_eq(f.n_written, 1 + LIMIT_POINT_URGENT_REPORTS);
+    f.edge.reports.asked = 0;
+}
+
+Test(point_reports, a_stream_has_one_exposure_report_at_a_time)
+{
+    be_served();
+    send_exposures(0);
+    expect_eq(last_seen(KIND(write_result))->number, LAPSE_INVALID_ARGUMENT, "0 is not a version");
+    f.holds_writes = true;
+    send_exposures(2);
+    expect_not(f.ended);
+    send_exposures(3);
+    expect(f.ended);
+    expect_eq(f.code, LAPSE_INVALID_ARGUMENT);
 }

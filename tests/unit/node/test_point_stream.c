@@ -7,8 +7,10 @@
 #include "base/wire.h"
 #include "net/grpc/grpc_client.h"
 #include "node/api/limits.h"
+#include "proto/api/codec.h"
 #include "proto/api/encode.h"
 #include "proto/grant/lock.h"
+#include "proto/model.h"
 #include "tests/unit/node/point_stream_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -789,22 +791,76 @@ Test(point_stream, what_was_received_elsewhere_may_be_acknowledged_again)
     expect_eq(f.told[0].received, 101);
 }
 
-static void send_failure(uint64_t revision, const char *reason)
+Test(point_stream, it_gets_the_end_of_another_instance_only_if_its_report_can_be_evidence)
 {
-    lapse_v1_SubscribeRequest message = {.which_kind = SAYS(failure), .kind.failure.revision = revision};
-    (void)snprintf(message.kind.failure.reason, sizeof message.kind.failure.reason, "%s", reason);
-    say(&message);
+    static const char own[] = "spiffe://example.org/workload/proxy1";
+    static const struct {
+        const char *principal, *id, *locations;
+        bool is_sent;
+    } cases[] = {{own, "edge-1", "", true},
+                 {own, "edge-2", "db/* server-b\ndb/* server-a", true},
+                 {own, "edge-2", "db/prod/* server-b", false},
+                 {own, "edge-2", "", false},
+                 {"user:other", "edge-1", "db/prod/* server-a", false}};
+    const lapse_v1_SubscribeRequest first = registration();
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    struct wire_writer writer = wire_writer(&bytes);
+    size_t mark = wire_begin(&writer, SAYS(registration));
+    expect(lapse_is_ok(proto_encode(lapse_v1_Registration_fields, &first.kind.registration, &bytes)));
+    wire_put_bytes(&writer, 15, slice_str("db/prod/* server-a"));
+    wire_end(&writer, mark);
+    subscribe_bytes(buf_slice(&bytes));
+    buf_free(&bytes);
+    expect_not(f.ended, "%s", f.message);
+    f.point->on_admitted(f.owner, newest(), false);
+    fixture_run();
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        const struct point ended = {.id = slice_str(cases[i].id),
+                                    .principal = slice_str(cases[i].principal),
+                                    .instance = {{9}},
+                                    .locations = slice_str(cases[i].locations)};
+        f.n_seen = 0;
+        (void)append(&(struct store_event){.type = STORE_EVENT_POINT_ENDED, .point = &ended});
+        fixture_run();
+        expect_eq(count_seen(KIND(event)), cases[i].is_sent, "case %zu", i);
+    }
 }
 
-Test(point_stream, a_failure_goes_to_the_leases_in_one_line)
+Test(point_stream, it_gets_only_the_exposure_of_its_own_unconfirmed_revocation)
+{
+    static const struct exposure exposures[] = {{.id = 1, .kind = EXPOSURE_UNCONFIRMED, .instance = {{9}}},
+                                                {.id = 2, .kind = EXPOSURE_SESSION, .instance = {{1, 2, 3, 4}}},
+                                                {.id = 3, .kind = EXPOSURE_UNCONFIRMED, .instance = {{1, 2, 3, 4}}}};
+    uint64_t revision = 0;
+    be_served();
+    for (size_t i = 0; i < ARRAY_LEN(exposures); i++) {
+        struct buf bytes;
+        buf_init(&bytes, LIMIT_OBJECT_BYTES);
+        struct wire_writer writer = wire_writer(&bytes);
+        exposure_write(&writer, &exposures[i]);
+        revision = append(&(struct store_event){.type = STORE_EVENT_EXPOSURE_OPENED,
+                                                .object = &(struct object){.value = buf_slice(&bytes)}});
+        buf_free(&bytes);
+        fixture_run();
+    }
+    expect_eq(count_seen(KIND(event)), 1);
+    expect_eq(last_seen(KIND(event))->revision, revision);
+}
+
+Test(point_stream, a_stream_that_stays_silent_past_its_lease_is_closed)
 {
     be_served();
-    send_failure(100, "pid 7:\nwould not\tdie");
-    expect_eq(f.told[0].word, POINT_FAILURE);
-    expect_eq(f.told[0].revision, 100);
-    expect_str_eq(f.told[0].reason, "pid 7: would not die");
-    send_failure(101, "of what was never sent");
-    assert_ended(LAPSE_INVALID_ARGUMENT, "101");
+    f.now_ms += 1000;
+    send_ping(1);
+    f.now_ms += LIMIT_LEASE_MS_DEFAULT + LIMIT_POINT_SILENT_MS - 1;
+    fixture_tick();
+    fixture_run();
+    expect_not(f.ended);
+    f.now_ms += 1;
+    fixture_tick();
+    fixture_run();
+    assert_ended(LAPSE_UNAVAILABLE, "no ping");
 }
 
 Test(point_stream, G8_bounded_messages_past_the_rate_end_the_stream)
