@@ -12,6 +12,7 @@
 #include "proto/api/codec.h"
 #include "proto/lapse/v1/grants.pb.h"
 #include "store/limits.h"
+#include "tests/unit/node/exposure_report.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -189,16 +190,29 @@ static struct store_outcome revoked(uint64_t number)
     return apply(&command);
 }
 
-static void receipt(uint64_t barrier, struct random_id instance, enum receipt_level level, const char *reason)
+static void receipt(uint64_t barrier, struct random_id instance, enum receipt_level level)
 {
-    const struct receipt receipt = {
-        .barrier = barrier, .instance = instance, .level = level, .time_ms = 1, .reason = slice_str(reason)};
+    const struct receipt receipt = {.barrier = barrier, .instance = instance, .level = level, .time_ms = 1};
     struct buf bytes;
     buf_init(&bytes, 4096);
     CHECK(lapse_is_ok(receipts_add(&bytes, &receipt)));
     const struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
     (void)apply(&command);
     buf_free(&bytes);
+}
+
+/* The point reports a session of the newest grant, and confirms the revocation. */
+static void fail_session(uint64_t barrier, struct random_id instance, const char *reason)
+{
+    struct buf report;
+    buf_init(&report, LIMIT_EXPOSURE_REPORT_BYTES);
+    encode_exposure_report(&report, 2, fixture_id(next_grant), reason);
+    (void)apply(&(struct command){.type = COMMAND_REPORT_EXPOSURES,
+                                  .principal = slice_str("user:ep"),
+                                  .instance = instance,
+                                  .value = buf_slice(&report)});
+    buf_free(&report);
+    receipt(barrier, instance, RECEIPT_ENFORCED);
 }
 
 static void on_answered(struct core_call *call)
@@ -281,10 +295,10 @@ Test(core_barrier, a_wait_ends_with_the_last_receipt_and_tells_the_barrier)
     struct store_outcome outcome = revoked(active_grant());
     bool answered;
     struct core_call *call = ask(outcome, ENFORCED, &answered);
-    receipt(outcome.revision, one, RECEIPT_ENFORCED, "");
+    receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush();
     expect_not(answered);
-    receipt(outcome.revision, two, RECEIPT_LAPSED, "");
+    (void)apply(&(struct command){.type = COMMAND_END_POINT, .instance = two, .count = POINT_END_LAPSED});
     flush();
     expect(answered);
     says(call, LAPSE_OK, "");
@@ -307,8 +321,8 @@ Test(core_barrier, a_session_that_could_not_be_ended_aborts_the_wait_and_is_name
     bool answered, received;
     struct core_call *call = ask(outcome, ENFORCED, &answered);
     struct core_call *modest = ask(outcome, RECEIVED, &received);
-    receipt(outcome.revision, one, RECEIPT_FAILED, "pts/3 would not die");
-    receipt(outcome.revision, two, RECEIPT_ENFORCED, "");
+    fail_session(outcome.revision, one, "pts/3 would not die");
+    receipt(outcome.revision, two, RECEIPT_ENFORCED);
     flush();
     expect(answered && received);
     says(call, LAPSE_ABORTED, "FAILED: edge-1: pts/3 would not die");
@@ -327,10 +341,10 @@ Test(core_barrier, of_a_reason_that_is_too_long_for_the_message_there_is_the_beg
     struct core_call *call = ask(outcome, ENFORCED, &answered);
     for (size_t len = strlen(reason); len + 2 <= LIMIT_RECEIPT_REASON; len += 2)
         memcpy(reason + len, "\u00e4", 3);
-    receipt(outcome.revision, one, RECEIPT_FAILED, reason);
+    fail_session(outcome.revision, one, reason);
     flush();
     says(call, LAPSE_ABORTED, "FAILED: edge-1: the server db2 is silent: \u00e4");
-    says(call, LAPSE_ABORTED, "\u00e4 (access is denied there");
+    says(call, LAPSE_ABORTED, "\u00e4. New access is denied");
     core_call_free(call);
 }
 
@@ -341,12 +355,11 @@ Test(core_barrier, points_that_can_t_end_what_they_let_in_are_named_and_that_is_
     bool answered, received;
     struct core_call *call = ask(outcome, ENFORCED, &answered);
     struct core_call *modest = ask(outcome, RECEIVED, &received);
-    receipt(outcome.revision, one, RECEIPT_ENFORCED, "");
-    receipt(outcome.revision, two, RECEIPT_ENFORCED, "");
+    receipt(outcome.revision, one, RECEIPT_ENFORCED);
+    receipt(outcome.revision, two, RECEIPT_ENFORCED);
     flush();
     expect(answered && received);
-    says(call, LAPSE_ABORTED,
-         "NOT ENDED: access has ended everywhere but at edge-1, where what was open before may go on");
+    says(call, LAPSE_ABORTED, "NOT ENDED: edge-1: the point only answers checks and terminates nothing. New access");
     says(modest, LAPSE_OK, "");
     core_call_free(call);
     core_call_free(modest);
@@ -448,7 +461,7 @@ Test(core_barrier, a_repeated_call_waits_for_the_first_ones_barrier)
     expect(again.repeated);
     struct core_call *call = ask(again, ENFORCED, &answered);
     expect_not(answered);
-    receipt(first.revision, one, RECEIPT_ENFORCED, "");
+    receipt(first.revision, one, RECEIPT_ENFORCED);
     flush();
     expect(answered);
     core_call_free(call);
@@ -496,7 +509,7 @@ Test(core_barrier, a_revocation_of_many_is_done_when_its_bulk_revocation_and_its
     struct core_call *call = new_call(CORE_REVOKE_MATCHING, ENFORCED, 1000, &answered);
     core_barrier_committed(call, &outcome);
     expect_not(answered);
-    receipt(outcome.revision, one, RECEIPT_ENFORCED, "");
+    receipt(outcome.revision, one, RECEIPT_ENFORCED);
     flush();
     expect(answered);
     says(call, LAPSE_OK, "");
@@ -567,8 +580,8 @@ Test(core_barrier, a_follower_hears_committed_then_changes_then_the_last)
     expect_eq(counted.n, 2);
     expect_eq(counted.left_ms, 3000);
 
-    receipt(outcome.revision, one, RECEIPT_ENFORCED, "");
-    receipt(outcome.revision, two, RECEIPT_FAILED, "no");
+    receipt(outcome.revision, one, RECEIPT_ENFORCED);
+    fail_session(outcome.revision, two, "no");
     ask_on(call, &answered);
     expect(answered);
     expect(call->last);

@@ -114,16 +114,6 @@ void lease_node_ack(struct lease_node *node, struct lease_stream *stream, uint64
     say("enforced", enforced);
 }
 
-void lease_node_fail(struct lease_node *node, struct lease_stream *stream, uint64_t revision, uint64_t last,
-                     struct slice reason)
-{
-    (void)last;
-    (void)node;
-    (void)stream;
-    expect(slice_equal(reason, slice_str("stuck")));
-    say("fail", revision);
-}
-
 void lease_node_deregister(struct lease_node *node, struct lease_stream *stream, bool not_ended)
 {
     (void)not_ended;
@@ -285,11 +275,10 @@ Test(core_point, what_a_point_says_arrives_in_order)
 {
     struct core_point *point = opened();
     expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_ACK, .received = 5, .enforced = 4}));
-    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_FAILURE, .revision = 5, .reason = "stuck"}));
     expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_DEREGISTER}));
     core_point_close(point);
     deliver();
-    said_is("received 5; enforced 4; fail 5; goodbye 0; close 0; ");
+    said_is("received 5; enforced 4; goodbye 0; close 0; ");
 }
 
 Test(core_point, the_edge_promises_only_while_nothing_is_on_its_way_to_the_core)
@@ -299,7 +288,7 @@ Test(core_point, the_edge_promises_only_while_nothing_is_on_its_way_to_the_core)
     expect_eq(core_point_promise(point).ttl_ms, 0, "the gate is closed");
     promise_gate_open(gate, 3000, 3100000);
     expect_eq(core_point_promise(point).ttl_ms, 3000);
-    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_FAILURE, .revision = 5, .reason = "stuck"}));
+    expect(core_point_tell(point, &(struct core_point_tell){.word = POINT_ACK, .received = 5, .enforced = 4}));
     expect_eq(core_point_promise(point).ttl_ms, 0);
     deliver();
     expect_eq(core_point_promise(point).ttl_ms, 3000);

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "store/operations/command_validate.h"
+#include "tests/unit/node/exposure_report.h"
 #include "tests/unit/unit.h"
 
 #define PING_US (500 * MS)
@@ -146,8 +147,6 @@ static void check_receipts(struct world *world, const struct command *command)
     while (receipt_next_instance(&receipt) || receipts_next(&list, &receipt)) {
         const struct world_point *point = point_of(world, &receipt.instance);
         world->receipts[receipt.level]++;
-        if (receipt.level == RECEIPT_LAPSED)
-            check_over(world, &receipt.instance);
         if (receipt.level == RECEIPT_ENFORCED)
             check_word(world, point, point != NULL ? point->enforced : 0, receipt.barrier, "has not confirmed");
         if (receipt.level == RECEIPT_FAILED)
@@ -159,7 +158,8 @@ static void check_proposal(struct world *world, const struct command *command)
 {
     if (command->type == COMMAND_RECEIPTS)
         check_receipts(world, command);
-    else if (command->type == COMMAND_END_POINT && command->count != POINT_END_LEFT)
+    else if (command->type == COMMAND_END_POINT && command->count != POINT_END_LEFT &&
+             command->count != POINT_END_LEFT_OPEN)
         check_over(world, &command->instance);
 }
 
@@ -264,6 +264,19 @@ struct barrier world_barrier(const struct world *world, uint64_t id)
         best = world->nodes[i].applied > best->applied ? &world->nodes[i] : best;
     (void)store_barrier_get(best->store, id, &barrier);
     return barrier;
+}
+
+void world_report(struct world *world, const struct world_point *point, uint64_t grant)
+{
+    struct buf report;
+    buf_init(&report, LIMIT_EXPOSURE_REPORT_BYTES);
+    encode_exposure_report(&report, world->n_log + 2, grant == 0 ? (struct grant_id){{0}} : fixture_id(grant),
+                           "pts/3 is still running");
+    world_commit(world, &(struct command){.type = COMMAND_REPORT_EXPOSURES,
+                                          .principal = slice_str("user:ep"),
+                                          .instance = fixture_random_id(point->number),
+                                          .value = buf_slice(&report)});
+    buf_free(&report);
 }
 
 uint64_t world_revoke(struct world *world)

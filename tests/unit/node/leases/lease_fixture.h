@@ -100,6 +100,8 @@ void world_release(struct world *world);
 /* Grants and revokes; the barrier's id. */
 uint64_t world_revoke(struct world *world);
 void world_commit(struct world *world, const struct command *command);
+/* Commits the point's set of unverified sessions: one session of the grant with this number, or none if it is 0. */
+void world_report(struct world *world, const struct world_point *point, uint64_t grant);
 struct barrier world_barrier(const struct world *world, uint64_t id);
 /* Milliseconds until the barrier is done at the leader; -1 when it is not by then. */
 int64_t world_wait(struct world *world, uint64_t id, int64_t ms_max);

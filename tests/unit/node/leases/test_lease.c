@@ -524,71 +524,63 @@ Test(lease, sessions_that_do_not_end_are_a_failure_a_lease_later_and_the_point_s
     finish(world);
 }
 
-static void find_reason(void *arg, const struct receipt *receipt, struct slice point)
+static void confirm(struct world *world, struct world_point *point)
 {
-    (void)point;
-    (void)slice_to_cstr(receipt->reason, arg, LIMIT_RECEIPT_REASON + 1);
+    point->busy = false;
+    point->enforced = point->received;
+    lease_node_ack(world->nodes[point->node].node, point->stream, point->received, point->enforced);
 }
 
-Test(lease, a_failure_that_is_told_is_known_at_once_with_its_reason)
+Test(lease, a_reported_session_fails_its_revocation_as_soon_as_the_point_confirms)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->busy = true;
     uint64_t barrier = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(world->nodes[1].node, point->stream, barrier, 0, slice_str("pts/3 does not die"));
+    world_report(world, point, world->n_grants);
+    confirm(world, point);
     int64_t waited = world_wait(world, barrier, 1000);
     expect(waited >= 0 && waited <= 5, "%lld", (long long)waited);
-    char reason[LIMIT_RECEIPT_REASON + 1] = "";
+    expect_eq(world_barrier(world, barrier).outcome, OUTCOME_FAILED);
+    world_report(world, point, 0);
     world_run(world, 2);
-    expect(store_barrier_receipts(world->nodes[0].store, barrier, find_reason, reason));
-    expect_str_eq(reason, "pts/3 does not die");
+    expect_eq(world_barrier(world, barrier).outcome, OUTCOME_ENFORCED, "the point has verified the termination");
     finish(world);
 }
 
-Test(lease, a_goodbye_does_not_cover_up_a_failure_that_was_told_before)
+Test(lease, a_goodbye_does_not_hide_a_reported_session)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     point->busy = true;
-    world_point(world, 2)->deaf = true; /* keeps the barrier open: its receipts wait a little for each other */
     uint64_t barrier = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(world->nodes[1].node, point->stream, barrier, 0, slice_str("pts/3 does not die"));
-    lease_node_deregister(world->nodes[1].node, point->stream, false);
+    world_report(world, point, world->n_grants);
+    lease_node_deregister(world->nodes[1].node, point->stream, true);
     world_run(world, 100);
-    expect_eq(world_barrier(world, barrier).failed, 1);
-    expect_eq(world_barrier(world, barrier).left, 0);
+    expect_eq(world_barrier(world, barrier).outcome, OUTCOME_FAILED);
     expect(point->over);
     finish(world);
 }
 
-/* The confirmation queues the first failure again, behind the second one; but its first copy is applied long before. */
-Test(lease, a_goodbye_does_not_cover_up_the_second_of_two_failures)
+/* The leader has decided the receipt for the first revocation, but the instance ends before that receipt is committed. */
+Test(lease, a_goodbye_with_open_sessions_affects_only_the_unconfirmed_revocation)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
-    struct lease_node *node = world->nodes[1].node;
-    point->busy = world->hold = true;
-    for (uint32_t i = 0; i < 3; i++)
-        world_point(world, 2)->deaf = true; /* keep the barriers open */
+    world->refuse = true;
     uint64_t first = world_revoke(world);
-    world_run(world, 2);
-    lease_node_fail(node, point->stream, first, 0, slice_str("pts/3 does not die"));
-    world_run(world, 30);
+    world_run(world, 5);
+    point->busy = true;
     uint64_t second = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(node, point->stream, second, 0, slice_str("pts/4 does not die"));
-    point->enforced = first;
-    lease_node_ack(node, point->stream, second, first);
-    world_run(world, 2);
-    world_release(world);
-    lease_node_deregister(node, point->stream, false);
+    world->refuse = false;
+    lease_node_deregister(world->nodes[1].node, point->stream, true);
     world_run(world, 100);
-    expect_eq(world_barrier(world, first).failed, 1);
-    expect_eq(world_barrier(world, second).failed, 1);
-    expect(point->over);
+    expect_eq(world_barrier(world, first).left, 1);
+    expect_eq(world_barrier(world, first).outcome, OUTCOME_ENFORCED);
+    expect_eq(world_barrier(world, second).outcome, OUTCOME_NOT_ENDED);
     finish(world);
 }
 
@@ -611,77 +603,42 @@ Test(lease, applied_receipts_leave_the_queue_while_others_are_always_under_way)
     finish(world);
 }
 
-Test(lease, a_failure_concerns_what_was_not_confirmed_when_it_was_told)
+Test(lease, a_reported_session_fails_only_the_revocation_of_its_grant)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
-    world_point(world, 2)->deaf = true; /* keeps barriers open */
-    uint64_t first = world_revoke(world);
-    world_run(world, 50);
+    uint64_t barriers[3];
     point->busy = true;
-    uint64_t second = world_revoke(world);
+    for (size_t i = 0; i < ARRAY_LEN(barriers); i++)
+        barriers[i] = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(world->nodes[1].node, point->stream, second, 0, slice_str("stuck"));
-    point->busy = false;
-    point->enforced = point->received;
-    lease_node_ack(world->nodes[1].node, point->stream, point->received, point->enforced);
-    world_run(world, 2);
-    uint64_t third = world_revoke(world);
-    /* Told once more, on another stream: nothing new. */
-    world_connect(world, point, 0);
-    lease_node_fail(world->nodes[0].node, point->stream, second, second, slice_str("stuck"));
-    expect_geq(world_wait(world, third, 10000), 0);
-    expect_eq(world_barrier(world, first).enforced, 1);
-    expect_eq(world_barrier(world, second).failed, 1);
-    expect_eq(world_barrier(world, third).enforced, 1);
-    finish(world);
-}
-
-/* The point has confirmed nothing on its new stream yet, and the leader has not heard how far it was. */
-Test(lease, a_failure_that_is_told_again_does_not_concern_a_later_revocation)
-{
-    struct world *world = quiet(LEASE_BROKEN_NOTHING);
-    struct world_point *point = world_point(world, 1);
-    point->busy = true;
-    uint64_t first = world_revoke(world);
-    world_run(world, 2);
-    uint64_t later = world_revoke(world);
-    world_run(world, 2);
+    world_report(world, point, world->n_grants - 1);
+    /* The confirmation arrives through another node, which has not seen the report's stream. */
     world_connect(world, point, 0);
     world_run(world, 20);
-    lease_node_fail(world->nodes[0].node, point->stream, first, first, slice_str("stuck"));
-    point->busy = false;
-    point->enforced = point->received;
-    lease_node_ack(world->nodes[0].node, point->stream, point->received, point->enforced);
-    expect_geq(world_wait(world, later, 10000), 0);
-    expect_eq(world_barrier(world, first).failed, 1);
-    expect_eq(world_barrier(world, later).enforced, 1);
+    confirm(world, point);
+    expect_geq(world_wait(world, barriers[2], 10000), 0);
+    expect_eq(world_barrier(world, barriers[0]).outcome, OUTCOME_ENFORCED);
+    expect_eq(world_barrier(world, barriers[1]).outcome, OUTCOME_FAILED);
+    expect_eq(world_barrier(world, barriers[2]).outcome, OUTCOME_ENFORCED);
     finish(world);
 }
 
-Test(lease, G5_a_failure_that_is_merged_with_an_old_one_is_not_lost)
+Test(lease, G5_a_reported_session_outlives_a_change_of_leader_and_a_restart_of_its_node)
 {
     struct world *world = quiet(LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
-    struct lease_node *node = world->nodes[1].node;
-    uint64_t barriers[1 + LEASE_FAILURES_MAX];
-    world_point(world, 2)->deaf = true; /* keeps barriers open */
     point->busy = true;
-    barriers[0] = world_revoke(world);
+    uint64_t barrier = world_revoke(world);
     world_run(world, 2);
-    lease_node_fail(node, point->stream, barriers[0], barriers[0], slice_str("stuck"));
-    point->enforced = barriers[0];
-    lease_node_ack(node, point->stream, point->received, point->enforced);
-    for (size_t i = 1; i < ARRAY_LEN(barriers); i++)
-        barriers[i] = world_revoke(world);
-    world_run(world, 5);
-    for (size_t i = 1; i < ARRAY_LEN(barriers); i++)
-        lease_node_fail(node, point->stream, barriers[i], barriers[i], slice_str("stuck"));
-    point->enforced = point->received;
-    lease_node_ack(node, point->stream, point->received, point->enforced);
+    world_report(world, point, world->n_grants);
+    world_restart(world, 1);
+    world_elect(world, 2);
+    world_connect(world, point, 2);
     world_run(world, 100);
-    for (size_t i = 0; i < ARRAY_LEN(barriers); i++)
-        expect_eq(world_barrier(world, barriers[i]).failed, 1, "revocation %zu", i);
+    confirm(world, point);
+    expect_geq(world_wait(world, barrier, 10000), 0);
+    expect_eq(world_barrier(world, barrier).outcome, OUTCOME_FAILED);
     finish(world);
 }
 

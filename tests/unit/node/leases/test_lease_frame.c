@@ -27,8 +27,7 @@ static struct buf full_report(void)
                               .received = 14,
                               .enforced = 13,
                               .goodbye = true,
-                              .failures = {{3, 4, slice_str("stuck")}, {9, 9, {0}}},
-                              .n_failures = 2};
+                              .not_ended = true};
     lease_frame_put_item(&out, &item);
     lease_frame_put_item(&out, &(struct lease_item){.instance = instance, .state = LEASE_GONE});
     lease_frame_put_follow(&out, 21);
@@ -51,9 +50,7 @@ Test(lease_frame, a_report_comes_back_as_it_was_written)
     struct slice items = frame.report.items, follows = frame.report.follow, unfollows = frame.report.unfollow;
     expect(lease_item_next(&items, &item));
     expect(item.state == LEASE_REQUESTED && item.request == 11 && item.left_us == 12 && item.received == 14);
-    expect(item.enforced == 13 && item.goodbye && item.n_failures == 2);
-    expect(item.failures[0].first == 3 && item.failures[0].last == 4);
-    expect(slice_equal(item.failures[0].reason, slice_str("stuck")) && item.failures[1].first == 9);
+    expect(item.enforced == 13 && item.goodbye && item.not_ended);
     expect(lease_item_next(&items, &item) && item.state == LEASE_GONE && !lease_item_next(&items, &item));
     expect(lease_barrier_next(&follows, &barrier) && barrier == 21 && !lease_barrier_next(&follows, &barrier));
     expect(lease_barrier_next(&unfollows, &barrier) && barrier == 22);
@@ -138,14 +135,9 @@ Test(lease_frame, contradictions_are_refused)
 
 Test(lease_frame, the_largest_items_fill_a_frame_to_its_limit_and_not_beyond)
 {
-    char text[LIMIT_RECEIPT_REASON];
     struct lease_frame frame;
     struct buf out = frame_of(&report_head);
-    memset(text, 'x', sizeof text);
     struct lease_item item = {.instance = instance, .received = UINT64_MAX, .enforced = UINT64_MAX, .goodbye = true};
-    while (item.n_failures < LEASE_FAILURES_MAX)
-        item.failures[item.n_failures++] =
-            (struct lease_failure){UINT64_MAX - 1, UINT64_MAX, slice_of(text, sizeof text)};
     for (uint32_t n = 0; !lease_frame_is_full(&out); n++)
         lease_frame_put_item(&out, &item);
     lease_frame_put_complete(&out);

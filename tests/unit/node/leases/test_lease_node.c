@@ -20,32 +20,19 @@ struct desk {
     struct lease_stream *stream;
     struct lease_frame head; /* of the newest report */
     struct lease_item item;  /* its first */
-    uint64_t failed_first, failed_last;
     uint32_t frames, admitted, ended;
     struct promise_source source;
     struct promise_gate gate;
     _Atomic int64_t edge_us; /* the clock, as the edge reads it */
 };
 
-static void note_failures(struct desk *desk, const struct lease_item *item)
-{
-    for (uint32_t i = 0; i < item->n_failures; i++) {
-        struct lease_failure failure = item->failures[i];
-        if (desk->failed_first == 0 || failure.first < desk->failed_first)
-            desk->failed_first = failure.first;
-        desk->failed_last = failure.last > desk->failed_last ? failure.last : desk->failed_last;
-    }
-}
-
 static void on_send(void *arg, uint64_t to, struct slice bytes)
 {
     struct desk *desk = arg;
     struct lease_item item;
     expect(to == LEADER && lease_frame_decode(bytes, &desk->head));
-    if (lease_item_next(&desk->head.report.items, &item)) {
+    if (lease_item_next(&desk->head.report.items, &item))
         desk->item = item;
-        note_failures(desk, &item);
-    }
     desk->frames++;
 }
 
@@ -278,22 +265,6 @@ Test(lease_node, a_stream_may_close_before_its_callback_comes)
     lease_node_flush(desk->node, START_US);
     expect_eq(desk->ended, 0);
     desk->stream = newer;
-    desk_free(desk);
-}
-
-Test(lease_node, more_failures_than_fit_are_never_forgotten)
-{
-    struct desk *desk = in_session();
-    struct command request = fixture_request(1);
-    fixture_must(desk->store, request, T0);
-    fixture_must(desk->store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    fixture_must(desk->store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
-    for (uint32_t i = 1; i <= 3 * LEASE_FAILURES_MAX; i++)
-        lease_node_fail(desk->node, desk->stream, i, 0, slice_str("stuck"));
-    lease_node_ack(desk->node, desk->stream, 1000, 1000);
-    lease_node_flush(desk->node, START_US);
-    expect_eq(desk->item.n_failures, LEASE_FAILURES_MAX);
-    expect(desk->failed_first == 1 && desk->failed_last >= store_revision(desk->store));
     desk_free(desk);
 }
 

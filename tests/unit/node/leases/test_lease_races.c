@@ -24,7 +24,8 @@ struct desk {
     bool leased;                /* by the newest answer */
     uint32_t answers, progress;
     uint8_t first_level;
-    uint32_t receipts[RECEIPT_LEFT + 1];
+    uint32_t receipts[RECEIPT_LEFT + 1]; /* The end of an instance whose lease expired counts as LAPSED. */
+    uint64_t confirmed_at_end;
 };
 
 static void on_send(void *arg, uint64_t to, struct slice bytes)
@@ -53,6 +54,10 @@ static void on_propose(void *arg, const struct command *command)
     struct receipt receipt;
     while (command->type == COMMAND_RECEIPTS && receipts_next(&list, &receipt))
         desk->receipts[receipt.level]++;
+    if (command->type == COMMAND_END_POINT) {
+        desk->receipts[RECEIPT_LAPSED] += command->count == POINT_END_LAPSED;
+        desk->confirmed_at_end = command->revision;
+    }
     fixture_apply(desk->store, *command, T0);
 }
 
@@ -198,25 +203,20 @@ Test(lease_races, a_wish_that_is_repeated_waits_once)
     desk_free(desk);
 }
 
-Test(lease_races, a_failure_is_no_receipt_before_the_point_has_received)
+Test(lease_races, the_end_of_an_instance_carries_the_revision_that_it_has_confirmed)
 {
     struct desk *desk = desk_new(1);
     report_one(desk, item_of(1, LEASE_REQUESTED, 5, 0));
     run(desk, 1);
-    uint64_t barrier = revoke(desk, 1);
+    uint64_t first = revoke(desk, 1), second = revoke(desk, 2);
     run(desk, 1);
-    /* The node had applied the barrier when it was told of a session that doesn't end. */
-    const struct lease_failure failure = {1, barrier, slice_str("pts/3 does not die")};
-    struct lease_item item = item_of(1, LEASE_ADMITTED, 0, barrier - 1);
-    item.failures[0] = failure;
-    item.n_failures = 1;
+    struct lease_item item = item_of(1, LEASE_ADMITTED, 0, second);
+    item.enforced = first;
+    item.goodbye = item.not_ended = true;
     report_one(desk, item);
     run(desk, 50);
-    expect_eq(desk->receipts[RECEIPT_FAILED], 0);
-    report_one(desk, item_of(1, LEASE_ADMITTED, 0, barrier));
-    run(desk, 50);
-    expect_eq(desk->receipts[RECEIPT_FAILED], 1);
-    expect_eq(desk->receipts[RECEIPT_ENFORCED], 0);
+    expect_eq(store_points(desk->store), 0);
+    expect_eq(desk->confirmed_at_end, first);
     desk_free(desk);
 }
 
@@ -382,22 +382,23 @@ Test(lease_races, of_a_bulk_revocation_and_a_revocation_within_it_the_later_end_
     world_free(world);
 }
 
-Test(lease_races, G5_a_failure_that_is_told_while_a_bulk_revocation_is_at_work_counts_for_it)
+Test(lease_races, G5_a_session_that_is_reported_during_a_bulk_revocation_fails_it)
 {
     struct world *world = world_new(3, LEASE_BROKEN_NOTHING);
     struct world_point *point = world_point(world, 1);
     struct barrier swept;
+    (void)world_revoke(world);
+    world_run(world, 50);
     begin_bulk_revocation(world);
     world_run(world, 5);
     expect(store_barrier_next_open(world->nodes[0].store, 0, &swept) && swept.revision == 0);
-    lease_node_fail(world->nodes[1].node, point->stream, store_revision(world->nodes[1].store), 0,
-                    slice_str("goes on"));
+    world_report(world, point, 1);
     world_run(world, 5);
     const struct command advance = fixture_advance(1000);
     for (uint32_t i = 0; i < 8; i++)
         world_commit(world, &advance);
     expect_geq(world_wait(world, swept.id, 10000), 0);
-    expect_eq(world_barrier(world, swept.id).failed, 1);
+    expect_eq(world_barrier(world, swept.id).outcome, OUTCOME_FAILED);
     world_free(world);
 }
 
