@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "client/guard/limits.h"
+#include "proto/grant/identifiers.h"
 #include "proto/model.h"
 
 #define FOLLOWERS_MAX 16 /* grants, each after the other, that a warning looks ahead */
@@ -159,10 +160,12 @@ static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_
     for (uint32_t n = 2; tie != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, tie = SLIST_NEXT(tie, in_session))
         exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){tie->group->grant});
     const struct grant_query *query = &session->query;
+    /* A query that only identifies its subject has an unchecked resource, which must not invalidate the report. */
+    const bool has_resource = lapse_is_ok(printable_validate(query->resource, LIMIT_PATH, "resource", NULL));
     struct unverified_session unverified = {
         .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0}, /* too many count as unknown */
         .subject = query->subject,
-        .resource = query->resource,
+        .resource = has_resource ? query->resource : (struct slice){0},
         .presenter = query->spiffe_id,
         .requester = query->requester,
         .login_key = query->key.len == LOGIN_KEY_BYTES ? query->key : (struct slice){0},
