@@ -12,7 +12,7 @@
 #include "net/pki/recovery_key.h"
 #include "proto/api/codec.h"
 #include "proto/api/encode.h"
-#include "proto/model.h"
+#include "proto/command/exposure.h"
 #include "proto/lapse/v1/enforcement.pb.h"
 #include "proto/model.h"
 #include "tests/unit/client/watch_event.h"
@@ -262,6 +262,7 @@ static void note_registration(struct fake_messages *messages, const lapse_v1_Reg
     CHECK(messages->n_registrations < ARRAY_LEN(messages->registrations) && message->instance.size == 16);
     struct fake_registration *noted = &messages->registrations[messages->n_registrations++];
     memcpy(noted->instance, message->instance.bytes, 16);
+    memcpy(noted->process, message->process.bytes, 16);
     noted->epoch = message->epoch;
     noted->revision = message->revision;
     noted->lease_ms = message->lease_ms;
@@ -354,6 +355,34 @@ static enum lapse_code spend(struct fake_edge *edge, const lapse_v1_UseReport *u
     return LAPSE_NOT_FOUND;
 }
 
+static void encode_result(const char *request_id, enum lapse_code code, struct buf *out)
+{
+    buf_init(out, 4096);
+    struct wire_writer writer = wire_writer(out);
+    size_t mark = wire_begin(&writer, lapse_v1_SubscribeResponse_write_result_tag);
+    wire_put_bytes(&writer, 1, slice_str(request_id));
+    wire_put_uint(&writer, 2, code);
+    wire_put_bytes(&writer, 3, slice_str(code == LAPSE_OK ? "" : "no"));
+    wire_end(&writer, mark);
+}
+
+static void answer_report(struct fake_edge *edge, struct grpc_call *call, const char *request_id)
+{
+    struct buf bytes;
+    if (edge->holds_reports)
+        return;
+    encode_result(request_id, edge->refuses_reports, &bytes);
+    send_buf(call, &bytes);
+}
+
+static void on_session_report(struct fake_edge *edge, struct grpc_call *call, uint64_t sequence)
+{
+    char request_id[LIMIT_REQUEST_ID + 1];
+    (void)snprintf(request_id, sizeof request_id, SESSION_REPORT_ID "%llu", (unsigned long long)sequence);
+    edge->messages.sequence = sequence;
+    answer_report(edge, call, request_id);
+}
+
 static void on_use(struct fake_edge_node *node, struct grpc_call *call, const lapse_v1_UseReport *use)
 {
     struct fake_edge *edge = node->edge;
@@ -366,13 +395,7 @@ static void on_use(struct fake_edge_node *node, struct grpc_call *call, const la
     if (code == LAPSE_OK && use->count > 0)
         code = spend(edge, use);
     push(edge, grpc_call_data(call)); /* the event comes before the answer */
-    buf_init(&bytes, 4096);
-    struct wire_writer writer = wire_writer(&bytes);
-    size_t mark = wire_begin(&writer, 10);
-    wire_put_bytes(&writer, 1, slice_str(use->request_id));
-    wire_put_uint(&writer, 2, code);
-    wire_put_bytes(&writer, 3, slice_str(code == LAPSE_OK ? "" : "no"));
-    wire_end(&writer, mark);
+    encode_result(use->request_id, code, &bytes);
     send_buf(call, &bytes);
 }
 
@@ -410,24 +433,18 @@ static void on_word(struct fake_edge_node *node, struct grpc_call *call, const l
         check_told(messages, call, request->kind.ack.received);
         note_ack(messages, grpc_call_data(call), &request->kind.ack);
         break;
-    case lapse_v1_SubscribeRequest_failure_tag:
-        messages->n_failures++;
-        check_told(messages, call, request->kind.failure.revision);
-        messages->enforced_at_failure = messages->enforced;
-        messages->failure_revision = request->kind.failure.revision;
-        messages->failure_last = request->kind.failure.last;
-        strcpy(messages->failure, request->kind.failure.reason);
-        break;
     case lapse_v1_SubscribeRequest_session_began_tag:
         messages->n_began++;
         strcpy(messages->began_grant, request->kind.session_began.grant_id);
         messages->began_ms = request->kind.session_began.began_ms;
         strcpy(messages->description, request->kind.session_began.description);
+        on_session_report(node->edge, call, request->kind.session_began.sequence);
         break;
     case lapse_v1_SubscribeRequest_session_ended_tag:
         messages->n_ended++;
         messages->ended_ms = request->kind.session_ended.ended_ms;
         strcpy(messages->record, request->kind.session_ended.record);
+        on_session_report(node->edge, call, request->kind.session_ended.sequence);
         break;
     case lapse_v1_SubscribeRequest_use_tag:
         on_use(node, call, &request->kind.use);
@@ -463,6 +480,36 @@ static void on_batch(struct fake_edge_node *node, struct grpc_call *call, struct
     on_use(node, call, &answered);
 }
 
+static void note_unverified(struct fake_report *noted, struct unverified_session session)
+{
+    struct exposed_grant grant;
+    if (exposed_grant_next(&session.grants, &grant))
+        grant_id_format(grant.grant, noted->grant);
+    CHECK(slice_to_cstr(session.resource, noted->resource, sizeof noted->resource));
+    CHECK(slice_to_cstr(session.description, noted->description, sizeof noted->description));
+    CHECK(slice_to_cstr(session.reason, noted->reason, sizeof noted->reason));
+}
+
+static void on_exposures(struct fake_edge *edge, struct grpc_call *call, struct slice message)
+{
+    struct fake_messages *messages = &edge->messages;
+    struct wire_reader reader = wire_reader(message);
+    struct wire_field field;
+    struct exposure_report report;
+    struct unverified_session session;
+    CHECK(wire_next(&reader, &field) && lapse_is_ok(exposure_report_decode(field.bytes, &report, NULL)));
+    check_told(messages, call, report.revision);
+    check_told(messages, call, report.scan_revision);
+    messages->n_reports++;
+    messages->report = (struct fake_report){report.version, report.revision, report.scan_revision, messages->enforced,
+                                            .truncated = report.truncated};
+    for (; unverified_session_next(&report.sessions, &session); messages->report.n_sessions++) {
+        messages->n_abandoned += session.abandoned;
+        note_unverified(&messages->report, session);
+    }
+    answer_report(edge, call, EXPOSURE_REPORT_ID);
+}
+
 static void on_message(struct grpc_call *call, struct slice message)
 {
     static __thread lapse_v1_SubscribeRequest request;
@@ -471,6 +518,8 @@ static void on_message(struct grpc_call *call, struct slice message)
     pthread_mutex_lock(&node->edge->lock);
     if (request.which_kind == lapse_v1_SubscribeRequest_use_batch_tag)
         on_batch(node, call, message);
+    else if (request.which_kind == lapse_v1_SubscribeRequest_exposures_tag)
+        on_exposures(node->edge, call, message);
     else
         on_word(node, call, &request);
     pthread_mutex_unlock(&node->edge->lock);
@@ -885,6 +934,29 @@ void fake_edge_raw(struct fake_edge *edge, const void *bytes, size_t len)
     pthread_mutex_lock(&edge->lock);
     errand_all(edge, ERRAND_BYTES, LAPSE_OK, slice_of(bytes, len));
     pthread_mutex_unlock(&edge->lock);
+}
+
+void fake_edge_result(struct fake_edge *edge, const char *request_id, enum lapse_code code)
+{
+    struct buf bytes;
+    encode_result(request_id, code, &bytes);
+    fake_edge_raw(edge, bytes.data, bytes.len);
+    buf_free(&bytes);
+}
+
+uint64_t fake_edge_notify(struct fake_edge *edge, uint32_t type)
+{
+    struct buf bytes;
+    buf_init(&bytes, 1024);
+    pthread_mutex_lock(&edge->lock);
+    const uint64_t revision = edge->telling = ++edge->revision;
+    CHECK(lapse_is_ok(encode_watch_event(
+        edge->epoch, &(struct event_message){.revision = revision, .time_ms = 1, .type = type}, &bytes)));
+    errand_all(edge, ERRAND_BYTES, LAPSE_OK, buf_slice(&bytes));
+    edge->telling = 0;
+    pthread_mutex_unlock(&edge->lock);
+    buf_free(&bytes);
+    return revision;
 }
 
 void fake_edge_event(struct fake_edge *edge, uint64_t epoch, uint64_t revision, const struct fake_grant *grant)

@@ -36,7 +36,7 @@ struct fake_lock {
 };
 
 struct fake_registration {
-    uint8_t instance[16];
+    uint8_t instance[16], process[16];
     uint64_t epoch, revision;
     uint32_t lease_ms, ends, grace_ms;
     char scope[257], address[257];
@@ -45,23 +45,32 @@ struct fake_registration {
     uint8_t known_hash; /* its first byte */
 };
 
+/* An ExposureReport. The strings describe its last session. */
+struct fake_report {
+    uint64_t version, revision, scan_revision;
+    uint64_t enforced; /* The revision that the guard had confirmed when the report arrived. */
+    uint32_t n_sessions;
+    bool truncated;
+    char grant[27], resource[257], description[257], reason[257];
+};
+
 /* What a guard said, in order; what it said in a loop (pings, acks) is counted or kept as its last. */
 struct fake_messages {
     struct fake_registration registrations[64];
     uint32_t n_registrations;
     uint32_t n_pings, n_acks, n_goodbyes, n_uses;
-    bool not_ended;              /* in the last goodbye */
-    uint64_t received, enforced; /* of the last ack of any stream */
-    uint64_t confirmed;          /* in the last ping */
-    uint64_t enforced_at_failure;
-    char failure[257];
-    uint64_t failure_revision, failure_last;
-    uint32_t n_batches; /* of use; the rest is of the last one */
+    bool not_ended;                  /* in the last goodbye */
+    uint64_t received, enforced;     /* of the last ack of any stream */
+    uint64_t confirmed;              /* in the last ping */
+    struct fake_report report;       /* the last one */
+    uint32_t n_reports, n_abandoned; /* all exposure reports, and the abandoned sessions in them */
+    uint64_t sequence;               /* of the last session report */
+    uint32_t n_batches;              /* of use; the rest is of the last one */
     uint64_t batch_sequence, batch_count;
     bool batch_is_last;
-    uint32_t n_failures, n_began, n_ended;
+    uint32_t n_began, n_ended;
     int64_t began_ms, ended_ms; /* as said of the last session that began, or ended */
-    uint32_t n_false;           /* acks and failures of what the stream had not brought: it was ended for that */
+    uint32_t n_false;           /* acks and reports of what the stream had not brought: it was ended for that */
     char began_grant[27], description[257], record[513];
 };
 
@@ -84,20 +93,22 @@ struct fake_edge {
     int64_t time_base_us; /* cluster time - this machine's boot clock */
     struct fake_messages messages;
 
-    uint32_t ttl_ms;              /* of pongs */
-    uint32_t return_ms;           /* likewise */
-    uint64_t pong_mark;           /* in the next one */
-    uint32_t lease_ms;            /* of registrations; 0: what is asked for */
-    bool mute;                    /* no pongs */
-    bool no_time;                 /* pongs don't know the time */
-    bool holds_registrations;     /* takes them and says nothing */
-    bool holds_uses;              /* likewise */
-    bool holds_snapshots;         /* sends grants, never their end */
-    enum lapse_code refuses;      /* registrations; OK: none */
-    const char *refusal;          /* the message for `refuses`; NULL: a default */
-    enum lapse_code refuses_uses; /* once */
-    uint8_t recovery_key[32];     /* its other half: pki/recovery.key */
-    uint8_t epoch_start[512];     /* a lapse.v1.EpochStart */
+    uint32_t ttl_ms;                 /* of pongs */
+    uint32_t return_ms;              /* likewise */
+    uint64_t pong_mark;              /* in the next one */
+    uint32_t lease_ms;               /* of registrations; 0: what is asked for */
+    bool mute;                       /* no pongs */
+    bool no_time;                    /* pongs don't know the time */
+    bool holds_registrations;        /* takes them and says nothing */
+    bool holds_uses;                 /* likewise */
+    bool holds_reports;              /* sends no result for session and exposure reports */
+    enum lapse_code refuses_reports; /* their result */
+    bool holds_snapshots;            /* sends grants, never their end */
+    enum lapse_code refuses;         /* registrations; OK: none */
+    const char *refusal;             /* the message for `refuses`; NULL: a default */
+    enum lapse_code refuses_uses;    /* once */
+    uint8_t recovery_key[32];        /* its other half: pki/recovery.key */
+    uint8_t epoch_start[512];        /* a lapse.v1.EpochStart */
     size_t epoch_start_len;
     struct fake_edge_node *nodes[4];
     uint32_t n_nodes;
@@ -133,6 +144,9 @@ void fake_edge_put_silently(struct fake_edge *edge, const struct fake_grant *gra
 void fake_edge_progress(struct fake_edge *edge, uint64_t revision); /* its hash: 32 times its lowest byte */
 void fake_edge_resync(struct fake_edge *edge, uint64_t epoch, uint64_t revision);
 void fake_edge_end(struct fake_edge *edge, int cause, enum lapse_code code);
+void fake_edge_result(struct fake_edge *edge, const char *request_id, enum lapse_code code);
+/* Sends an event without a grant at the next revision, and returns that revision. */
+uint64_t fake_edge_notify(struct fake_edge *edge, uint32_t type);
 void fake_edge_raw(struct fake_edge *edge, const void *bytes, size_t len);
 void fake_edge_event(struct fake_edge *edge, uint64_t epoch, uint64_t revision, const struct fake_grant *grant);
 

@@ -18,7 +18,7 @@
 struct seen {
     pthread_mutex_t lock;
     enum lapse_guard_state state;
-    uint32_t n_states, n_grants, n_ends, n_heads;
+    uint32_t n_states, n_grants, n_ends, n_heads, n_scans;
     uint8_t head[LAPSE_GUARD_HEAD_MAX]; /* the last one */
     struct lapse_guard_history history; /* likewise */
     size_t head_len;
@@ -129,6 +129,14 @@ static inline void on_history(void *arg, const struct lapse_guard_history *histo
     pthread_mutex_unlock(&seen->lock);
 }
 
+static inline void on_scan(void *arg)
+{
+    struct seen *seen = arg;
+    pthread_mutex_lock(&seen->lock);
+    seen->n_scans++;
+    pthread_mutex_unlock(&seen->lock);
+}
+
 static const struct lapse_guard_callbacks guard_callbacks = {.on_state = on_state,
                                                              .on_end_session = on_end_session,
                                                              .on_move_session = on_move_session,
@@ -136,7 +144,8 @@ static const struct lapse_guard_callbacks guard_callbacks = {.on_state = on_stat
                                                              .on_grant = on_grant,
                                                              .on_grant_gone = on_grant_gone,
                                                              .on_head = on_head,
-                                                             .on_history = on_history};
+                                                             .on_history = on_history,
+                                                             .on_scan = on_scan};
 
 #define WAIT_FOR(where, condition)                                                                                     \
     do {                                                                                                               \

@@ -259,22 +259,23 @@ Test(guard_locks, sessions_that_are_denied_now_end_and_others_under_the_same_gra
     end(&f);
 }
 
-Test(guard_locks, a_session_that_outlives_its_lock_is_reported_again_when_its_grant_is_revoked)
+Test(guard_locks, a_session_that_outlives_its_lock_stays_reported_when_its_grant_is_revoked)
 {
     struct fixture f;
     struct lapse_guard_decision decision;
     prepare(&f);
+    f.options.ends = LAPSE_POINT_ENDS_SESSIONS;
     f.options.session_end_ms = 50;
     open_guard(&f);
     ready(&f);
     struct lapse_guard_session *session = begin_session(&f, "db/prod/orders", "read", &decision);
     uint64_t locked = fake_edge_lock(f.edge, LOCK_SUBJECT, "user:dev1@example.com");
     WAIT_FOR(f.edge, f.edge->messages.enforced == locked);
-    expect_eq(f.edge->messages.n_failures, 1);
+    expect_eq(f.edge->messages.report.n_sessions, 1);
     uint64_t revoked = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
     WAIT_FOR(f.edge, f.edge->messages.enforced == revoked);
-    expect_eq(f.edge->messages.n_failures, 2);
-    expect_eq(f.edge->messages.failure_revision, revoked);
+    expect_eq(f.edge->messages.report.n_sessions, 1);
+    expect_str_eq(f.edge->messages.report.grant, fake_edge_id(1));
     lapse_guard_session_ended(session, NULL);
     end(&f);
 }

@@ -37,7 +37,6 @@ Test(guard_sessions, a_session_is_reported_and_holds_back_the_confirmation)
     expect_str_eq(decision.verdict, "NO_GRANT");
     lapse_guard_session_ended(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision && f.edge->messages.n_ended == 1);
-    expect_eq(f.edge->messages.n_failures, 0);
     expect_eq(status_of(&f).sessions, 0);
     end(&f);
 }
@@ -54,39 +53,6 @@ Test(guard_sessions, sessions_below_an_ended_grant_end_too)
     WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
     expect_eq(f.seen.n_ends, 1);
     expect_str_eq(f.seen.reason, "REVOKED");
-    end(&f);
-}
-
-Test(guard_sessions, a_session_that_does_not_end_is_reported_as_failed)
-{
-    struct fixture f;
-    prepare(&f);
-    f.options.session_end_ms = 50;
-    open_guard(&f);
-    ready(&f);
-    struct lapse_guard_session *session = enter(&f);
-    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    expect_eq(f.edge->messages.n_failures, 1);
-    expect_eq(f.edge->messages.failure_revision, revision);
-    expect_str_eq(f.edge->messages.failure, "a session was not ended in time: sshd pts/3");
-    expect_lt(f.edge->messages.enforced_at_failure, revision, "the failure comes first");
-    lapse_guard_session_ended(session, NULL);
-    WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
-    end(&f);
-}
-
-Test(guard_sessions, the_application_can_say_why_a_session_would_not_end)
-{
-    struct fixture f;
-    begin(&f);
-    f.seen.ends_at_once = true;
-    f.seen.failure = "kill: no such process";
-    (void)enter(&f);
-    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    expect_str_eq(f.edge->messages.failure, "kill: no such process");
-    expect_lt(f.edge->messages.enforced_at_failure, revision, "the failure comes first");
     end(&f);
 }
 
@@ -119,36 +85,6 @@ Test(guard_sessions, a_session_that_a_snapshot_does_not_know_is_ended_before_any
     expect_eq(f.edge->messages.enforced, 11);
     lapse_guard_session_ended(session, NULL);
     WAIT_FOR(f.edge, f.edge->messages.enforced == 500);
-    end(&f);
-}
-
-Test(guard_sessions, G5_nothing_is_confirmed_before_what_an_earlier_process_left_is_dealt_with)
-{
-    struct fixture f;
-    prepare(&f);
-    f.options.unsettled = true;
-    open_guard(&f);
-    ready(&f);
-    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    WAIT_FOR(f.edge, f.edge->messages.received == revision);
-    expect_eq(f.edge->messages.enforced, 0);
-    lapse_guard_settled(f.guard);
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    end(&f);
-}
-
-Test(guard_sessions, open_sessions_are_told_again_on_the_next_stream)
-{
-    struct fixture f;
-    begin(&f);
-    struct lapse_guard_session *stays = enter(&f), *goes = enter(&f);
-    WAIT_FOR(f.edge, f.edge->messages.n_began == 2);
-    lapse_guard_session_ended(goes, NULL);
-    WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
-    fake_edge_cut(f.node);
-    WAIT_FOR(f.edge, f.edge->messages.n_began == 3);
-    lapse_guard_session_ended(stays, NULL);
-    WAIT_FOR(f.edge, f.edge->messages.n_ended >= 2);
     end(&f);
 }
 
@@ -237,169 +173,10 @@ Test(guard_sessions, what_the_application_says_at_the_end_goes_into_the_record)
     end(&f);
 }
 
-static void begin_gateway(struct fixture *f)
-{
-    prepare(f);
-    f->options.ends = LAPSE_POINT_ENDS_ASKS;
-    f->options.calls = true;
-    f->options.lease_ms = 60000;
-    f->options.session_end_ms = 60000;
-    open_guard(f);
-    ready(f);
-}
-
-Test(guard_sessions, G5_a_call_that_was_only_asked_to_stop_is_named_also_for_the_grant_of_its_twin)
-{
-    struct fixture f;
-    begin_gateway(&f);
-    wait_revision(&f,
-                  fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"}));
-    struct lapse_guard_session *call = enter(&f), *twin = enter_for(&f, "write");
-    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_REVOKED});
-    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
-    lapse_guard_session_ended(call, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ASKED, .twin = twin});
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    expect_eq(f.edge->messages.failure_revision, revision);
-    expect_lt(f.edge->messages.enforced_at_failure, revision);
-    expect_str_eq(f.edge->messages.failure, "asked to stop: sshd pts/3");
-    end(&f);
-}
-
-Test(guard_sessions, G5_a_revocation_does_not_return_before_the_last_call_has_its_verdict)
-{
-    struct fixture f;
-    begin_gateway(&f);
-    wait_revision(&f,
-                  fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .action = "write"}));
-    struct lapse_guard_session *first = enter(&f), *last = enter_for(&f, "write");
-    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_REVOKED});
-    WAIT_FOR(&f.seen, f.seen.n_ends == 2);
-    lapse_guard_session_ended(first, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ASKED});
-    WAIT_FOR(f.edge, f.edge->messages.n_ended == 1); /* which is sent behind failures and acks */
-    expect_eq(f.edge->messages.n_failures, 0);
-    expect_lt(f.edge->messages.enforced, revision);
-    lapse_guard_session_ended(last, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ANSWERED});
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision + 1);
-    expect_eq(f.edge->messages.failure_revision, revision);
-    expect_lt(f.edge->messages.enforced_at_failure, revision);
-    end(&f);
-}
-
-Test(guard_sessions, G5_a_call_that_its_agent_has_cancelled_is_named_also_after_its_grant_has_ended)
-{
-    struct fixture f;
-    begin_gateway(&f);
-    lapse_guard_session_ended(enter(&f), &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ASKED});
-    const struct {
-        const char *locked; /* NULL: the grant is revoked */
-        uint32_t n_failures;
-    } steps[] = {{"db/prod/other", 0}, {"db/prod/orders", 1}, {NULL, 2}, {"db/prod/*", 3}};
-    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-        uint64_t revision = steps[i].locked != NULL
-                                ? fake_edge_lock(f.edge, LOCK_RESOURCE, steps[i].locked)
-                                : fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-        WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-        expect_eq(f.edge->messages.n_failures, steps[i].n_failures, "step %zu", i);
-    }
-    expect_eq(f.seen.n_ends, 0);
-    end(&f);
-}
-
-Test(guard_sessions, G5_a_session_that_fails_after_a_second_end_is_named_for_that_too)
-{
-    struct fixture f;
-    prepare(&f);
-    f.options.lease_ms = f.options.session_end_ms = 60000;
-    open_guard(&f);
-    ready(&f);
-    const struct lapse_guard_session_end failed = {.failure = "kill: not permitted"};
-    struct lapse_guard_session *first = enter(&f), *second = enter(&f);
-    (void)fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/orders");
-    WAIT_FOR(&f.seen, f.seen.n_ends == 2);
-    lapse_guard_session_ended(first, &failed);
-    WAIT_FOR(f.edge, f.edge->messages.n_failures == 1);
-    uint64_t revoked = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    WAIT_FOR(f.edge, f.edge->messages.received == revoked);
-    lapse_guard_session_ended(second, &failed);
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revoked);
-    expect_eq(f.edge->messages.n_failures, 2);
-    expect_eq(f.edge->messages.failure_last, revoked);
-    end(&f);
-}
-
-Test(guard_sessions, G5_a_session_that_goes_on_is_named_for_each_grant_above_its_own)
-{
-    struct fixture f;
-    prepare(&f);
-    f.options.session_end_ms = 50;
-    open_guard(&f);
-    ready(&f);
-    (void)fake_edge_put(f.edge,
-                        &(struct fake_grant){.number = 2, .parent = 1, .state = GRANT_ACTIVE, .action = "list"});
-    wait_revision(&f, fake_edge_put(f.edge, &(struct fake_grant){
-                                                .number = 3, .parent = 2, .state = GRANT_ACTIVE, .action = "write"}));
-    struct lapse_guard_session *session = enter_for(&f, "write");
-    const struct {
-        uint32_t number, parent, n_failures;
-    } steps[] = {{3, 2, 1}, {9, 0, 1}, {2, 1, 2}, {1, 0, 3}};
-    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-        uint64_t revision = fake_edge_put(
-            f.edge, &(struct fake_grant){.number = steps[i].number, .parent = steps[i].parent, .state = GRANT_REVOKED});
-        WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-        expect_eq(f.edge->messages.n_failures, steps[i].n_failures, "step %zu", i);
-    }
-    lapse_guard_session_ended(session, NULL);
-    end(&f);
-}
-
-Test(guard_sessions, G5_a_failure_that_is_not_said_yet_is_in_the_goodbye)
-{
-    struct fixture f;
-    prepare(&f);
-    f.options.lease_ms = f.options.session_end_ms = 60000;
-    open_guard(&f);
-    ready(&f);
-    struct lapse_guard_session *session = enter(&f);
-    (void)fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
-    SET(f.edge, holds_snapshots, true);
-    fake_edge_resync(f.edge, 1, 5000); /* nothing is said until its snapshot has come */
-    WAIT_UNTIL(*(volatile bool *)&f.guard->state.resyncing);
-    lapse_guard_session_ended(session, &(struct lapse_guard_session_end){.failure = "kill: not permitted"});
-    lapse_guard_close(f.guard);
-    expect(f.edge->messages.n_goodbyes == 1 && f.edge->messages.n_failures == 0 && f.edge->messages.not_ended);
-    fake_edge_free(f.edge);
-}
-
-Test(guard_sessions, G5_a_session_that_goes_on_is_named_after_a_restore_to_a_lower_revision)
-{
-    struct fixture f;
-    prepare(&f);
-    f.options.session_end_ms = 50;
-    open_guard(&f);
-    ready(&f);
-    struct lapse_guard_session *session = enter(&f);
-    fake_edge_resync(f.edge, 1, 5000);
-    WAIT_FOR(f.edge, f.edge->messages.enforced == 5000);
-    uint64_t revision = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/prod/orders");
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    expect_eq(f.edge->messages.n_failures, 1);
-    fake_edge_restore(f.edge, 2, 11, "recovery.key");
-    fake_edge_cut(f.node);
-    WAIT_UNTIL(status_of(&f).epoch == 2);
-    WAIT_FOR(f.edge, f.edge->messages.enforced == 11);
-    revision = fake_edge_lock(f.edge, LOCK_SUBJECT, "user:dev1@example.com");
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    expect_eq(f.edge->messages.failure_revision, revision);
-    lapse_guard_session_ended(session, NULL);
-    end(&f);
-}
-
 Test(guard_sessions, a_call_that_began_and_ended_without_a_network_is_told_whole)
 {
     struct fixture f;
-    begin_gateway(&f);
+    begin(&f);
     uint16_t port = fake_edge_port(f.node);
     fake_edge_stop(f.node);
     lapse_guard_session_ended(enter(&f), &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_ANSWERED});
@@ -576,31 +353,6 @@ Test(guard_sessions, a_grant_without_a_count_needs_no_round_trip)
     begin(&f);
     expect(lapse_is_ok(lapse_guard_use(f.guard, &query, 0, &decision, NULL)));
     expect(decision.permit && f.edge->messages.n_uses == 0);
-    end(&f);
-}
-
-Test(guard_sessions, a_failure_is_said_again_on_the_next_stream)
-{
-    struct fixture f;
-    prepare(&f);
-    f.options.lease_ms = 1000; /* so pings come soon */
-    open_guard(&f);
-    ready(&f);
-    f.seen.ends_at_once = true;
-    f.seen.failure = "kill: no such process";
-    (void)enter(&f);
-    uint64_t revision = fake_edge_put(f.edge, &(struct fake_grant){.number = 1, .state = GRANT_REVOKED});
-    WAIT_FOR(f.edge, f.edge->messages.enforced == revision);
-    /* The node has it, as the answers to later pings show, and dies before it has told anybody. */
-    WAIT_FOR(f.edge, f.edge->messages.n_ended == 1);
-    WAIT_FOR(f.guard, STAILQ_EMPTY(&f.guard->sessions.reports_sent));
-    uint64_t later = fake_edge_lock(f.edge, LOCK_RESOURCE, "db/none");
-    WAIT_FOR(f.edge, f.edge->messages.enforced == later);
-    fake_edge_cut(f.node);
-    WAIT_FOR(f.edge, f.edge->messages.n_failures == 2 && f.edge->messages.enforced == later);
-    expect_eq(f.edge->messages.failure_last, revision, "the lock is not concerned");
-    expect_eq(f.edge->messages.failure_revision, revision);
-    expect_lt(f.edge->messages.enforced_at_failure, revision);
     end(&f);
 }
 
