@@ -168,7 +168,7 @@ console_page_table = custom_target('console pages',
   depend_files: files('../proto/embed.py'), command: [python, '@INPUT0@', '@OUTPUT@', openapi, console_pages])
 cli_sources = [
   files(
-  'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/flags.c', 'cli/help.c', 'cli/lists.c', 'cli/man.c', 'cli/offers.c',
+  'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/exposures.c', 'cli/flags.c', 'cli/help.c', 'cli/lists.c', 'cli/man.c', 'cli/offers.c',
   'cli/nobody.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
   'cli/profile.c', 'cli/run.c'),
   files(
@@ -176,7 +176,7 @@ cli_sources = [
   'cli/commands/cmd_account.c', 'cli/commands/cmd_archive.c', 'cli/commands/cmd_audit.c', 'cli/commands/cmd_backup.c', 'cli/commands/cmd_break_glass.c',
   'cli/commands/cmd_campaign_show.c', 'cli/commands/cmd_change.c', 'cli/commands/cmd_cluster.c', 'cli/commands/cmd_role_terms.c', 'cli/commands/cmd_connect.c', 'cli/commands/cmd_console.c', 'cli/commands/cmd_point.c',
   'cli/commands/cmd_eligibility.c', 'cli/commands/cmd_apply.c', 'cli/changes.c', 'cli/issuers.c',
-  'cli/commands/cmd_enforcement.c', 'cli/commands/cmd_evidence.c', 'cli/commands/cmd_issuer.c', 'cli/commands/cmd_lifecycle.c', 'cli/commands/cmd_task.c', 'cli/commands/cmd_local.c', 'cli/commands/cmd_login.c',
+  'cli/commands/cmd_enforcement.c', 'cli/commands/cmd_evidence.c', 'cli/commands/cmd_exposures.c', 'cli/commands/cmd_issuer.c', 'cli/commands/cmd_lifecycle.c', 'cli/commands/cmd_task.c', 'cli/commands/cmd_local.c', 'cli/commands/cmd_login.c',
   'cli/commands/cmd_lock.c', 'cli/commands/cmd_offboard.c', 'cli/commands/cmd_open.c', 'cli/commands/cmd_policy.c',
   'cli/commands/cmd_policy_check.c', 'cli/commands/cmd_probe.c', 'cli/commands/cmd_profile.c', 'cli/commands/cmd_read.c', 'cli/commands/cmd_report.c',
   'cli/commands/cmd_review.c', 'cli/commands/cmd_run.c', 'cli/commands/cmd_sessions.c', 'cli/commands/cmd_token.c', 'cli/commands/cmd_undo.c', 'cli/commands/cmd_upgrade.c', 'cli/commands/cmd_watch.c', 'cli/commands/cmd_who.c',

@@ -88,6 +88,8 @@ extern const struct cli_command command_lifecycle_confirm;
 extern const struct cli_command command_lifecycle_dismiss;
 extern const struct cli_command command_offboard;
 extern const struct cli_command command_barrier;
+extern const struct cli_command command_exposures;
+extern const struct cli_command command_exposures_resolve;
 extern const struct cli_command command_points;
 extern const struct cli_command command_sessions;
 extern const struct cli_command command_sessions_end;

@@ -35,6 +35,8 @@ const struct cli_command *const cli_commands[] = {
     &command_locks,
     &command_offboard,
     &command_barrier,
+    &command_exposures,
+    &command_exposures_resolve,
     &command_sessions,
     &command_sessions_end,
     &command_logins,

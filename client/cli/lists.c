@@ -1,5 +1,6 @@
 #include "client/cli/lists.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -9,34 +10,35 @@
 #include "client/lib/schema.h"
 
 /* Defines a list: liblapse's call with `void *` for the types of its arguments and pages. */
-#define LIST(items, function, type, id, id_is_bytes)                                                                   \
+#define LIST(items, function, type, id, id_type)                                                                       \
     static lapse_result call_##items(struct lapse_client *client, const void *args, uint32_t timeout_ms, void *page,   \
                                      struct lapse_error *error)                                                        \
     {                                                                                                                  \
         return function(client, args, timeout_ms, page, error);                                                        \
     }                                                                                                                  \
     const struct cli_list cli_##items = {call_##items, &schema_##type##_list, &schema_##type,                          \
-                                         offsetof(struct lapse_##type, id), id_is_bytes}
+                                         offsetof(struct lapse_##type, id), id_type}
 
-LIST(accounts, lapse_list_accounts, account, name, false);
-LIST(campaigns, lapse_list_campaigns, campaign, name, false);
-LIST(eligibilities, lapse_list_eligibilities, eligibility, name, false);
-LIST(grants, lapse_list, grant, id, false);
-LIST(held, lapse_list_held, held_person, person, false);
-LIST(holds, lapse_list_holds, hold, name, false);
-LIST(issuers, lapse_list_issuers, issuer, name, false);
-LIST(leavers, lapse_list_leavers, leaver, name, false);
-LIST(locks, lapse_list_locks, lock, name, false);
-LIST(logins, lapse_list_logins, login, name, false);
-LIST(offers, lapse_list_offers, offer, resource, false);
-LIST(points, lapse_list_points, point, id, false);
-LIST(policies, lapse_list_policies, policy, name, false);
-LIST(reviews, lapse_list_reviews, review, name, false);
-LIST(role_terms, lapse_list_role_terms, role_term, member, false);
-LIST(scim_resources, lapse_list_scim_resources, scim_resource, name, false);
-LIST(scim_senders, lapse_list_scim_senders, scim_sender, name, false);
-LIST(sessions, lapse_list_sessions, session, id, true);
-LIST(tasks, lapse_list_tasks, task, id, false);
+LIST(accounts, lapse_list_accounts, account, name, CLI_ID_STRING);
+LIST(campaigns, lapse_list_campaigns, campaign, name, CLI_ID_STRING);
+LIST(eligibilities, lapse_list_eligibilities, eligibility, name, CLI_ID_STRING);
+LIST(exposures, lapse_list_exposures, exposure, id, CLI_ID_UINT64);
+LIST(grants, lapse_list, grant, id, CLI_ID_STRING);
+LIST(held, lapse_list_held, held_person, person, CLI_ID_STRING);
+LIST(holds, lapse_list_holds, hold, name, CLI_ID_STRING);
+LIST(issuers, lapse_list_issuers, issuer, name, CLI_ID_STRING);
+LIST(leavers, lapse_list_leavers, leaver, name, CLI_ID_STRING);
+LIST(locks, lapse_list_locks, lock, name, CLI_ID_STRING);
+LIST(logins, lapse_list_logins, login, name, CLI_ID_STRING);
+LIST(offers, lapse_list_offers, offer, resource, CLI_ID_STRING);
+LIST(points, lapse_list_points, point, id, CLI_ID_STRING);
+LIST(policies, lapse_list_policies, policy, name, CLI_ID_STRING);
+LIST(reviews, lapse_list_reviews, review, name, CLI_ID_STRING);
+LIST(role_terms, lapse_list_role_terms, role_term, member, CLI_ID_STRING);
+LIST(scim_resources, lapse_list_scim_resources, scim_resource, name, CLI_ID_STRING);
+LIST(scim_senders, lapse_list_scim_senders, scim_sender, name, CLI_ID_STRING);
+LIST(sessions, lapse_list_sessions, session, id, CLI_ID_BYTES);
+LIST(tasks, lapse_list_tasks, task, id, CLI_ID_STRING);
 
 /* A page has one array (its items), one text (the next page's token) and, mostly, the cluster's time. */
 static lapse_result visit_page(struct cli *cli, const struct cli_list *list, const char *page, cli_list_visit visit,
@@ -108,7 +110,9 @@ static lapse_result print_item(void *arg, const void *item, int64_t now_ms, stru
         output_json_message(out, printing->list->item, item);
     } else if (cli_output(printing->cli) == CLI_TABLE) {
         form->add_row(printing->table, item, now_ms);
-    } else if (printing->list->id_is_bytes) {
+    } else if (printing->list->id_type == CLI_ID_UINT64) {
+        fprintf(out, "%" PRIu64 "\n", *(const uint64_t *)id);
+    } else if (printing->list->id_type == CLI_ID_BYTES) {
         char hex[CLI_ID_HEX_SIZE];
         fprintf(out, "%s\n", cli_id_hex(*(const struct lapse_bytes *)id, hex));
     } else {

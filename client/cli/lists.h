@@ -14,12 +14,12 @@ struct cli_list {
     lapse_result (*call)(struct lapse_client *client, const void *args, uint32_t timeout_ms, void *page,
                          struct lapse_error *error);
     const struct codec_message *page, *item;
-    size_t id;        /* offset in an item: a text, what --output id prints */
-    bool id_is_bytes; /* a struct lapse_bytes instead, printed in hex */
+    size_t id; /* the offset in an item of the member that --output id prints */
+    enum cli_id_type { CLI_ID_STRING, CLI_ID_BYTES, CLI_ID_UINT64 } id_type;
 };
 extern const struct cli_list cli_accounts, cli_campaigns, cli_eligibilities, cli_grants, cli_held, cli_holds,
     cli_issuers, cli_locks, cli_logins, cli_points, cli_policies, cli_reviews, cli_role_terms, cli_sessions;
-extern const struct cli_list cli_leavers, cli_offers, cli_scim_resources, cli_scim_senders, cli_tasks;
+extern const struct cli_list cli_exposures, cli_leavers, cli_offers, cli_scim_resources, cli_scim_senders, cli_tasks;
 
 /* `now_ms`: the cluster's time; 0 where the list doesn't tell. */
 typedef lapse_result (*cli_list_visit)(void *arg, const void *item, int64_t now_ms, struct lapse_error *error);

@@ -1,0 +1,195 @@
+/* lapse exposures: lists access that may still be usable although no grant allows it, and attests that it has ended. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/limits.h"
+#include "client/cli/command.h"
+#include "client/cli/exposures.h"
+#include "client/cli/nobody.h"
+#include "client/lib/schema.h"
+
+/* Returns an exit code, and has printed the error. */
+static int parse_selector(const struct cli *cli, struct lapse_exposure_selector *selector)
+{
+    static const char *const flags[] = {"grant", "subject", "resource", "point"};
+    /* The API reads an empty value as "all exposures". An unset shell variable must not attest everything. */
+    for (size_t i = 0; i < ARRAY_LEN(flags); i++)
+        if (cli_given(cli, flags[i]) && *cli_text(cli, flags[i]) == '\0')
+            return cli_usage_error(cli, "--%s is empty: give a value, or omit the flag", flags[i]);
+    if (cli_given(cli, "grant") + cli_given(cli, "subject") + cli_given(cli, "resource") > 1)
+        return cli_usage_error(cli, "give at most one of --grant, --subject and --resource");
+    *selector = (struct lapse_exposure_selector){.grant_id = cli_text(cli, "grant"),
+                                                 .subject = cli_text(cli, "subject"),
+                                                 .resource = cli_text(cli, "resource"),
+                                                 .point = cli_text(cli, "point")};
+    return CLI_OK;
+}
+
+static int cmd_exposures(struct cli *cli)
+{
+    struct lapse_list_exposures_args args = {.page_token = cli->page_token};
+    const int code = parse_selector(cli, &args.selector);
+    if (code != CLI_OK)
+        return code;
+    struct cli_table table = exposures_table;
+    const struct lapse_filter names = {.subject = args.selector.subject, .resource = args.selector.resource};
+    table.filter = &names;
+    return cli_list_print(cli, &cli_exposures, &args, &table);
+}
+
+/* --- Attestations --- */
+
+struct exposure_ids {
+    uint64_t *ids;
+    size_t n;
+};
+
+static void append_id(struct exposure_ids *list, uint64_t id)
+{
+    list->ids = mem_realloc(list->ids, (list->n + 1) * sizeof *list->ids);
+    list->ids[list->n++] = id;
+}
+
+static lapse_result collect_id(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    (void)now_ms, (void)error;
+    append_id(arg, ((const struct lapse_exposure *)item)->id);
+    return lapse_ok();
+}
+
+/* Appends the exposures that match now. Returns an exit code, and has printed the error. */
+static int list_ids(struct cli *cli, const struct lapse_exposure_selector *selector, struct exposure_ids *list)
+{
+    const struct lapse_list_exposures_args args = {.selector = *selector, .page_token = cli->page_token};
+    struct lapse_error error;
+    return lapse_is_ok(cli_list_each(cli, &cli_exposures, &args, collect_id, list, &error)) ? CLI_OK : cli_fail(&error);
+}
+
+static int parse_ids(const struct cli *cli, struct exposure_ids *list)
+{
+    for (int i = 0; i < cli->n_operands; i++) {
+        const char *text = cli->operands[i];
+        const size_t len = strlen(text);
+        const uint64_t id = len < 20 && strspn(text, "0123456789") == len ? strtoull(text, NULL, 10) : 0;
+        if (id == 0)
+            return cli_usage_error(cli, "\"%s\" is not an exposure ID: use a number from `lapse exposures`", text);
+        append_id(list, id);
+    }
+    return CLI_OK;
+}
+
+static void print_attestation(const struct cli *cli, uint64_t id, uint64_t revision, bool is_part)
+{
+    char numbers[2][24];
+    (void)snprintf(numbers[0], sizeof numbers[0], "%" PRIu64, id);
+    (void)snprintf(numbers[1], sizeof numbers[1], "%" PRIu64, revision);
+    if (cli_output(cli) == CLI_JSON)
+        output_json_line(
+            cli->out, json_pack("{ss ss ss}", "id", numbers[0], "revision", numbers[1], "requestId", cli_request_id()));
+    else if (cli_output(cli) == CLI_ID)
+        fprintf(cli->out, "%s\n", numbers[0]);
+    else
+        fprintf(cli->out, "exposure %s is attested%s, at revision %s\n", numbers[0],
+                is_part ? " for the selected access" : "", numbers[1]);
+    fflush(cli->out);
+}
+
+/* Attests each exposure. Continues after an error that concerns only one of them. Returns the first error's exit code. */
+static int attest_each(struct cli *cli, const struct exposure_ids *list, const struct lapse_exposure_selector *selector)
+{
+    const bool is_part = selector->grant_id != NULL || selector->subject != NULL || selector->resource != NULL;
+    int code = CLI_OK;
+    for (size_t i = 0; i < list->n; i++) {
+        const struct lapse_resolve_exposure_args args = {
+            .id = list->ids[i], .reason = cli_text(cli, "reason"), .selector = *selector};
+        struct lapse_roles_change done;
+        struct lapse_error error;
+        if (lapse_is_ok(lapse_resolve_exposure(cli->client, &args, cli->timeout_ms, &done, &error))) {
+            print_attestation(cli, args.id, done.revision, is_part);
+            continue;
+        }
+        /* It was resolved or replaced after the listing. The caller lists the exposures again. */
+        if (error.code == LAPSE_NOT_FOUND && cli->n_operands == 0)
+            continue;
+        const int failure = cli_fail(&error);
+        if (error.code != LAPSE_NOT_FOUND && error.code != LAPSE_FAILED_PRECONDITION)
+            return failure;
+        code = code == CLI_OK ? failure : code;
+    }
+    return code;
+}
+
+static int attest_matching(struct cli *cli, const struct lapse_exposure_selector *selector, struct exposure_ids *list)
+{
+    int code = list_ids(cli, selector, list);
+    if (code != CLI_OK)
+        return code;
+    if (list->n == 0) {
+        fputs("lapse: no open exposure matches the selector, so nothing was attested\n", stderr);
+        nobody_tell_filter(cli, &(struct lapse_filter){.subject = selector->subject, .resource = selector->resource});
+        return CLI_NOBODY;
+    }
+    code = attest_each(cli, list, selector);
+    if (code != CLI_OK && code != CLI_CONFLICT)
+        return code;
+    /* The operator has not seen an exposure that was opened meanwhile, so it is reported and not attested. */
+    list->n = 0;
+    if ((code = list_ids(cli, selector, list)) != CLI_OK || list->n == 0)
+        return code;
+    fprintf(stderr, "lapse: %zu matching exposure%s still open; `lapse exposures` lists %s\n", list->n,
+            list->n == 1 ? " is" : "s are", list->n == 1 ? "it" : "them");
+    return CLI_CONFLICT;
+}
+
+static int cmd_exposures_resolve(struct cli *cli)
+{
+    struct lapse_exposure_selector selector = {0};
+    struct exposure_ids list = {0};
+    int code = parse_selector(cli, &selector);
+    if (code != CLI_OK)
+        return code;
+    const bool has_selector =
+        selector.grant_id != NULL || selector.subject != NULL || selector.resource != NULL || selector.point != NULL;
+    if (has_selector == (cli->n_operands > 0))
+        return cli_usage_error(cli, "give either exposure IDs or a selector (--grant, --subject, --resource, --point)");
+    if (has_selector)
+        code = attest_matching(cli, &selector, &list);
+    else if ((code = parse_ids(cli, &list)) == CLI_OK)
+        code = attest_each(cli, &list, &selector);
+    free(list.ids);
+    return code;
+}
+
+/* --- Flags and help --- */
+
+/* clang-format off */
+#define SELECTOR_FLAGS \
+    {.name = "grant", .value = GRANT_ID, .kind = CLI_TEXT, .help = "only this grant with its extensions and descendants, or this task"}, \
+    {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only the access that offboarding this person or workload would cover"}, \
+    {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only this resource, or everything below it when it ends in /*"}, \
+    {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only this enforcement point; may be combined with one other selector"}
+
+static const struct cli_flag exposures_flags[] = {SELECTOR_FLAGS, END};
+EXAMPLES(exposures_examples) = {
+    {"all access that may still be open", "lapse exposures", OPERATOR, NULL, 0},
+    {"the exposures that concern one person", "lapse exposures --subject user:dev1 --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
+const struct cli_command command_exposures = {
+    "exposures", "", 0, 0, "list access that may still be open although no grant allows it",
+    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command that ends access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its cause, and the action that resolves it. Requires the role operator or auditor.\n\n"
+    "The kind SESSION means that the enforcement point could not verify a termination, and CANCEL_REQUESTED that it could only request one. TRUNCATED means that the point has too many such sessions to report. UNCONFIRMED means that it did not confirm a revocation within its lease. ABSENT means that the point has stopped or lost its lease, and its work may continue. RESTORE and MERGED result from a restore and from the limit on the number of exposures; only an attestation resolves these two.",
+    exposures_flags, exposures_examples, cmd_exposures, true};
+
+static const struct cli_flag resolve_flags[] = {
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "how you verified that the access has ended; the audit log records it"},
+    SELECTOR_FLAGS, END};
+EXAMPLES(resolve_examples) = {
+    {"attest all exposures of a decommissioned host (exit code 6 if it has none)", "lapse exposures resolve --point bastion-3 --reason \"host destroyed, CHG-12\"", OPERATOR, NULL, CLI_NOBODY}, NO_EXAMPLES};
+const struct cli_command command_exposures_resolve = {
+    "exposures resolve", "[ID...]", 0, CLI_OPERANDS_MAX, "attest that the access of exposures has ended",
+    "Verify at the resource that the access has ended before you run this command: it terminates nothing. The audit log, the evidence and the report show the result as an attestation, with your name and the reason. Requires the role operator.\n\n"
+    "Give either IDs from `lapse exposures` or a selector. With --grant, --subject or --resource, only the selected part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
+    "The exit code is 3 if an ID is not open, 5 if a matching exposure remains open, and 6 if the selector matches nothing.",
+    resolve_flags, resolve_examples, cmd_exposures_resolve, true};
+/* clang-format on */

@@ -1,0 +1,93 @@
+#include "client/cli/exposures.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "client/text/value.h"
+
+/* Maximum number of subjects that a row names. */
+#define SUBJECTS_SHOWN 3
+
+static void add_subjects(struct output_table *table, const struct lapse_exposure *exposure)
+{
+    const char *subjects[SUBJECTS_SHOWN + 1];
+    size_t n = 0;
+    if (*exposure->session.subject != '\0') {
+        output_table_texts(table, exposure->session.subject, NULL);
+        return;
+    }
+    for (size_t i = 0; i < exposure->n_grants && n <= SUBJECTS_SHOWN; i++) {
+        size_t known = 0;
+        while (known < n && strcmp(subjects[known], exposure->grants[i].subject) != 0)
+            known++;
+        if (known == n) {
+            subjects[n] = n < SUBJECTS_SHOWN ? exposure->grants[i].subject : "...";
+            n++;
+        }
+    }
+    /* The summaries in a barrier have no grants. */
+    output_table_words(table, subjects, n, exposure->widened ? "any" : "-");
+}
+
+/* Returns the action that lets the point produce evidence, or NULL if only an attestation resolves the exposure. */
+static const char *find_remedy(const struct lapse_exposure *exposure)
+{
+    if (exposure->kind == LAPSE_EXPOSURE_RESTORE || exposure->kind == LAPSE_EXPOSURE_MERGED ||
+        exposure->session.abandoned)
+        return NULL;
+    if (exposure->kind == LAPSE_EXPOSURE_UNCONFIRMED)
+        return "check the point's log and let it confirm";
+    if (exposure->revision != 0)
+        return "restart the point at the same location";
+    if (exposure->kind == LAPSE_EXPOSURE_CANCEL_REQUESTED)
+        return "stop the work at the server";
+    return "fix the cause, so that the point can verify the termination";
+}
+
+static void add_remedy(struct output_table *table, const struct lapse_exposure *exposure, int64_t now_ms)
+{
+    const char *remedy = find_remedy(exposure);
+    char time[96], wait[128] = "";
+    if (exposure->attest_ms != 0) {
+        value_format_time(exposure->attest_ms, now_ms, time, sizeof time);
+        (void)snprintf(wait, sizeof wait, "wait until %s", time);
+    }
+    if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
+        output_table_texts(table, wait, NULL);
+    else
+        output_table_cell(table, "%s%s%s%sverify and run `lapse exposures resolve %" PRIu64 " --reason TEXT`",
+                          remedy == NULL ? "" : remedy, remedy == NULL ? "" : "; or ", wait,
+                          *wait == '\0' ? "" : "; or ", exposure->id);
+}
+
+static void add_exposure(struct output_table *table, const void *item, int64_t now_ms)
+{
+    const struct lapse_exposure *exposure = item;
+    const struct lapse_unverified_session *session = &exposure->session;
+    char since[96];
+    value_format_time(exposure->since_ms, now_ms, since, sizeof since);
+    output_table_cell(table, "%" PRIu64, exposure->id);
+    output_table_texts(table, lapse_exposure_kind_name(exposure->kind),
+                       *exposure->point != '\0'       ? exposure->point
+                       : *exposure->principal != '\0' ? exposure->principal
+                                                      : "any",
+                       *session->resource != '\0' ? session->resource : exposure->scope, NULL);
+    add_subjects(table, exposure);
+    output_table_texts(table, since, NULL);
+    output_table_cell(table, "%s%s%s", session->description, *session->description == '\0' ? "" : ": ",
+                      exposure->reason);
+    add_remedy(table, exposure, now_ms);
+}
+
+static const char *const titles[] = {"EXPOSURE", "KIND", "POINT", "RESOURCE", "SUBJECT", "SINCE", "WHY", "TO RESOLVE"};
+const struct cli_table exposures_table = {ARRAY_LEN(titles), titles, add_exposure, "No open exposures."};
+
+void exposures_print(FILE *out, const struct lapse_exposure *exposures, size_t n, int64_t now_ms)
+{
+    struct output_table *table = output_table_new(ARRAY_LEN(titles), titles);
+    for (size_t i = 0; i < n; i++)
+        add_exposure(table, &exposures[i], now_ms);
+    output_table_print(table, out, exposures_table.none);
+    output_table_free(table);
+}

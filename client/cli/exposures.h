@@ -1,0 +1,13 @@
+/* Prints exposures for operators: what may be open, since when, why, and how to resolve it. */
+#ifndef LAPSE_CLIENT_CLI_EXPOSURES_H
+#define LAPSE_CLIENT_CLI_EXPOSURES_H
+
+#include "client/cli/lists.h"
+
+/* The table of `lapse exposures`. */
+extern const struct cli_table exposures_table;
+
+/* Prints `n` exposures as that table. `now_ms` is the cluster time. */
+void exposures_print(FILE *out, const struct lapse_exposure *exposures, size_t n, int64_t now_ms);
+
+#endif
