@@ -105,6 +105,12 @@ static bool selects_person(const struct selector *selector)
                                                 filter_has_only_person(&selector->filter));
 }
 
+static bool was_revoked_by_command(const struct selection *selection, const struct grant *grant)
+{
+    return grant->state == GRANT_REVOKED && grant->ended_revision > selection->id &&
+           grant->ended_revision <= selection->revision;
+}
+
 static bool is_selected_by_filter(const struct selection *selection, const struct grant *grant, uint32_t slot)
 {
     struct store_filter filter = selection->selector.filter;
@@ -119,8 +125,10 @@ static bool is_selected_by_filter(const struct selection *selection, const struc
         return false;
     filter.person = filter.responsible = (struct slice){0};
     filter.states = 0; /* an expired grant may still have a session */
+    /* A later version of the policy may allow a grant again, but that does not undo its revocation. */
     return store_filter_matches(&filter, grant) &&
-           (!selection->selector.disallowed || policies_disallow(selection->store, slot));
+           (!selection->selector.disallowed || was_revoked_by_command(selection, grant) ||
+            policies_disallow(selection->store, slot));
 }
 
 static bool is_same_access(const struct selection *selection, const struct grant *grant, uint32_t slot)
@@ -149,8 +157,7 @@ static bool selects_grant(const struct selection *selection, const struct grant 
     case SELECT_SUBJECT_LOCK:
         return has_name(selection, grant->responsible);
     case SELECT_HOLD:
-        return grant->state == GRANT_REVOKED && grant->ended_revision > selection->id &&
-               grant->ended_revision <= selection->revision && slice_equal(grant->ended_by, selection->selector.by);
+        return was_revoked_by_command(selection, grant) && slice_equal(grant->ended_by, selection->selector.by);
     case SELECT_LEAVERS:
         return has_name(selection, grant->subject) || has_name(selection, grant->requester) ||
                has_name(selection, grant->responsible);
