@@ -329,7 +329,7 @@ static const struct {
     [WITH_END_SESSION] = {end_one_session, COVERS_ACCESS},
 };
 
-/* An operator keeps a failed lock for a while. After it is lifted, its barrier makes no claim about access any more. */
+/* An operator keeps a failed lock for a while. After it is lifted, its barrier no longer makes a claim about access. */
 static void handle_failure(struct execution *execution)
 {
     struct command_run *run = execution->run;

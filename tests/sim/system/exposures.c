@@ -130,8 +130,10 @@ static bool may_end_use(const struct command_run *command, const struct known_gr
     if (grant == NULL)
         return false;
     switch (command->coverage) {
-    case COVERS_ONE_GRANT: /* The barrier belongs to all grants that the change has revoked. */
-        return strcmp(grant->policy, target->policy) == 0;
+    case COVERS_ONE_GRANT: /* The barrier also covers other grants, and may belong to a concurrent command. */
+        return strcmp(grant->policy, target->policy) == 0 || grant->person == target->person ||
+               may_end_use(command, grant->parent) ||
+               (target->parent != NULL && grant->person == target->parent->person);
     case COVERS_PERSON: /* A lock also suspends the grants for which the person is responsible. */
         return grant->person == target->person || may_end_use(command, grant->parent);
     case COVERS_LOGIN:
