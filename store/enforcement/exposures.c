@@ -7,6 +7,7 @@
 #include "base/minmax.h"
 #include "proto/grant/hash.h"
 #include "proto/grant/identifiers.h"
+#include "proto/grant/patterns.h"
 #include "proto/model.h"
 #include "store/enforcement/limits.h"
 
@@ -132,13 +133,51 @@ void exposure_replace(struct apply *apply, uint32_t i, const struct exposure *su
 
 /* --- Limits (E6) --- */
 
-/* Adds the patterns of `scope` that `merged` does not cover yet. Returns false if they do not fit. */
-static bool extend_scope(struct buf *merged, struct slice scope)
+/* Appends the patterns of `scope` to `list`. Replaces each with the widest pattern that `principal` may guard, unless
+ * `principal` is empty. */
+static void append_patterns(const struct store *store, struct slice principal, struct slice scope, struct buf *list)
 {
-    for (struct slice pattern; scope_next(&scope, &pattern);)
-        if (!scope_covers(buf_slice(merged), pattern) && !scope_append(merged, pattern))
-            return false;
-    return lapse_is_ok(scope_validate(buf_slice(merged), NULL));
+    for (struct slice pattern, wider; scope_next(&scope, &pattern);) {
+        struct patterns patterns;
+        CHECK(scope_append(list, pattern));
+        patterns_begin(&patterns, pattern);
+        while (principal.len > 0 && patterns_next(&patterns, &wider) && store_may_guard(store, principal, wider)) {
+            list->len -= pattern.len;
+            CHECK(lapse_is_ok(buf_append(list, wider.data, wider.len)));
+            pattern.len = wider.len;
+        }
+    }
+}
+
+static bool has_wider_pattern(struct slice list, struct slice pattern)
+{
+    for (struct slice other; scope_next(&list, &other);)
+        if (!slice_equal(other, pattern) && resource_covers(other, pattern))
+            return true;
+    return false;
+}
+
+/* Writes the sorted union of two scopes, widened as in append_patterns(). Returns false if it is too large. */
+static bool unite_scopes(const struct store *store, struct slice principal, struct slice a, struct slice b,
+                         struct buf *scope)
+{
+    struct buf list;
+    bool fits = true;
+    buf_init(&list, 2 * LIMIT_SCOPE + 1);
+    append_patterns(store, principal, a, &list);
+    append_patterns(store, principal, b, &list);
+    buf_clear(scope);
+    for (struct slice last = {0}, next; fits; last = next) {
+        next = (struct slice){0};
+        for (struct slice rest = buf_slice(&list), pattern; scope_next(&rest, &pattern);)
+            if (slice_compare(pattern, last) > 0 && (next.len == 0 || slice_compare(pattern, next) < 0))
+                next = pattern;
+        if (next.len == 0)
+            break;
+        fits = has_wider_pattern(buf_slice(&list), next) || scope_append(scope, next);
+    }
+    buf_free(&list);
+    return fits && lapse_is_ok(scope_validate(buf_slice(scope), NULL));
 }
 
 /* Finds the merged record of this kind. Returns false if the principal has none. */
@@ -184,14 +223,10 @@ static void merge_exposure(struct apply *apply, const struct exposure *exposure)
     const struct exposure *old = exposure_at(store, i);
     struct buf scope;
     buf_init(&scope, LIMIT_SCOPE);
-    if (extend_scope(&scope, old->scope) && extend_scope(&scope, exposure->scope)) {
-        merged.scope = buf_slice(&scope);
-    } else {
-        /* The principal's permitted scope may have become narrower since the older exposures were opened. */
-        const struct slice permitted = roles_scope(&store->roles, merged.principal);
-        const bool fits = scope_covers(permitted, old->scope) && scope_covers(permitted, exposure->scope);
-        merged.scope = fits ? permitted : slice_str("*");
-    }
+    /* The principal's permitted scope may have changed since the older exposures were opened, so both can fail. */
+    const bool fits = unite_scopes(store, (struct slice){0}, old->scope, exposure->scope, &scope) ||
+                      unite_scopes(store, merged.principal, old->scope, exposure->scope, &scope);
+    merged.scope = fits ? buf_slice(&scope) : slice_str("*");
     merged.since_ms = min_i64(merged.since_ms, old->since_ms);
     merged.until_ms = later_or_never(merged.until_ms, old->until_ms);
     merged.attest_ms = later_or_never(merged.attest_ms, old->attest_ms);
