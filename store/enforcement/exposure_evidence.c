@@ -133,6 +133,19 @@ static void record_session(struct apply *apply, const struct reporter *reporter,
     buf_free(&grants);
 }
 
+/* An attestation covers the set that the point had then. A newer set may hold further sessions. */
+static void record_truncation(struct apply *apply, const struct reporter *reporter, bool is_newer)
+{
+    struct exposure exposure = new_exposure(apply, reporter, EXPOSURE_TRUNCATED,
+                                            "the point has more unverified sessions than one report can hold");
+    uint32_t i;
+    exposure.widened = true;
+    if (!find_own(apply->store, reporter, EXPOSURE_TRUNCATED, &i))
+        exposure_open(apply, &exposure);
+    else if (is_newer && exposure_at(apply->store, i)->resolution != 0)
+        exposure_replace(apply, i, &exposure, "");
+}
+
 static bool reports_session(const struct exposure_report *report, const struct random_id *id)
 {
     struct unverified_session session;
@@ -254,7 +267,7 @@ lapse_result exposures_apply_report(struct apply *apply)
 {
     struct store *store = apply->store;
     struct exposure_report report;
-    uint32_t item, i;
+    uint32_t item;
     lapse_result result = points_find_reporter(apply, &item);
     if (!lapse_is_ok(result))
         return result;
@@ -284,12 +297,8 @@ lapse_result exposures_apply_report(struct apply *apply)
     struct unverified_session session;
     for (struct slice rest = report.sessions; unverified_session_next(&rest, &session);)
         record_session(apply, &reporter, &session);
-    if (report.truncated && !find_own(store, &reporter, EXPOSURE_TRUNCATED, &i)) {
-        struct exposure exposure = new_exposure(apply, &reporter, EXPOSURE_TRUNCATED,
-                                                "the point has more unverified sessions than one report can hold");
-        exposure.widened = true;
-        exposure_open(apply, &exposure);
-    }
+    if (report.truncated)
+        record_truncation(apply, &reporter, report.version > committed);
     if (!reporter.point.fenced)
         resolve_by_report(apply, &reporter, &report);
     return result;
@@ -388,8 +397,9 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
     struct store *store = apply->store;
     const struct reporter reporter = read_reporter(store, point);
     const uint64_t revision = store->revision;
-    /* A locked point's claim that nothing is open is not evidence. */
-    if (end == POINT_END_LEFT && locks_of_point(store, reporter.point.id, apply->now_ms) != NULL)
+    /* The claim that nothing is open is not evidence if the point or its principal is locked, or has lost its role. */
+    if (end == POINT_END_LEFT && (locks_of_point(store, reporter.point.id, apply->now_ms) != NULL ||
+                                  (store_roles_of(store, reporter.point.principal) & ROLE_ENFORCER) == 0))
         end = POINT_END_FENCED;
     const bool leaves_work = point_leaves_open(reporter.point.ends, end);
     uint32_t i;
