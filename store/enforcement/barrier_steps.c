@@ -380,23 +380,35 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants)
     step(apply, item);
 }
 
-void barrier_begin(struct apply *apply, struct slice scope, const struct selector *selector)
+/* Opens a barrier that has no revision and no points yet. */
+static void open_unfinished(struct apply *apply, struct grant_id grant, struct slice scope, struct slice selector)
 {
     struct store *store = apply->store;
-    struct grant_id none = {{0}};
-    uint32_t item = new_item(apply, none, strings_intern(&store->strings, scope), 0);
+    uint32_t item = new_item(apply, grant, strings_intern(&store->strings, scope), 0);
     uint32_t track = slabs_take(&store->barriers.tracks);
-    struct wire_writer writer = wire_writer(&store->receipts);
-    buf_clear(&store->receipts);
-    selector_write(&writer, selector);
-    CHECK(!writer.failed);
     ((struct track_item *)slabs_edit(&store->barriers.tracks, track))->selector =
-        strings_intern(&store->strings, buf_slice(&store->receipts));
+        strings_intern(&store->strings, selector);
     /* Bulk revocations at work are few: theirs is opened beyond the limit, too, and a done one makes way. */
     if (!make_room(store, 1) && store->barriers.places >= LIMIT_RECEIPTS && store->barriers.kept.n > 0)
         drop_oldest(store, &store->barriers.kept);
     add_open(store, item, track);
     digest_add(&store->sum, digest_of_barrier(store, item));
+}
+
+void barrier_begin(struct apply *apply, struct slice scope, const struct selector *selector)
+{
+    struct buf *encoded = &apply->store->receipts;
+    struct wire_writer writer = wire_writer(encoded);
+    buf_clear(encoded);
+    selector_write(&writer, selector);
+    CHECK(!writer.failed);
+    open_unfinished(apply, (struct grant_id){{0}}, scope, buf_slice(encoded));
+}
+
+void barrier_begin_grant(struct apply *apply, uint32_t slot, struct slice scope)
+{
+    (void)take_announced(apply, apply->store->revision);
+    open_unfinished(apply, store_record(apply->store, slot)->id, scope, (struct slice){0});
 }
 
 void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants)

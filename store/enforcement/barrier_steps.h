@@ -15,6 +15,8 @@ void barrier_open(struct apply *apply, uint32_t slot, uint32_t grants);
 /* A bulk revocation has begun: its barrier, whose id is the present revision, is open, and nobody can give a receipt
  * yet. `scope` is not empty. */
 void barrier_begin(struct apply *apply, struct slice scope, const struct selector *selector);
+/* Replaces barrier_open() if the same command ends further grants. The command must then call barrier_finish(). */
+void barrier_begin_grant(struct apply *apply, uint32_t slot, struct slice scope);
 /* The bulk revocation with that id is over, after barrier_announce(): its points must receive the present revision.
  * Without any points it is done. */
 void barrier_finish(struct apply *apply, uint64_t id, uint64_t grants);

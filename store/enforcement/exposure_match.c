@@ -32,7 +32,6 @@ static void prepare_selection(struct selection *selection)
     if (selector->kind != SELECT_GRANT || (selection->slot = slot_find(store, selector->grant)) == 0)
         return;
     slot_read(store, selection->slot, &grant);
-    selection->scope = grant.resource;
     selection->began_ms = access_began_ms(&grant) != 0 ? access_began_ms(&grant) : INT64_MAX;
     selection->is_unlisted = !links_at(store, selection->slot)->has_relatives && grant_id_is_zero(grant.extends) &&
                              !exposure_index_pins(&store->exposures, grant.id);
@@ -76,7 +75,12 @@ void selection_of_operator(const struct store *store, const struct exposure_sele
             selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.task_id = task.id};
             selection->scope = task.scope;
         } else {
+            struct barrier barrier;
             selection->selector = (struct selector){.kind = SELECT_GRANT, .grant = selector->grant};
+            if (slot != 0)
+                selection->scope = store_string(store, store_record(store, slot)->resource);
+            if (store_barrier_of(store, selector->grant, &barrier) && barrier.revision > barrier.id)
+                selection->scope = barrier.scope; /* the revocation also ended tasks */
         }
     }
     prepare_selection(selection);
@@ -180,7 +184,8 @@ static bool selects_series(const struct selection *selection, uint32_t slot)
     return slot != 0;
 }
 
-/* Returns true if the command covers the whole task, because it selects the task's person or its root. */
+/* Returns true if the command covers the whole task, because it selects the task's person, its root or an
+ * ancestor of its root. */
 static bool selects_task(const struct selection *selection, struct grant_id id)
 {
     const struct selector *selector = &selection->selector;
@@ -193,7 +198,14 @@ static bool selects_task(const struct selection *selection, struct grant_id id)
          (selector->kind == SELECT_FILTER && filter_has_only_person(&selector->filter))) &&
         has_name(selection, task.responsible))
         return true;
-    return task.state != TASK_ACTIVE && selects_series(selection, slot_find(selection->store, id));
+    if (task.state == TASK_ACTIVE)
+        return false;
+    uint32_t slot = slot_find(selection->store, id);
+    if (slot == 0) /* the first root was dropped, but the command may have revoked an extension of it */
+        return task.barrier_id > selection->id && task.barrier_id <= selection->revision;
+    while (slot != 0 && !selects_series(selection, slot))
+        slot = parent_index_parent(selection->store, slot);
+    return slot != 0;
 }
 
 bool selection_covers(const struct selection *selection, uint32_t slot)
@@ -250,10 +262,14 @@ static bool matches_unknown_grant(const struct selection *selection, const struc
         return true;
     if (selector->kind == SELECT_LOGOUT)
         return false;
-    /* A descendant of the grant may have another subject. */
-    if (selection->slot != 0 && !parent_index_has_children(store, selection->slot))
-        return slice_equal(session->subject, store_string(store, store_record(store, selection->slot)->subject));
-    return true;
+    if (selection->slot == 0)
+        return true;
+    /* A descendant of the grant or of one of its extensions, or a task's helper, may have another subject. */
+    struct grant grant;
+    slot_read(store, selection->slot, &grant);
+    return slice_equal(session->subject, grant.subject) || parent_index_has_children(store, selection->slot) ||
+           !grant_id_is_zero(grant.extends) || extension_next(store, selection->slot) != 0 ||
+           selection->revision > selection->id;
 }
 
 bool exposure_matches(const struct selection *selection, const struct exposure *exposure)
@@ -316,8 +332,10 @@ bool selection_was_checked(const struct selection *selection, struct slice scope
 {
     const struct store *store = selection->store;
     const struct selector *selector = &selection->selector;
-    if (selection->began_ms == INT64_MAX || selector->kind == SELECT_GRANT)
-        return selection->began_ms != INT64_MAX;
+    if (selection->began_ms == INT64_MAX)
+        return false;
+    if (selector->kind == SELECT_GRANT && selection->revision == selection->id)
+        return true; /* the barrier's scope is the grant's resource */
     struct check_search search = {selection, scope, false};
     /* Either scope holds all candidates. */
     const struct slice narrower = scope_covers(selection->scope, scope) ? scope : selection->scope;

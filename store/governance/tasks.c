@@ -2,8 +2,8 @@
  *
  * A task whose root was revoked by another command than its own end is *stopped*: it has its last state and no
  * `ended_ms`, and is due at once. That command may be in the middle of a barrier's events, so the end is emitted and the
- * other grants are revoked afterwards. A bulk revocation does that before it finishes its barrier (tasks_end_stopped),
- * which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
+ * other grants are revoked afterwards. REVOKE and bulk revocations do that before they finish their barrier
+ * (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
 #include "store/governance/tasks.h"
 
 #include "base/check.h"
@@ -13,6 +13,7 @@
 #include "proto/model.h"
 #include "store/enforcement/bulk_revocations.h"
 #include "store/enforcement/limits.h"
+#include "store/governance/extensions.h"
 #include "store/governance/limits.h"
 #include "store/limits.h"
 #include "store/memory/pair.h"
@@ -414,17 +415,51 @@ static bool is_stopped(const struct task *task)
     return task->state != TASK_ACTIVE && task->ended_ms == 0;
 }
 
-/* Returns true if the bulk revocation revokes the task's root grant, directly or as a descendant. */
+/* Returns true if the grant is a task's root, and its revocation would stop the task. */
+static bool is_decided_root(const struct apply *apply, uint32_t slot)
+{
+    struct grant terms;
+    const enum grant_state state = own_state_at(apply->store, slot, apply->now_ms);
+    slot_read_shared(apply->store, slot, &terms);
+    return terms.task_root && (state == GRANT_APPROVED || state == GRANT_ACTIVE);
+}
+
+/* Returns true if the bulk revocation revokes one of the task's roots, directly or as a descendant. */
 static bool revokes_root(const struct apply *apply, const struct bulk_revocation_entry *entry, const struct task *task)
 {
     const struct store *store = apply->store;
-    uint32_t slot = slot_find(store, task->id);
-    const enum grant_state state = slot == 0 ? GRANT_NONE : own_state_at(store, slot, apply->now_ms);
-    if (state != GRANT_APPROVED && state != GRANT_ACTIVE)
-        return false;
-    while (slot != 0 && !bulk_revocation_takes(store, entry, slot))
-        slot = parent_index_parent(store, slot);
-    return slot != 0;
+    uint32_t slots[LIMIT_TASK_GRANTS], n = 1;
+    slots[0] = slot_find(store, task->id);
+    if (slots[0] == 0 || extension_next(store, slots[0]) != 0) /* an extension of a root is a root too */
+        n = task_grants_live(store, task->id, slots);
+    for (uint32_t i = 0; i < n; i++)
+        for (uint32_t slot = is_decided_root(apply, slots[i]) ? slots[i] : 0; slot != 0;
+             slot = parent_index_parent(store, slot))
+            if (bulk_revocation_takes(store, entry, slot))
+                return true;
+    return false;
+}
+
+struct slice tasks_scope_below(const struct apply *apply, uint32_t slot)
+{
+    const struct store *store = apply->store;
+    const struct slice resource = store_string(store, store_record(store, slot)->resource);
+    struct slice scope = {0};
+    if (store->task_grants.n == 0)
+        return scope;
+    uint32_t series[1 + LIMIT_EXTENSIONS] = {slot}, below[LIMIT_CASCADE];
+    for (uint32_t i = 1 + extension_others(apply, slot, series + 1); i-- > 0;)
+        for (uint32_t k = parent_index_live_below(store, series[i], below); k-- > 0;) {
+            struct task task;
+            /* A derived grant cannot be extended, so a derived root has its task's ID. */
+            if (!is_decided_root(apply, below[k]) || !tasks_find(store, store_record(store, below[k])->id, &task) ||
+                task.ended_ms > 0 || apply->now_ms >= task.deadline_ms)
+                continue;
+            if (!resource_covers(resource, task.scope))
+                return slice_str("*");
+            scope = resource;
+        }
+    return scope;
 }
 
 static bool is_of_person(const struct task *task, const struct store_filter *filter, const struct person_names *person)

@@ -72,6 +72,9 @@ struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_r
 /* Emits the end of stopped tasks and revokes their grants, until about `count` events have been emitted. Returns true if
  * no stopped task is left. No barrier may be announced. */
 bool tasks_end_stopped(struct apply *apply, uint32_t count);
+/* Returns a scope that covers the grant in `slot` and the tasks that its revocation would stop, because their roots are
+ * derived from it or from one of its extensions. Returns an empty slice if there are no such tasks. */
+struct slice tasks_scope_below(const struct apply *apply, uint32_t slot);
 
 /* task_requests.c */
 

@@ -257,6 +257,22 @@ void transition_end_family(struct apply *apply, uint32_t slot, const struct tran
         barrier_open(apply, slot, 1 + n);
 }
 
+void transition_end_family_and_tasks(struct apply *apply, uint32_t slot, const struct transition *transition,
+                                     struct slice reason, struct slice scope)
+{
+    struct store *store = apply->store;
+    uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
+    const uint64_t id = store->revision + 1 + n;
+    barrier_announce(apply, id, scope);
+    transition_end(apply, slot, transition, apply->command->principal, reason);
+    transition_cascade(apply, below, n);
+    apply->outcome->revision = id;
+    barrier_begin_grant(apply, slot, scope);
+    (void)tasks_end_stopped(apply, UINT32_MAX);
+    barrier_announce(apply, id, scope);
+    barrier_finish(apply, id, 1 + n);
+}
+
 void transition_about_none(struct apply *apply, enum store_event_type type)
 {
     next_revision(apply->store);

@@ -90,6 +90,10 @@ void transition_cascade(struct apply *apply, const uint32_t *below, uint32_t n);
  * revision is that of the last end, and so the barrier's id; later events are the barrier's own. */
 void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition,
                            struct slice reason);
+/* Likewise, and then ends the stopped tasks. The barrier has the scope from tasks_scope_below(), and its points confirm
+ * the end of the tasks' grants too. */
+void transition_end_family_and_tasks(struct apply *apply, uint32_t slot, const struct transition *transition,
+                                     struct slice reason, struct slice scope);
 
 /* Removes an ended grant without children. If it was the last child, its parent may leave next. No event. */
 void transition_drop(struct store *store, uint32_t slot);

@@ -96,9 +96,14 @@ static lapse_result apply_end(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     tasks_note_denial(apply, slot);
+    const struct slice task_scope =
+        apply->command->type == COMMAND_REVOKE ? tasks_scope_below(apply, slot) : (struct slice){0};
     if (apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE)
         end_extensions(apply, slot);
-    transition_end_family(apply, slot, transition, apply->command->text);
+    if (task_scope.len > 0)
+        transition_end_family_and_tasks(apply, slot, transition, apply->command->text, task_scope);
+    else
+        transition_end_family(apply, slot, transition, apply->command->text);
     return lapse_ok();
 }
 

@@ -106,11 +106,11 @@ static uint32_t find_point(const struct store *store, uint64_t revision)
 
 /* Barriers */
 
-/* The revocation of one grant has a track when there are points to confirm it; bulk revocations and locks always have
- * one. */
+/* The revocation of one grant has a track when there are points to confirm it, or when it ended tasks. Bulk revocations
+ * and locks always have one. */
 static bool has_track(const struct disk_barrier *barrier)
 {
-    return grant_id_is_zero(barrier->grant) || barrier->points > 0;
+    return grant_id_is_zero(barrier->grant) || barrier->points > 0 || barrier->revision > barrier->id;
 }
 
 /* A barrier is done when it had to receive something, and not before. */
@@ -142,7 +142,7 @@ static bool barrier_valid(const struct store *store, const struct disk_barrier *
         return false;
     if (!has_track(barrier))
         return barrier->revision == 0 && barrier->done_revision == 0 && barrier->done_ms == 0;
-    if (grant_id_is_zero(barrier->grant))
+    if (grant_id_is_zero(barrier->grant) || barrier->revision > barrier->id)
         return (barrier->revision == 0 || (barrier->revision >= barrier->id && is_told(store, barrier->revision))) &&
                done_valid(store, barrier);
     return barrier->revision == barrier->id && !barrier->untracked && done_valid(store, barrier);
