@@ -11,7 +11,7 @@ unit_programs += {
     'governance/tasks_fixture.c', 'governance/test_store_task_abuse.c', 'governance/test_store_task_refusals.c', 'governance/test_store_tasks.c',
     'governance/test_store_change_sets.c', 'governance/test_store_presenters.c', 'test_store_offers.c',
     'test_object_table.c', 'test_store.c', 'test_store_barriers.c', 'test_store_bulk_revocations.c', 'test_store_bulk_revocations_random.c',
-    'test_store_many_points.c', 'test_store_model.c', 'test_store_named_barriers.c', 'test_store_not_ended.c', 'test_store_points.c', 'test_store_points_model.c',
+    'test_store_many_points.c', 'test_store_model.c', 'test_store_named_barriers.c', 'test_store_exposures.c', 'test_store_points.c', 'test_store_points_model.c',
     'test_store_rules.c', 'test_store_shares.c', 'test_store_snapshot.c'),
     [store_dep, threads_dep]],
   # Beside nodes of the next release.

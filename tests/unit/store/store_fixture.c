@@ -85,13 +85,63 @@ struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt
     static struct buf bytes;
     struct receipt receipt = {
         .barrier = barrier, .instance = fixture_random_id(instance), .level = level, .time_ms = time_ms};
-    if (level == RECEIPT_FAILED)
-        receipt.reason = slice_str("a shell does not end");
     buf_free(&bytes);
     buf_init(&bytes, LIMIT_COMMAND_BYTES);
     lapse_result result = receipts_add(&bytes, &receipt);
     CHECK(lapse_is_ok(result));
     return (struct command){.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
+}
+
+struct unverified_session fixture_unverified(uint64_t id, uint64_t grant)
+{
+    static struct buf lists[8];
+    static uint32_t next;
+    struct buf *grants = &lists[next++ % ARRAY_LEN(lists)];
+    buf_free(grants);
+    buf_init(grants, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(grants);
+    exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){.grant = fixture_id(grant)});
+    return (struct unverified_session){.id = fixture_random_id(id),
+                                       .grants = buf_slice(grants),
+                                       .subject = slice_str("user:dev1"),
+                                       .resource = slice_str("db/prod/orders"),
+                                       .reason = slice_str("the backend did not exit")};
+}
+
+struct command fixture_report(uint64_t instance, struct exposure_report report,
+                              const struct unverified_session *sessions, uint32_t n)
+{
+    static struct buf bytes;
+    struct buf list;
+    buf_free(&bytes);
+    buf_init(&bytes, LIMIT_COMMAND_BYTES);
+    buf_init(&list, LIMIT_COMMAND_BYTES);
+    struct wire_writer writer = wire_writer(&list);
+    for (uint32_t i = 0; i < n; i++)
+        unverified_session_put(&writer, FIELD_EXPOSURE_REPORT_SESSIONS, &sessions[i]);
+    CHECK(!writer.failed);
+    report.sessions = buf_slice(&list);
+    writer = wire_writer(&bytes);
+    exposure_report_write(&writer, &report);
+    buf_free(&list);
+    return (struct command){.type = COMMAND_REPORT_EXPOSURES,
+                            .principal = slice_str("user:ep"),
+                            .instance = fixture_random_id(instance),
+                            .value = buf_slice(&bytes)};
+}
+
+struct command fixture_attest(uint64_t id, struct exposure_selector selector)
+{
+    static struct buf bytes;
+    buf_free(&bytes);
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&bytes);
+    exposure_selector_write(&writer, &selector);
+    return (struct command){.type = COMMAND_RESOLVE_EXPOSURE,
+                            .principal = slice_str("user:ops"),
+                            .revision = id,
+                            .text = slice_str("pg_stat_activity lists no backend"),
+                            .value = buf_slice(&bytes)};
 }
 
 struct command fixture_report_door(const char *prober, const struct door_report *report)

@@ -2,6 +2,7 @@
 #ifndef LAPSE_TESTS_UNIT_STORE_STORE_FIXTURE_H
 #define LAPSE_TESTS_UNIT_STORE_STORE_FIXTURE_H
 
+#include "proto/command/exposure.h"
 #include "proto/grant/catalog.h"
 #include "proto/grant/door_report.h"
 #include "store/store.h"
@@ -26,6 +27,15 @@ struct random_id fixture_random_id(uint64_t number);
 struct command fixture_register(const char *id, uint64_t instance, const char *scope);
 /* COMMAND_RECEIPTS with one receipt of that time. Its bytes are valid until the next call. */
 struct command fixture_receipt(uint64_t barrier, uint64_t instance, enum receipt_level level, int64_t time_ms);
+
+/* Returns a session of user:dev1 on db/prod/orders that could not be terminated. Its list of grants is valid for the
+ * next seven calls. */
+struct unverified_session fixture_unverified(uint64_t id, uint64_t grant);
+/* Returns REPORT_EXPOSURES by user:ep with these sessions. Its bytes are valid until the next call. */
+struct command fixture_report(uint64_t instance, struct exposure_report report,
+                              const struct unverified_session *sessions, uint32_t n);
+/* Returns RESOLVE_EXPOSURE by user:ops. Its bytes are valid until the next call. */
+struct command fixture_attest(uint64_t id, struct exposure_selector selector);
 
 /* REPORT_DOOR and SET_CATALOG, likewise. */
 struct command fixture_set_catalog(const char *principal, const struct catalog *catalog);

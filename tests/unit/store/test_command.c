@@ -140,7 +140,6 @@ Test(command, decoded_commands_of_enforcement_have_what_was_encoded)
     expect_eq(receipt.level, RECEIPT_FAILED);
     expect_eq(receipt.time_ms, T0);
     expect_eq(memcmp(receipt.instance.bytes, instance.bytes, sizeof instance.bytes), 0);
-    expect(slice_equal(receipt.reason, slice_str("a shell does not end")));
     expect_not(receipts_next(&decoded.receipts, &receipt));
     buf_free(&bytes);
 }
@@ -156,11 +155,10 @@ Test(command, a_command_takes_so_many_receipts_and_no_more)
         result = receipts_add(&bytes, &receipt);
     expect_eq(result.code, LAPSE_RESOURCE_EXHAUSTED);
     expect_eq(n - 1, LIMIT_RECEIPTS_PER_COMMAND);
-    /* With long reasons their bytes count: all accepted receipts must fit in a command. */
-    static char reason[LIMIT_RECEIPT_REASON];
-    memset(reason, 'r', sizeof reason);
-    receipt.level = RECEIPT_FAILED;
-    receipt.reason = slice_of(reason, sizeof reason);
+    /* With batches of instances their bytes count: all accepted receipts must fit in a command. */
+    static struct random_id others[16];
+    memset(others, 'r', sizeof others);
+    receipt.others = slice_of(others, sizeof others);
     buf_clear(&bytes);
     do
         result = receipts_add(&bytes, &receipt);
@@ -399,7 +397,8 @@ Test(command, every_limit_of_receipts_ends_and_sessions_is_checked)
     expect_eq(CHANGED(fixture_receipt(0, 1, RECEIPT_ENFORCED, T0), ), LAPSE_OUT_OF_RANGE);
     expect_eq(CHANGED(fixture_receipt(1, 0, RECEIPT_ENFORCED, T0), ), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(fixture_receipt(1, 1, (enum receipt_level)0, T0), ), LAPSE_INVALID_ARGUMENT);
-    expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_LEFT, LIMIT_TIME_MS_MAX + 1), ), LAPSE_OUT_OF_RANGE);
+    expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_LAPSED, T0), ), LAPSE_INVALID_ARGUMENT);
+    expect_eq(CHANGED(fixture_receipt(1, 1, RECEIPT_FAILED, LIMIT_TIME_MS_MAX + 1), ), LAPSE_OUT_OF_RANGE);
     expect_eq(CHANGED(full_receipts(), command.receipts.len = 0), LAPSE_OUT_OF_RANGE);
     expect_eq(CHANGED(full_receipts(), command.receipts.len--), LAPSE_INVALID_ARGUMENT);
     expect_eq(CHANGED(full_receipts(), command.key = fixture_key(1)), LAPSE_INVALID_ARGUMENT);

@@ -113,9 +113,11 @@ Test(store_barriers, the_last_receipt_closes_the_barrier)
     expect_eq(log.n, 0);
     expect_not(points_barrier(store, id).done);
     points_told(store, fixture_receipt(id, 1, RECEIPT_FAILED, T0 + 5), T0 + 6, &log);
-    expect_eq(log.n, 1);
-    expect_eq(log.types[0], STORE_EVENT_ENFORCED);
-    expect_eq(log.barriers[0], id);
+    expect_eq(log.n, 2);
+    expect_eq(log.types[0], STORE_EVENT_EXPOSURE_OPENED);
+    expect_eq(log.types[1], STORE_EVENT_ENFORCED);
+    expect_eq(log.barriers[1], id);
+    expect_eq(log.barrier.outcome, OUTCOME_FAILED);
     expect_eq(grant_id_compare(log.grant, fixture_id(1)), 0);
     expect(log.barrier.done && log.barrier.enforced == 1 && log.barrier.failed == 1);
     expect_eq(log.barrier.done_ms, T0 + 6);
@@ -124,7 +126,7 @@ Test(store_barriers, the_last_receipt_closes_the_barrier)
 }
 
 struct receipts {
-    char points[8][16], reasons[8][64];
+    char points[8][16], reasons[8][LIMIT_RECEIPT_REASON + 1];
     enum receipt_level levels[8];
     int64_t times[8];
     uint32_t n;
@@ -149,7 +151,7 @@ Test(store_barriers, receipts_can_be_read_also_of_points_that_are_gone)
         fixture_must(store, fixture_register(i == 1 ? "c" : i == 2 ? "a" : "b", i, SCOPE), T0);
     points_activate(store, 1);
     uint64_t id = points_revoke(store, 1);
-    fixture_must(store, fixture_receipt(id, 1, RECEIPT_LAPSED, T0 + 2), T0 + 9);
+    fixture_must(store, points_end(1, POINT_END_LAPSED), T0 + 2);
     fixture_must(store, fixture_receipt(id, 3, RECEIPT_FAILED, T0 + 4), T0 + 9);
     expect(store_barrier_receipts(store, id, on_receipt, &receipts));
     expect_eq(receipts.n, 2, "the one that waits has none");
@@ -157,7 +159,8 @@ Test(store_barriers, receipts_can_be_read_also_of_points_that_are_gone)
     expect_eq(receipts.levels[0], RECEIPT_LAPSED);
     expect_eq(receipts.times[0], T0 + 2);
     expect_str_eq(receipts.points[1], "b");
-    expect_str_eq(receipts.reasons[1], "a shell does not end");
+    expect_not_null(strstr(receipts.reasons[1], "did not confirm"));
+    expect_eq(receipts.times[1], T0 + 4);
     expect_not(store_barrier_receipts(store, id + 1, on_receipt, &receipts));
     points_finish(store);
 }
@@ -203,7 +206,7 @@ Test(store_barriers, a_point_whose_lease_ran_out_is_ended_for_all_its_barriers)
     }
     fixture_must(store, fixture_receipt(ids[0], 2, RECEIPT_ENFORCED, T0 + 2), T0 + 2);
     fixture_must(store, fixture_receipt(ids[2], 2, RECEIPT_ENFORCED, T0 + 2), T0 + 2);
-    points_told(store, fixture_receipt(ids[2], 1, RECEIPT_LAPSED, T0 + 3), T0 + 4, &log);
+    points_told(store, points_end(1, POINT_END_LAPSED), T0 + 4, &log);
     expect_eq(log.n, 3);
     expect_eq(log.types[0], STORE_EVENT_POINT_ENDED);
     expect_eq(log.point.ended, POINT_END_LAPSED);
@@ -255,7 +258,7 @@ Test(store_barriers, a_receipt_that_nothing_waits_for_is_ignored)
         uint64_t barrier, instance;
     } cases[] = {{id, 1}, {id, 3}, {id, 4}, {id, 9}, {id + 1, 1}, {id - 1, 2}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-        for (int level = RECEIPT_ENFORCED; level <= RECEIPT_LEFT; level++) {
+        for (int level = RECEIPT_ENFORCED; level <= RECEIPT_FAILED; level++) {
             points_told(store, fixture_receipt(cases[i].barrier, cases[i].instance, (enum receipt_level)level, T0), T0,
                         &log);
             expect_eq(log.n, 0, "case %zu", i);
@@ -344,7 +347,7 @@ Test(store_barriers, what_is_done_is_forgotten_after_its_retention)
     points_activate(store, 1);
     points_activate_on(store, 2, "web");
     uint64_t id = points_revoke(store, 1), plain = points_revoke(store, 2);
-    fixture_must(store, fixture_receipt(id, 1, RECEIPT_LAPSED, T0 + 500), T0 + 500);
+    fixture_must(store, points_end(1, POINT_END_LAPSED), T0 + 500);
     /* An instance that has ended must not return while it is remembered. */
     expect_eq(fixture_apply(store, fixture_register("edge-1", 1, SCOPE), T0 + 500).error.code,
               LAPSE_FAILED_PRECONDITION);

@@ -209,7 +209,7 @@ Test(many_points, only_confirmations_come_in_batches)
         enum receipt_level level;
         size_t bytes;
         bool is_valid;
-    } cases[] = {{RECEIPT_ENFORCED, 16, true}, {RECEIPT_ENFORCED, 15, false}, {RECEIPT_LAPSED, 16, false}};
+    } cases[] = {{RECEIPT_ENFORCED, 16, true}, {RECEIPT_ENFORCED, 15, false}, {RECEIPT_FAILED, 16, false}};
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct buf receipts;
         buf_init(&receipts, LIMIT_COMMAND_BYTES);

@@ -489,7 +489,7 @@ static struct store *store_of_everything(void)
     ids[3] = points_revoke(store, 5);
     for (uint64_t i = 1; i <= 4; i++)
         fixture_must(store, fixture_receipt(ids[1], i, i == 2 ? RECEIPT_FAILED : RECEIPT_ENFORCED, T0 + 2), T0 + 2);
-    fixture_must(store, fixture_receipt(ids[0], 4, RECEIPT_LAPSED, T0 + 3), T0 + 3);
+    fixture_must(store, points_end(4, POINT_END_LAPSED), T0 + 3);
     fixture_must(store, fixture_receipt(ids[2], 3, RECEIPT_ENFORCED, T0 + 3), T0 + 3);
     return store;
 }
@@ -536,7 +536,8 @@ Test(store_points, a_view_keeps_points_and_receipts_as_they_were)
         fixture_must(store, points_session(COMMAND_SESSION_BEGIN, base, base, 4), T0 + 4);
         for (uint64_t after = 0; store_barrier_next_open(store, after, &open); after = open.id)
             fixture_must(store, fixture_receipt(open.id, 2, RECEIPT_FAILED, T0 + 5), T0 + 5);
-        fixture_must(store, fixture_receipt(id, base, RECEIPT_LEFT, T0 + 6), T0 + 6);
+        fixture_must(store, points_end(base, POINT_END_LEFT), T0 + 6);
+        expect_eq(points_barrier(store, id).left, 1);
         struct buf seen = read_view(view);
         store_view_free(view);
         expect(slice_equal(buf_slice(&before), buf_slice(&seen)), "round %d", round);

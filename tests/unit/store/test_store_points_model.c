@@ -35,6 +35,7 @@ struct m_point {
     bool registered, fenced;
     uint32_t id, principal, scope, lease_ms;
     uint64_t revision;
+    uint64_t first_unconfirmed, last_unconfirmed; /* barrier IDs; 0: it has no exposure */
 };
 
 struct m_barrier {
@@ -45,6 +46,7 @@ struct m_barrier {
     uint64_t done_place; /* in which order it was done; 0: open */
     int64_t done_ms;
     bool gone;
+    bool has_failed; /* when it completed */
 };
 
 struct m_session {
@@ -93,6 +95,43 @@ static bool waits(const struct m_barrier *barrier, uint32_t instance)
     return !barrier->gone && barrier->done_place == 0 && barrier->in_scope[instance] && barrier->level[instance] == 0;
 }
 
+static bool is_exposed_at(const struct world *world, const struct m_barrier *barrier, uint32_t instance)
+{
+    const struct m_point *point = &world->points[instance];
+    return point->first_unconfirmed != 0 && point->first_unconfirmed <= barrier->id &&
+           (scopes[point->scope].paths & resources[world->resource[barrier->grant]].paths) != 0;
+}
+
+static bool is_exposed(const struct world *world, const struct m_barrier *barrier)
+{
+    for (uint32_t i = 0; i < INSTANCES; i++)
+        if (is_exposed_at(world, barrier, i))
+            return true;
+    return false;
+}
+
+static void m_resolve(struct world *world, struct m_point *point)
+{
+    if (point->first_unconfirmed != 0)
+        expect_event(world, STORE_EVENT_EXPOSURE_RESOLVED, 0, -1);
+    point->first_unconfirmed = point->last_unconfirmed = 0;
+}
+
+static void m_confirm(struct world *world, struct m_point *point, uint64_t revision)
+{
+    if (!point->fenced && point->last_unconfirmed <= revision)
+        m_resolve(world, point);
+}
+
+static void m_fail(struct world *world, struct m_point *point, uint64_t barrier)
+{
+    const uint64_t first = point->first_unconfirmed, last = point->last_unconfirmed;
+    expect_event(world, STORE_EVENT_EXPOSURE_OPENED, 0, -1);
+    m_resolve(world, point);
+    point->first_unconfirmed = first != 0 && first < barrier ? first : barrier;
+    point->last_unconfirmed = last > barrier ? last : barrier;
+}
+
 static void done_if_all(struct world *world, struct m_barrier *barrier)
 {
     for (uint32_t i = 0; i < INSTANCES; i++)
@@ -100,6 +139,7 @@ static void done_if_all(struct world *world, struct m_barrier *barrier)
             return;
     barrier->done_place = ++world->done_places;
     barrier->done_ms = world->now_ms;
+    barrier->has_failed = is_exposed(world, barrier);
     expect_event(world, STORE_EVENT_RECEIPTS, barrier->id, -1);
     expect_event(world, STORE_EVENT_ENFORCED, barrier->id, -1);
 }
@@ -108,6 +148,7 @@ static void m_end(struct world *world, uint32_t instance, enum receipt_level lev
 {
     world->points[instance].registered = false;
     expect_event(world, STORE_EVENT_POINT_ENDED, 0, (int)instance);
+    m_resolve(world, &world->points[instance]);
     for (uint32_t i = 0; i < world->n_barriers; i++)
         if (waits(&world->barriers[i], instance)) {
             world->barriers[i].level[instance] = (int)level;
@@ -167,12 +208,12 @@ static void m_receipt(struct world *world, uint64_t barrier, uint32_t instance, 
         struct m_barrier *found = &world->barriers[i];
         if (found->id != barrier || !world->points[instance].registered || !waits(found, instance))
             continue;
-        if (level == RECEIPT_LAPSED || level == RECEIPT_LEFT) {
-            m_end(world, instance, level);
-        } else {
-            found->level[instance] = (int)level;
-            done_if_all(world, found);
-        }
+        if (level == RECEIPT_FAILED)
+            m_fail(world, &world->points[instance], barrier);
+        else
+            m_confirm(world, &world->points[instance], barrier);
+        found->level[instance] = is_exposed_at(world, found, instance) ? RECEIPT_FAILED : RECEIPT_ENFORCED;
+        done_if_all(world, found);
         return;
     }
 }
@@ -225,25 +266,23 @@ static enum lapse_code m_session(struct world *world, bool begin, uint32_t sessi
     if (principals[principal].may_guard == 0)
         return LAPSE_PERMISSION_DENIED;
     if (!point->registered)
-        return LAPSE_NOT_FOUND;
+        return LAPSE_ABORTED;
     if (point->principal != principal)
         return LAPSE_PERMISSION_DENIED;
     if (!begin) {
-        if (!found->open || found->instance != instance)
+        if (!found->open || world->points[found->instance].id != point->id)
             return LAPSE_NOT_FOUND;
         found->open = false;
         expect_event(world, STORE_EVENT_SESSION_ENDED, 0, -1);
         return LAPSE_OK;
     }
-    if (found->open && found->instance != instance)
+    if (found->open && world->points[found->instance].id != point->id)
         return LAPSE_ALREADY_EXISTS;
-    if (found->open && found->grant == grant)
+    if (found->open && found->grant == grant && found->instance == instance)
         return LAPSE_OK;
     if ((scopes[point->scope].paths & resources[world->resource[grant]].paths) == 0)
         return LAPSE_PERMISSION_DENIED;
-    if (!world->active[grant])
-        return LAPSE_FAILED_PRECONDITION;
-    if (found->open) /* it goes on under another grant */
+    if (found->open && found->grant != grant)
         expect_event(world, STORE_EVENT_SESSION_ENDED, 0, -1);
     *found = (struct m_session){true, instance, grant};
     expect_event(world, STORE_EVENT_SESSION_BEGAN, 0, -1);
@@ -371,9 +410,7 @@ static void do_receipts(struct world *world)
         if (among > 0 && pick(world, 10) > 0)
             receipt.barrier = world->barriers[world->n_barriers - 1 - pick(world, among)].id;
         if (pick(world, 8) == 0)
-            receipt.level = (enum receipt_level)(1 + pick(world, 4));
-        if (receipt.level == RECEIPT_FAILED)
-            receipt.reason = slice_str("still there");
+            receipt.level = RECEIPT_FAILED;
         lapse_result result = receipts_add(&bytes, &receipt);
         expect(lapse_is_ok(result));
         m_receipt(world, receipt.barrier, instance, receipt.level);
@@ -381,6 +418,19 @@ static void do_receipts(struct world *world)
     struct command command = {.type = COMMAND_RECEIPTS, .receipts = buf_slice(&bytes)};
     apply(world, &command, LAPSE_OK);
     buf_free(&bytes);
+}
+
+static void do_report(struct world *world)
+{
+    const uint32_t instance = some_instance(world);
+    struct m_point *point = &world->points[instance];
+    const struct exposure_report report = {.version = 1, .revision = world->revision - pick(world, 8)};
+    struct command command = fixture_report(1000 + instance, report, NULL, 0);
+    command.principal = slice_str(principals[point->principal].name);
+    begin(world);
+    if (point->registered)
+        m_confirm(world, point, report.revision);
+    apply(world, &command, point->registered ? LAPSE_OK : LAPSE_ABORTED);
 }
 
 static void do_end(struct world *world)
@@ -456,6 +506,8 @@ static void compare_barrier(struct world *world, const struct m_barrier *expecte
     expect_eq(barrier.left, counts[RECEIPT_LEFT]);
     expect_eq(barrier.done, expected->done_place != 0);
     expect_eq(barrier.done_ms, expected->done_ms);
+    const bool fails = expected->has_failed && is_exposed(world, expected);
+    expect_eq(barrier.outcome, !barrier.done ? OUTCOME_PENDING : fails ? OUTCOME_FAILED : OUTCOME_ENFORCED);
     if (store_get(world->store, fixture_id(expected->grant), &(struct grant){0}))
         expect(store_barrier_of(world->store, fixture_id(expected->grant), &barrier) && barrier.id == expected->id);
 }
@@ -521,6 +573,8 @@ static void step(struct world *world)
         do_receipts(world);
     else if (dice < 79)
         do_end(world);
+    else if (dice < 82)
+        do_report(world);
     else
         do_session(world);
 }

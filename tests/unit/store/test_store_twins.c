@@ -108,8 +108,10 @@ static void compare_foreseen(const struct world *world, const struct command *co
     unsigned long long seed = world->seed;
     if (!is_a_callers(command->type))
         return;
-    /* A point's batch without a use has no event, and still says how far its record is whole. A catalog has none. */
-    bool is_silent = (command->type == COMMAND_RECORD_USE || command->type == COMMAND_SET_CATALOG) &&
+    /* A point's batch without a use has no event, and still says how far its record is whole. A catalog has none,
+     * and an exposure report may change only its version. */
+    bool is_silent = (command->type == COMMAND_RECORD_USE || command->type == COMMAND_SET_CATALOG ||
+                      command->type == COMMAND_REPORT_EXPOSURES) &&
                      outcome->error.code == LAPSE_OK && !outcome->repeated;
     expect_eq(would, outcome->n_events > 0 || is_silent, "seed %llu: command %d: %s", seed, command->type,
               outcome->error.message);

@@ -161,8 +161,8 @@ Test(locks, what_makes_access_for_a_locked_subject_is_refused_with_the_lock_and_
     expect_refused(store, fixture_about(COMMAND_APPROVE, 2, "user:app1"), LAPSE_FAILED_PRECONDITION,
                    "user:dev1 is locked");
     expect_refused(store, fixture_about(COMMAND_USE, 1, "user:ep"), LAPSE_FAILED_PRECONDITION, "user:dev1 is locked");
-    expect_refused(store, points_session(COMMAND_SESSION_BEGIN, 7, 1, 1), LAPSE_FAILED_PRECONDITION,
-                   "user:dev1 is locked");
+    /* A session's report creates no access, and may arrive after the lock. */
+    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 7, 1, 1), T0);
     /* Ending grants is still allowed. */
     fixture_must(store, fixture_about(COMMAND_DENY, 2, "user:app1"), T0);
     fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:req1"), T0);

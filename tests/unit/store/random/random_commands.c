@@ -8,6 +8,7 @@
 #include "proto/model.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/policy.h"
+#include "store/exposures.h"
 #include "store/governance/limits.h"
 #include "tests/unit/store/random/random_logins.h"
 
@@ -203,6 +204,46 @@ static uint32_t some_instance(struct random_commands *world)
     return world->n_instances > back ? world->n_instances - back : 1;
 }
 
+static uint64_t recent_revision(struct random_commands *world)
+{
+    const uint64_t revision = store_revision(world->store);
+    return revision > 40 ? revision - random_pick(world, 40) : 1;
+}
+
+static void report_exposures(struct random_commands *world, struct command *command)
+{
+    struct unverified_session sessions[3];
+    const uint32_t n = random_pick(world, ARRAY_LEN(sessions) + 1);
+    for (uint32_t i = 0; i < n; i++) {
+        const uint64_t grant = world->recent[random_pick(world, RANDOM_RECENT)];
+        sessions[i] = fixture_unverified(1 + random_pick(world, 6), grant);
+        sessions[i].subject = random_chance(world, 80) ? random_person(world) : (struct slice){0};
+        sessions[i].resource = PICK(world, resources);
+        sessions[i].abandoned = random_chance(world, 10);
+    }
+    struct exposure_report report = {.version = recent_revision(world)};
+    report.revision = recent_revision(world);
+    report.scan_revision = random_chance(world, 50) ? report.revision : 0;
+    report.truncated = random_chance(world, 10);
+    *command = fixture_report(some_instance(world), report, sessions, n);
+}
+
+static void attest_exposure(struct random_commands *world, struct command *command)
+{
+    struct exposure exposure = {.id = 1};
+    struct exposure_selector selector = {.grant = {{0}}};
+    const struct object *object =
+        store_object_at(world->store, OBJECT_EXPOSURE, random_pick(world, 1 + store_exposures_open(world->store)));
+    CHECK(object == NULL || exposure_read(object->value, &exposure));
+    if (random_chance(world, 25))
+        selector.subject = random_person(world);
+    else if (random_chance(world, 25))
+        selector.resource = PICK(world, resources);
+    else if (random_chance(world, 25))
+        selector.grant = some_grant(world);
+    *command = fixture_attest(exposure.id, selector);
+}
+
 static void about_point(struct random_commands *world, struct command *command)
 {
     uint32_t instance = some_instance(world);
@@ -212,19 +253,22 @@ static void about_point(struct random_commands *world, struct command *command)
         *command = fixture_register(points[id], ++world->n_instances, scopes[random_pick(world, ARRAY_LEN(scopes))]);
         command->address = slice_str(random_chance(world, 50) ? "postgresql://db-1:5432" : "");
         command->count = random_chance(world, 70) ? level_newest() : 0;
-        command->calls = world->n_instances % 4 == 0;
-        command->ends = command->calls ? POINT_ENDS_ASKS : command->ends;
+        command->ends = (enum point_ends)random_pick(world, POINT_ENDS_ASKS + 1);
+        command->process = fixture_random_id(random_pick(world, 3));
+        command->max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
+        if (location_append(random_value(world), command->scope, PICK(world, names)))
+            command->locations = buf_slice(&world->value);
     } else if (command->type == COMMAND_END_POINT) {
         command->principal = (struct slice){0};
         command->instance = fixture_random_id(instance);
-        command->count = 1 + random_pick(world, 3);
+        command->count = 1 + random_pick(world, POINT_END_LEFT_OPEN);
+        command->revision = recent_revision(world);
     } else {
         command->instance = fixture_random_id(instance);
         command->session = fixture_random_id(1 + random_pick(world, 6));
         command->grant = some_grant(world);
         command->text = slice_str("shell");
-        command->calls = instance % 4 == 0 && command->type != COMMAND_END_SESSION;
-        command->count = command->calls && command->type == COMMAND_SESSION_END ? CALL_ASKED : 0;
+        command->count = instance % 4 == 0 && command->type == COMMAND_SESSION_END ? CALL_ASKED : 0;
         if (command->type == COMMAND_END_SESSION)
             command->principal = slice_str("user:ops");
     }
@@ -247,10 +291,10 @@ static void record_use(struct random_commands *world, struct command *command)
 
 static void give_receipt(struct random_commands *world, struct command *command)
 {
-    uint64_t revision = store_revision(world->store);
-    uint64_t barrier = revision > 40 ? revision - random_pick(world, 40) : 1;
+    uint64_t barrier = recent_revision(world);
     uint32_t instance = some_instance(world);
-    *command = fixture_receipt(barrier, instance, (enum receipt_level)(1 + random_pick(world, 4)), world->now_ms);
+    *command =
+        fixture_receipt(barrier, instance, (enum receipt_level)(1 + random_pick(world, RECEIPT_FAILED)), world->now_ms);
 }
 
 /* --- governance --------------------------------------------------------------------------------------------------- */
@@ -608,6 +652,12 @@ static void fill(struct random_commands *world, struct command *command)
         command->principal = caller(world);
         command->value = slice_of("\n\2\10\2\n\2\10\1", 4 * random_pick(world, 3)); /* none; 2; 2 and 1 */
         break;
+    case COMMAND_REPORT_EXPOSURES:
+        report_exposures(world, command);
+        break;
+    case COMMAND_RESOLVE_EXPOSURE:
+        attest_exposure(world, command);
+        break;
     case COMMAND_ALLOW_FAR_NODES:
         break;
     case COMMAND_SET_CATALOG:
@@ -656,7 +706,9 @@ static enum command_type some_type(struct random_commands *world)
         {COMMAND_SET_ROLES, 20},
         {COMMAND_REGISTER, 10},
         {COMMAND_RECEIPTS, 40},
-        {COMMAND_END_POINT, 5},
+        {COMMAND_END_POINT, 10},
+        {COMMAND_REPORT_EXPOSURES, 30},
+        {COMMAND_RESOLVE_EXPOSURE, 15},
         {COMMAND_SESSION_BEGIN, 30},
         {COMMAND_SESSION_END, 40},
         {COMMAND_END_SESSION, 10},
@@ -721,7 +773,7 @@ static bool takes_a_key(enum command_type type)
     return type != COMMAND_ADVANCE && type != COMMAND_RECEIPTS && type != COMMAND_END_POINT &&
            type != COMMAND_HOOK_DONE && type != COMMAND_SESSION_BEGIN && type != COMMAND_SESSION_END &&
            type != COMMAND_REGISTER && type != COMMAND_BEGIN_EPOCH && type != COMMAND_DOUBT_TIME &&
-           type != COMMAND_ALLOW_FAR_NODES;
+           type != COMMAND_ALLOW_FAR_NODES && type != COMMAND_REPORT_EXPOSURES;
 }
 
 /* --- what tests see ----------------------------------------------------------------------------------------------- */

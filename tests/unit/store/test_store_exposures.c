@@ -1,0 +1,964 @@
+/* Exposures and the outcomes of commands. The rules E1 to E8 are in docs/decisions/0081-exposures.md. */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "proto/command/epoch.h"
+#include "proto/grant/lock.h"
+#include "store/enforcement/limits.h"
+#include "store/exposures.h"
+#include "store/limits.h"
+#include "tests/unit/store/governance/tasks_fixture.h"
+#include "tests/unit/unit.h"
+
+#define LOCATIONS "db/* db-1"
+#define EVERYTHING ((struct exposure_selector){.grant = {{0}}})
+
+/* --- Helpers. They apply each command at the store's current time. --- */
+
+static uint64_t run(struct store *store, struct command command)
+{
+    return fixture_must(store, command, T0).revision;
+}
+
+static enum lapse_code try(struct store *store, struct command command)
+{
+    return fixture_apply(store, command, T0).error.code;
+}
+
+static void advance_to(struct store *store, int64_t time_ms)
+{
+    fixture_must(store, fixture_advance(1), time_ms);
+    tasks_advance(store, time_ms);
+}
+
+static struct command registration(const char *id, uint64_t instance, enum point_ends ends)
+{
+    struct command command = fixture_register(id, instance, SCOPE);
+    command.ends = ends;
+    command.locations = S(LOCATIONS);
+    command.process = fixture_random_id(instance);
+    return command;
+}
+
+static void add_point(struct store *store, const char *id, uint64_t instance, const char *scope)
+{
+    struct command command = fixture_register(id, instance, scope);
+    command.ends = POINT_ENDS_SESSIONS;
+    run(store, command);
+}
+
+static void activate_for(struct store *store, uint64_t number, const char *subject, const char *resource)
+{
+    run(store, task_ask(number, "user:req1", subject, resource));
+    run(store, fixture_about(COMMAND_APPROVE, number, "user:app1"));
+}
+
+/* Adds instance 1 of "edge-1", grant 1 of user:dev1 on db/prod/orders, and grant 2 of user:dev2 on db/test/x. */
+static struct store *populate(struct store *store, enum point_ends ends)
+{
+    run(store, registration("edge-1", 1, ends));
+    points_activate(store, 1);
+    activate_for(store, 2, "user:dev2", "db/test/x");
+    return store;
+}
+
+static struct store *new_store(enum point_ends ends)
+{
+    return populate(fixture_store(NULL), ends);
+}
+
+/* Both subjects are logged in, with the keys 1 and 2. */
+static struct store *store_with_logins(void)
+{
+    struct store *store = store_with_issuer();
+    run(store, log_in("user:dev1", 1, NULL));
+    run(store, log_in("user:dev2", 2, NULL));
+    return populate(store, POINT_ENDS_SESSIONS);
+}
+
+static void report(struct store *store, uint64_t instance, uint64_t version, const struct unverified_session *session)
+{
+    const struct exposure_report set = {.version = version, .revision = store_revision(store)};
+    run(store, fixture_report(instance, set, session, session != NULL));
+}
+
+static void report_grant(struct store *store, uint64_t instance, uint64_t version, uint64_t number)
+{
+    const struct grant grant = fixture_get(store, number);
+    struct unverified_session session = fixture_unverified(number, number);
+    session.subject = grant.subject;
+    session.resource = grant.resource;
+    report(store, instance, version, &session);
+}
+
+static struct command scan(uint64_t instance, uint64_t revision)
+{
+    return fixture_report(instance, (struct exposure_report){1, revision, revision}, NULL, 0);
+}
+
+static struct command revocation(uint64_t grant)
+{
+    return fixture_about(COMMAND_REVOKE, grant, "user:ops");
+}
+
+static struct command revocation_by(struct store_filter filter)
+{
+    return (struct command){.type = COMMAND_REVOKE_MATCHING, .principal = S("user:ops"), .filter = filter};
+}
+
+static struct command offboarding(const char *person)
+{
+    return (struct command){
+        .type = COMMAND_OFFBOARD, .principal = S("user:ops"), .member = S(person), .text = S("left the company")};
+}
+
+static struct command locking(enum lock_kind kind, const char *target)
+{
+    struct buf value;
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    expect(lapse_is_ok(lock_encode(&(struct lock){.kind = kind, .target = S(target), .reason = S("stolen")}, &value)));
+    const struct command command = {.type = COMMAND_LOCK, .principal = S("user:ops"), .value = keep(&value)};
+    buf_free(&value);
+    return command;
+}
+
+static enum outcome outcome_of(const struct store *store, uint64_t barrier)
+{
+    return points_barrier(store, barrier).outcome;
+}
+
+/* Finishes bulk revocations, and lets each point in scope confirm the barrier. Returns its outcome. */
+static enum outcome confirm(struct store *store, uint64_t barrier)
+{
+    struct random_id instance;
+    advance_to(store, store_time_ms(store));
+    for (uint32_t at = 0; store_barrier_next_waiting(store, barrier, &at, &instance);) {
+        uint64_t number;
+        memcpy(&number, instance.bytes, sizeof number);
+        run(store, fixture_receipt(barrier, number, RECEIPT_ENFORCED, T0));
+    }
+    expect(points_barrier(store, barrier).done);
+    return outcome_of(store, barrier);
+}
+
+static enum outcome enforce(struct store *store, struct command command)
+{
+    return confirm(store, run(store, command));
+}
+
+struct listing {
+    uint32_t n;
+    struct exposure last;
+};
+
+static bool note_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
+{
+    (void)cursor;
+    struct listing *listing = arg;
+    listing->n++;
+    if (exposure->id > listing->last.id)
+        listing->last = *exposure;
+    return true;
+}
+
+static struct listing list(const struct store *store, struct exposure_selector selector)
+{
+    struct listing listing = {0};
+    store_exposure_list(store, &selector, (struct slice){0}, note_exposure, &listing);
+    return listing;
+}
+
+/* Returns the only open exposure. */
+static struct exposure only_exposure(const struct store *store)
+{
+    const struct listing listing = list(store, EVERYTHING);
+    expect(listing.n == 1 && store_exposures_open(store) == 1, "%u are open", listing.n);
+    return listing.last;
+}
+
+static void extend(struct store *store, uint64_t number, uint64_t old, const char *requester, const char *ticket)
+{
+    run(store, (struct command){.type = COMMAND_REQUEST,
+                                .grant = fixture_id(number),
+                                .principal = S(requester),
+                                .terms = {.extends = fixture_id(old),
+                                          .justification = S("not done yet"),
+                                          .ticket = S(ticket),
+                                          .duration_ms = 10 * MINUTE_MS}});
+    expect_eq(fixture_state(store, number), GRANT_ACTIVE);
+}
+
+/* --- Reports (E1, E2, E5) --- */
+
+Test(store_exposures, E1_a_repeated_or_delayed_report_changes_nothing)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    report_grant(store, 1, 3, 1);
+    const uint64_t revision = store_revision(store);
+    expect_eq(only_exposure(store).id, revision);
+    store = tasks_restored(store);
+    report_grant(store, 1, 3, 1);
+    report(store, 1, 2, NULL);
+    expect_eq(store_revision(store), revision);
+    report(store, 1, 5, NULL);
+    report_grant(store, 1, 4, 1);
+    expect_eq(store_exposures_open(store), 0);
+    points_finish(store);
+}
+
+Test(store_exposures, E1_a_truncated_report_matches_the_whole_scope_and_resolves_nothing)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    report_grant(store, 1, 2, 1);
+    run(store, fixture_report(1, (struct exposure_report){.version = 3, .truncated = true}, NULL, 0));
+    expect_eq(store_exposures_open(store), 2);
+    const uint64_t id = run(store, revocation(2));
+    expect_eq(confirm(store, id), OUTCOME_FAILED);
+    report(store, 1, 4, NULL);
+    expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, E1_an_attestation_does_not_cover_a_newer_truncated_report)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct exposure_report set = {.version = 2, .truncated = true};
+    run(store, fixture_attest(run(store, fixture_report(1, set, NULL, 0)), EVERYTHING));
+    run(store, fixture_report(1, set, NULL, 0));
+    expect_eq(store_exposures_open(store), 0);
+    set.version++;
+    run(store, fixture_report(1, set, NULL, 0));
+    expect_eq(enforce(store, revocation(1)), OUTCOME_FAILED);
+    points_finish(store);
+}
+
+Test(store_exposures, E2_a_missed_confirmation_needs_evidence_from_its_revision_or_later)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    const uint64_t earlier = run(store, revocation(2)), id = run(store, revocation(1));
+    run(store, fixture_receipt(id, 1, RECEIPT_FAILED, T0));
+    expect_eq(only_exposure(store).kind, EXPOSURE_UNCONFIRMED);
+    expect_eq(confirm(store, earlier), OUTCOME_ENFORCED);
+    run(store, fixture_report(1, (struct exposure_report){.version = 2, .revision = id - 1}, NULL, 0));
+    expect_eq(outcome_of(store, id), OUTCOME_FAILED);
+    run(store, fixture_report(1, (struct exposure_report){.version = 2, .revision = id}, NULL, 0));
+    expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, E5_an_omission_resolves_only_the_reporter_s_exposure)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    report_grant(store, 1, 2, 1);
+    run(store, registration("edge-2", 2, POINT_ENDS_SESSIONS));
+    run(store, registration("edge-1", 3, POINT_ENDS_SESSIONS));
+    report(store, 2, 2, NULL);
+    report(store, 3, 2, NULL);
+    run(store, scan(3, store_revision(store)));
+    report(store, 1, 3, NULL); /* It is fenced. */
+    expect_eq(only_exposure(store).kind, EXPOSURE_SESSION);
+    points_finish(store);
+}
+
+Test(store_exposures, a_point_that_can_only_cancel_does_not_fail_the_command)
+{
+    struct store *store = new_store(POINT_ENDS_ASKS);
+    report_grant(store, 1, 2, 1);
+    const uint64_t id = run(store, revocation(1));
+    expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
+    const struct barrier barrier = points_barrier(store, id);
+    expect(barrier.failed == 0 && barrier.received == 1 && barrier.not_ended == 1 && barrier.exposures == 1);
+    points_finish(store);
+}
+
+Test(store_exposures, only_an_attestation_resolves_an_abandoned_session)
+{
+    struct store *store = new_store(POINT_ENDS_ASKS);
+    struct unverified_session session = fixture_unverified(1, 1);
+    session.abandoned = true;
+    report(store, 1, 2, &session);
+    report(store, 1, 3, NULL);
+    run(store, points_end(1, POINT_END_LEFT));
+    run(store, scan(2, run(store, registration("edge-1", 2, POINT_ENDS_ASKS))));
+    run(store, fixture_attest(only_exposure(store).id, EVERYTHING));
+    expect_eq(enforce(store, revocation(1)), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_other_scopes)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    run(store, points_bind("user:ep2", ROLE_ENFORCER, ""));
+    run(store, registration("checker", 2, POINT_ENDS_NOTHING));
+    const uint64_t future = store_revision(store) + 1;
+    struct command command = scan(1, 1);
+    command.principal = S("user:ep2");
+    expect_eq(try(store, command), LAPSE_PERMISSION_DENIED);
+    expect_eq(try(store, scan(1, future)), LAPSE_OUT_OF_RANGE);
+    expect_eq(try(store, scan(2, 1)), LAPSE_FAILED_PRECONDITION);
+    expect_eq(try(store, scan(9, 1)), LAPSE_ABORTED);
+    expect_eq(try(store, fixture_report(1, (struct exposure_report){0}, NULL, 0)), LAPSE_INVALID_ARGUMENT);
+    const struct unverified_session unnamed = fixture_unverified(0, 1);
+    expect_eq(try(store, fixture_report(1, (struct exposure_report){2}, &unnamed, 1)), LAPSE_INVALID_ARGUMENT);
+
+    points_activate_on(store, 3, "web/shop");
+    report_grant(store, 1, 2, 3);
+    expect(only_exposure(store).widened);
+    expect_eq(enforce(store, revocation(3)), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+/* --- Absence (E3) --- */
+
+Test(store_exposures, E3_an_instance_leaves_an_exposure_if_its_work_can_continue)
+{
+    static const struct {
+        enum point_ends ends;
+        enum point_end how;
+        bool is_exposed;
+    } cases[] = {
+        {POINT_ENDS_NOTHING, POINT_END_LAPSED, true},   {POINT_ENDS_NOTHING, POINT_END_LEFT, true},
+        {POINT_ENDS_SESSIONS, POINT_END_LAPSED, true},  {POINT_ENDS_SESSIONS, POINT_END_FENCED, true},
+        {POINT_ENDS_SESSIONS, POINT_END_LEFT, false},   {POINT_ENDS_SESSIONS, POINT_END_LEFT_OPEN, true},
+        {POINT_ENDS_ALWAYS, POINT_END_LAPSED, false},   {POINT_ENDS_ALWAYS, POINT_END_LEFT, false},
+        {POINT_ENDS_ALWAYS, POINT_END_LEFT_OPEN, true}, {POINT_ENDS_ASKS, POINT_END_LAPSED, true},
+        {POINT_ENDS_ASKS, POINT_END_LEFT, false},       {POINT_ENDS_ASKS, POINT_END_LEFT_OPEN, true},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct store *store = new_store(cases[i].ends);
+        const enum outcome expected = cases[i].is_exposed ? OUTCOME_NOT_ENDED : OUTCOME_ENFORCED;
+        const uint64_t id = run(store, revocation(1));
+        run(store, points_end(1, cases[i].how));
+        expect_eq(outcome_of(store, id), expected, "case %zu", i);
+        expect_eq(outcome_of(store, run(store, revocation(2))), expected, "case %zu", i);
+        expect_eq(store_exposures_open(store), cases[i].is_exposed && cases[i].ends != POINT_ENDS_NOTHING);
+        points_finish(store);
+    }
+}
+
+Test(store_exposures, E3_absence_lists_only_the_grants_that_the_instance_may_have_used)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    points_activate(store, 3);
+    points_activate_on(store, 4, "web/shop");
+    run(store, fixture_request(5));
+    struct command end = points_end(1, POINT_END_LAPSED);
+    end.revision = run(store, revocation(1));
+    expect_eq(confirm(store, end.revision), OUTCOME_ENFORCED);
+    run(store, fixture_about(COMMAND_COMPLETE, 3, "user:req1"));
+    run(store, end);
+    points_activate(store, 6);
+    expect(!only_exposure(store).widened && only_exposure(store).n_grants == 2);
+    for (uint64_t grant = 1; grant <= 6; grant++)
+        expect_eq(list(store, (struct exposure_selector){.grant = fixture_id(grant)}).n, grant == 2 || grant == 3);
+    expect_eq(enforce(store, revocation(6)), OUTCOME_ENFORCED);
+
+    add_point(store, "idle", 2, "mail/*");
+    run(store, points_end(2, POINT_END_LAPSED));
+    expect_eq(store_exposures_open(store), 1);
+    points_finish(store);
+}
+
+Test(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_access)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    for (uint64_t i = 0; i < LIMIT_EXPOSURE_GRANTS; i++)
+        points_activate(store, 100 + i);
+    points_activate_on(store, 3, "web/shop");
+    run(store, points_end(1, POINT_END_LAPSED));
+    expect(only_exposure(store).widened);
+    advance_to(store, T0 + 1);
+    points_activate(store, 4);
+    expect_eq(enforce(store, revocation(1)), OUTCOME_NOT_ENDED);
+    expect_eq(enforce(store, revocation(3)), OUTCOME_ENFORCED);
+    expect_eq(enforce(store, revocation(4)), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+/* --- Scans (E4) --- */
+
+Test(store_exposures, E4_a_scan_counts_only_from_the_same_principal_and_location_and_after_the_end)
+{
+    enum { VALID, OTHER_PRINCIPAL, OTHER_LOCATION, NARROWER, TOO_EARLY, NO_SCAN, FENCED, LOCKED, CASES };
+    for (int i = VALID; i < CASES; i++) {
+        struct store *store = new_store(POINT_ENDS_SESSIONS);
+        run(store, points_bind("user:ep2", ROLE_ENFORCER, ""));
+        report_grant(store, 1, 2, 1);
+        const uint64_t ended = store_revision(store) + 1;
+        run(store, points_end(1, POINT_END_LAPSED));
+        const uint64_t id = run(store, revocation(1));
+        struct command command = registration("edge-2", 2, POINT_ENDS_SESSIONS);
+        const struct slice principal = command.principal = S(i == OTHER_PRINCIPAL ? "user:ep2" : "user:ep");
+        command.scope = S(i == NARROWER ? "db/test/*" : SCOPE);
+        command.locations = S(i == NARROWER ? "db/test/* db-1" : i == OTHER_LOCATION ? "db/* db-2" : LOCATIONS);
+        run(store, command);
+        if (i == FENCED)
+            run(store, registration("edge-2", 3, POINT_ENDS_SESSIONS));
+        if (i == LOCKED)
+            run(store, locking(LOCK_POINT, "edge-2"));
+        const struct exposure_report set = {1, store_revision(store), i == NO_SCAN ? 0 : ended - (i == TOO_EARLY)};
+        command = fixture_report(2, set, NULL, 0);
+        command.principal = principal;
+        run(store, command);
+        expect_eq(store_exposures_open(store), i == VALID ? 0 : 2, "case %d", i);
+        expect_eq(outcome_of(store, id), i == VALID ? OUTCOME_ENFORCED : OUTCOME_FAILED, "case %d", i);
+        points_finish(store);
+    }
+}
+
+Test(store_exposures, E4_a_scan_of_some_locations_leaves_the_others)
+{
+    static const char *const scans[] = {"db/* db-1\ndb/test/* db-3", "db/* db-2"};
+    struct store *store = new_store(POINT_ENDS_ALWAYS);
+    struct command command = registration("wide", 2, POINT_ENDS_SESSIONS);
+    command.scope = S("db/prod/* db/test/*");
+    command.locations = S("db/prod/* db-1\ndb/prod/* db-2\ndb/test/* db-3");
+    run(store, command);
+    run(store, points_end(2, POINT_END_LAPSED));
+    const uint64_t prod = run(store, revocation(1)), test = run(store, revocation(2));
+    expect(confirm(store, prod) == OUTCOME_NOT_ENDED && confirm(store, test) == OUTCOME_NOT_ENDED);
+    for (uint64_t i = 0; i < ARRAY_LEN(scans); i++) {
+        command = registration("scanner", 3 + i, POINT_ENDS_SESSIONS);
+        command.scope = S("db/* db/test/*");
+        command.locations = S(scans[i]);
+        run(store, scan(3 + i, run(store, command)));
+        store = tasks_restored(store);
+        expect_eq(outcome_of(store, test), OUTCOME_ENFORCED);
+        expect_eq(outcome_of(store, prod), i == 0 ? OUTCOME_NOT_ENDED : OUTCOME_ENFORCED);
+    }
+    points_finish(store);
+}
+
+Test(store_exposures, E4_a_scan_that_finds_a_session_does_not_turn_the_outcome_into_success)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    run(store, points_end(1, POINT_END_LAPSED));
+    const uint64_t id = run(store, revocation(1)), now = run(store, registration("edge-1", 2, POINT_ENDS_SESSIONS));
+    const struct unverified_session found = fixture_unverified(7, 1);
+    run(store, fixture_report(2, (struct exposure_report){2, now, now}, &found, 1));
+    expect_eq(only_exposure(store).kind, EXPOSURE_SESSION);
+    expect(outcome_of(store, id) == OUTCOME_FAILED && points_barrier(store, id).first_outcome == OUTCOME_NOT_ENDED);
+    points_finish(store);
+}
+
+Test(store_exposures, E4_the_same_process_needs_no_scan_and_keeps_its_session_s_exposure)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    report_grant(store, 1, 2, 1);
+    const uint64_t id = only_exposure(store).id;
+    run(store, points_end(1, POINT_END_LAPSED));
+    struct command again = registration("edge-1", 2, POINT_ENDS_SESSIONS);
+    again.process = fixture_random_id(1);
+    run(store, again);
+    run(store, fixture_report(2, (struct exposure_report){.version = 1, .revision = id}, NULL, 0));
+    expect_eq(store_exposures_open(store), 2, "the report is older than the end");
+    report_grant(store, 2, 2, 1);
+    expect_eq(only_exposure(store).id, id);
+    report(store, 2, 3, NULL);
+    expect_eq(store_exposures_open(store), 0);
+    points_finish(store);
+}
+
+Test(store_exposures, E4_a_locked_point_that_leaves_is_not_believed)
+{
+    for (int i = 0; i < 2; i++) {
+        struct store *store = new_store(POINT_ENDS_SESSIONS);
+        run(store, i == 0 ? locking(LOCK_POINT, "edge-1") : locking(LOCK_SUBJECT, "user:ep"));
+        run(store, points_end(1, POINT_END_LEFT));
+        expect_eq(only_exposure(store).kind, EXPOSURE_ABSENT);
+        points_finish(store);
+    }
+}
+
+/* --- Attestations --- */
+
+Test(store_exposures, the_maximum_duration_of_work_starts_when_the_instance_ends)
+{
+    struct store *store = new_store(POINT_ENDS_ALWAYS);
+    struct command command = registration("pod", 2, POINT_ENDS_SESSIONS);
+    command.max_work_ms = 5000;
+    run(store, command);
+    report_grant(store, 2, 2, 1);
+    advance_to(store, T0 + 10000);
+    run(store, points_end(2, POINT_END_LAPSED));
+    const uint64_t id = run(store, revocation(1));
+    store = tasks_restored(store);
+    advance_to(store, T0 + 14999);
+    expect(confirm(store, id) == OUTCOME_FAILED && store_exposures_open(store) == 2);
+    advance_to(store, T0 + 15000);
+    expect(outcome_of(store, id) == OUTCOME_ENFORCED && store_exposures_open(store) == 0);
+    points_finish(store);
+}
+
+Test(store_exposures, an_attestation_needs_an_operator_and_a_reason_and_outlasts_later_reports)
+{
+    static char long_reason[LIMIT_REASON + 1];
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    report_grant(store, 1, 2, 1);
+    const uint64_t exposure = only_exposure(store).id, id = run(store, revocation(1));
+    expect_eq(confirm(store, id), OUTCOME_FAILED);
+    struct command command = fixture_attest(exposure, EVERYTHING);
+    command.principal = S("user:ep");
+    expect_eq(try(store, command), LAPSE_PERMISSION_DENIED);
+    command.principal = S("user:ops");
+    command.text = S("");
+    expect_eq(try(store, command), LAPSE_INVALID_ARGUMENT);
+    command.text = slice_of(memset(long_reason, 'a', sizeof long_reason), sizeof long_reason);
+    expect_eq(try(store, command), LAPSE_INVALID_ARGUMENT);
+    expect_eq(try(store, fixture_attest(exposure, (struct exposure_selector){.subject = S("user:dev2")})),
+              LAPSE_FAILED_PRECONDITION);
+    run(store, fixture_attest(exposure, EVERYTHING));
+    expect_eq(try(store, fixture_attest(exposure, EVERYTHING)), LAPSE_NOT_FOUND);
+    store = tasks_restored(store);
+    report_grant(store, 1, 3, 1);
+    expect(outcome_of(store, id) == OUTCOME_ENFORCED && store_exposures_open(store) == 0);
+    report(store, 1, 4, NULL);
+    expect_null(store_object_at(store, OBJECT_EXPOSURE, 0));
+    points_finish(store);
+}
+
+Test(store_exposures, an_attestation_with_a_selector_leaves_the_other_grants)
+{
+    const struct exposure_selector selectors[] = {
+        {.grant = fixture_id(1)}, {.subject = S("user:dev1")}, {.resource = S("db/prod/*")}};
+    for (size_t i = 0; i < ARRAY_LEN(selectors); i++) {
+        struct store *store = new_store(POINT_ENDS_SESSIONS);
+        run(store, points_end(1, POINT_END_LAPSED));
+        run(store, fixture_attest(only_exposure(store).id, selectors[i]));
+        expect_eq(only_exposure(store).n_grants, 1);
+        expect_eq(enforce(store, revocation(1)), OUTCOME_ENFORCED);
+        expect_eq(enforce(store, revocation(2)), OUTCOME_NOT_ENDED);
+        points_finish(store);
+    }
+}
+
+Test(store_exposures, only_an_attestation_of_everything_resolves_a_restore)
+{
+    struct store *store = new_store(POINT_ENDS_ALWAYS);
+    struct command open = {.type = COMMAND_OPEN_CLUSTER, .principal = S("user:ops")};
+    for (int i = 0; i < 2; i++) {
+        open.epoch = epoch_after(store_epoch(store), 0, 1);
+        run(store, (struct command){.type = COMMAND_BEGIN_EPOCH, .epoch = open.epoch, .count = 1, .text = S("lost")});
+        run(store, open);
+    }
+    run(store, scan(2, run(store, registration("edge-2", 2, POINT_ENDS_SESSIONS))));
+    const struct exposure exposure = only_exposure(store);
+    expect_eq(exposure.kind, EXPOSURE_RESTORE);
+    const uint64_t id = run(store, locking(LOCK_SUBJECT, "user:dev9"));
+    expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
+    expect_eq(try(store, fixture_attest(exposure.id, (struct exposure_selector){.subject = S("user:dev9")})),
+              LAPSE_FAILED_PRECONDITION);
+    run(store, fixture_attest(exposure.id, EVERYTHING));
+    expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+/* --- Limits (E6) --- */
+
+/* Reports `n` abandoned sessions of grant 1. */
+static void abandon_sessions(struct store *store, const char *principal, uint64_t instance, uint32_t n)
+{
+    struct unverified_session sessions[128];
+    const struct unverified_session model = fixture_unverified(0, 1);
+    for (uint32_t done = 0, batch; done < n; done += batch) {
+        for (batch = 0; batch < ARRAY_LEN(sessions) && done + batch < n; batch++)
+            sessions[batch] = (struct unverified_session){
+                .id = fixture_random_id(1 + done + batch), .grants = model.grants, .abandoned = true};
+        struct command command = fixture_report(instance, (struct exposure_report){2 + done}, sessions, batch);
+        command.principal = S(principal);
+        run(store, command);
+    }
+}
+
+Test(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_principal_s_scope)
+{
+    char scope[32];
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    run(store, points_bind("user:ep", 0, ""));
+    run(store, points_bind("user:e*", ROLE_ENFORCER, "db/*"));
+    points_activate_on(store, 3, "web/shop");
+    abandon_sessions(store, "user:ep", 1, LIMIT_EXPOSURES_PER_PRINCIPAL);
+    for (uint64_t i = LIMIT_SCOPE_PATTERNS + 1; i > 0; i--) {
+        (void)snprintf(scope, sizeof scope, "db/%c/*", (int)('a' + i));
+        add_point(store, "edge-2", 10 + i, scope);
+        abandon_sessions(store, "user:ep", 10 + i, 1);
+        run(store, points_end(10 + i, POINT_END_LEFT));
+        if (i == LIMIT_SCOPE_PATTERNS)
+            expect(slice_equal(list(store, EVERYTHING).last.scope, S("db/i/* db/j/*")));
+    }
+    const struct exposure merged = list(store, EVERYTHING).last;
+    expect(merged.kind == EXPOSURE_MERGED && slice_equal(merged.scope, S("db/*")));
+    expect_eq(store_exposures_open(store), LIMIT_EXPOSURES_PER_PRINCIPAL + 1);
+    store = tasks_restored(store);
+    run(store, scan(2, run(store, registration("edge-2", 2, POINT_ENDS_SESSIONS))));
+    expect_eq(enforce(store, revocation(3)), OUTCOME_ENFORCED);
+    const uint64_t id = run(store, revocation(2));
+    expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
+    run(store, fixture_attest(merged.id, EVERYTHING));
+    expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, E6_the_table_is_bounded_for_any_number_of_principals, .timeout = 300)
+{
+    const uint32_t n_full = LIMIT_EXPOSURES / LIMIT_EXPOSURES_PER_PRINCIPAL;
+    char name[32];
+    struct store *store = new_store(POINT_ENDS_ALWAYS);
+    run(store, points_bind("user:e*", ROLE_ENFORCER, ""));
+    for (uint32_t i = 0; i < n_full + LIMIT_EXPOSURES_MERGED + 8; i++) {
+        (void)snprintf(name, sizeof name, "user:e%u", i);
+        const bool only_checks = i >= n_full && i % 2 == 0;
+        struct command command = registration(name + 5, 10 + i, only_checks ? POINT_ENDS_NOTHING : POINT_ENDS_ASKS);
+        command.principal = S(name);
+        run(store, command);
+        if (i < n_full)
+            abandon_sessions(store, name, 10 + i, LIMIT_EXPOSURES_PER_PRINCIPAL);
+        run(store, points_end(10 + i, i < n_full ? POINT_END_LEFT : POINT_END_LAPSED));
+    }
+    expect_eq(store_exposures_open(store), LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED / 2 + 1);
+    expect_null(store_object_at(store, OBJECT_EXPOSURE, LIMIT_EXPOSURES + LIMIT_EXPOSURES_MERGED + 2));
+    expect_eq(enforce(store, revocation(2)), OUTCOME_NOT_ENDED);
+    points_finish(store);
+}
+
+/* --- Outcomes and selectors (E7) --- */
+
+Test(store_exposures, E7_success_is_final_and_any_other_outcome_is_evaluated_again)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    const uint64_t first = run(store, revocation(1));
+    expect_eq(outcome_of(store, first), OUTCOME_PENDING);
+    expect_eq(confirm(store, first), OUTCOME_ENFORCED);
+    report_grant(store, 1, 2, 1);
+    const uint64_t second = run(store, revocation_by((struct store_filter){.subject = S("user:dev1")}));
+    expect_eq(confirm(store, second), OUTCOME_FAILED);
+    store = tasks_restored(store);
+    expect(outcome_of(store, first) == OUTCOME_ENFORCED && outcome_of(store, second) == OUTCOME_FAILED);
+    report(store, 1, 3, NULL);
+    expect_eq(outcome_of(store, second), OUTCOME_ENFORCED);
+    expect_eq(points_barrier(store, second).first_outcome, OUTCOME_FAILED);
+    points_finish(store);
+}
+
+/* Returns a command that covers grant 1 of new_store() if `matches`, and otherwise grant 2. */
+static struct command selecting(int kind, bool matches)
+{
+    const char *person = matches ? "user:dev1" : "user:dev2", *resource = matches ? "db/prod/*" : "db/test/*";
+    switch (kind) {
+    case 0:
+        return revocation(matches ? 1 : 2);
+    case 1:
+        return revocation_by((struct store_filter){.subject = S(person)});
+    case 2:
+        return revocation_by((struct store_filter){.resource = S(resource)});
+    case 3:
+        return offboarding(person);
+    case 4:
+        return locking(LOCK_SUBJECT, person);
+    case 5:
+        return locking(LOCK_RESOURCE, resource);
+    default:
+        return log_out("user:ops", person);
+    }
+}
+
+Test(store_exposures, E7_each_selector_matches_only_the_access_that_it_covers)
+{
+    for (int kind = 0; kind <= 6; kind++)
+        for (int variant = 0; variant < 4; variant++) {
+            const bool matches = variant & 1, is_absent = variant & 2;
+            struct store *store = store_with_logins();
+            struct unverified_session session = fixture_unverified(1, 1);
+            session.login_key = key(1);
+            if (is_absent) {
+                add_point(store, "prod", 2, "db/prod/*");
+                run(store, points_end(2, POINT_END_LAPSED));
+            } else {
+                report(store, 1, 2, &session);
+            }
+            const enum outcome exposed = is_absent ? OUTCOME_NOT_ENDED : OUTCOME_FAILED;
+            expect_eq(enforce(store, selecting(kind, matches)), matches ? exposed : OUTCOME_ENFORCED,
+                      "selector %d, variant %d", kind, variant);
+            points_finish(store);
+        }
+}
+
+Test(store_exposures, E7_a_logout_does_not_cover_the_sessions_of_another_login)
+{
+    struct store *store = store_with_logins();
+    struct unverified_session session = fixture_unverified(1, 1);
+    session.login_key = key(2);
+    report(store, 1, 2, &session);
+    expect_eq(enforce(store, log_out("user:ops", "user:dev1")), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, E7_a_deactivation_covers_the_person_s_expired_grants)
+{
+    for (uint64_t grant = 1; grant <= 2; grant++) {
+        struct store *store = store_with_logins();
+        struct barrier barrier;
+        advance_to(store, T0 + MINUTE_MS);
+        report_grant(store, 1, 2, grant);
+        run(store, scim_disable(store, "user:dev1"));
+        expect(store_barrier_next_open(store, 0, &barrier));
+        expect_eq(confirm(store, barrier.id), grant == 1 ? OUTCOME_FAILED : OUTCOME_ENFORCED);
+        points_finish(store);
+    }
+}
+
+Test(store_exposures, E7_a_lock_and_an_offboarding_cover_the_grants_for_which_the_person_is_responsible)
+{
+    for (int i = 0; i < 4; i++) {
+        struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
+        const char *person = i & 1 ? "user:req1" : "user:req2";
+        add_point(store, "edge-1", 1, "*");
+        struct command request = task_ask(1, "user:req1", AGENT, "db/x");
+        request.terms.responsible = S("user:req1");
+        run(store, request);
+        report_grant(store, 1, 2, 1);
+        expect_eq(enforce(store, i & 2 ? offboarding(person) : locking(LOCK_SUBJECT, person)),
+                  i & 1 ? OUTCOME_FAILED : OUTCOME_ENFORCED, "case %d", i);
+        points_finish(store);
+    }
+}
+
+/* Has a point that guards everything. Grant 2 extends grant 1 of AGENT, 3 is derived from 1, and 4 from 2. Grant 5 has
+ * the same terms as grant 1, and is unrelated. */
+static struct store *store_with_extension(void)
+{
+    struct store *store = tasks_store((struct task_budget){.time_ms = HOUR_MS}, false);
+    add_point(store, "edge-1", 1, "*");
+    run(store, task_ask(1, AGENT, NULL, "db/x"));
+    extend(store, 2, 1, AGENT, "");
+    for (uint64_t i = 1; i <= 2; i++) {
+        struct command child = task_ask(2 + i, AGENT, HELPER, "db/x");
+        child.terms.parent = fixture_id(i);
+        run(store, child);
+    }
+    advance_to(store, T0 + 1);
+    run(store, task_ask(5, AGENT, NULL, "db/x"));
+    return store;
+}
+
+Test(store_exposures, E7_a_revocation_covers_extensions_in_both_directions_and_their_descendants)
+{
+    for (uint64_t exposed = 1; exposed <= 5; exposed++)
+        for (int variant = 0; variant < 3; variant++) {
+            struct store *store = store_with_extension();
+            if (variant == 2)
+                advance_to(store, T0 + 2 * MINUTE_MS); /* Only grant 2 is left. */
+            report_grant(store, 1, 2, exposed);
+            store = tasks_restored(store);
+            expect_eq(enforce(store, revocation(variant == 0 ? 1 : 2)),
+                      exposed == 5 ? OUTCOME_ENFORCED : OUTCOME_FAILED, "grant %d, variant %d", (int)exposed, variant);
+            for (uint64_t grant = 1; grant <= 4; grant++)
+                expect(grant_state_is_ended(fixture_state(store, grant)));
+            points_finish(store);
+        }
+}
+
+Test(store_exposures, E7_a_session_with_an_unknown_grant_matches_if_a_descendant_could_be_its_grant)
+{
+    struct store *store = store_with_extension();
+    struct unverified_session session = fixture_unverified(1, 99);
+    session.subject = S(HELPER);
+    session.resource = S("db/x");
+    report(store, 1, 2, &session);
+    expect_eq(enforce(store, revocation(5)), OUTCOME_ENFORCED);
+    extend(store, 6, 2, AGENT, "");
+    expect_eq(enforce(store, revocation(6)), OUTCOME_FAILED);
+    points_finish(store);
+}
+
+/* --- Tasks --- */
+
+/* Grant 2 is the root of a task, and is derived from grant 5 if `has_ancestor`. Grant 3 is a helper's grant in the task,
+ * on db/x. Instance 1 guards the root's resource, and instance 2 the helper's. Grant 4 is outside the task. */
+static struct store *store_with_task(bool has_ancestor)
+{
+    struct store *store = store_with_issuer();
+    struct slice all = S("*"), resources[] = {S("mcp/work/a"), all};
+    struct policy_rule rules[] = {{.name = S("work"), .budget = {.time_ms = HOUR_MS, .helpers = 4, .pause_ms = 1}},
+                                  {.name = S("rest")}};
+    for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
+        rules[i].requesters = rules[i].subjects = (struct policy_patterns){&all, 1};
+        rules[i].resources = (struct policy_patterns){&resources[i], 1};
+        rules[i].automatic = true;
+        rules[i].delegation_depth = 3;
+    }
+    run(store, give_roles("spiffe://a/*", ROLE_REQUESTER));
+    run(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules)}));
+    add_point(store, "mcp", 1, "mcp/*");
+    add_point(store, "db", 2, "db/*");
+    run(store, task_ask(4, HELPER2, NULL, "db/x"));
+    struct command request = task_ask(5, AGENT, NULL, "mcp/*");
+    request.terms.ticket = S("T-5");
+    run(store, request);
+    run(store, has_ancestor ? task_pass_on(2, 5, AGENT, AGENT) : task_ask(2, AGENT, NULL, "mcp/work/a"));
+    request = task_ask(3, AGENT, HELPER, "db/x");
+    request.terms.duration_ms = 10 * MINUTE_MS;
+    const struct grant helper = task_got(store, request, T0);
+    expect(task_has(&helper, 2) && helper.state == GRANT_ACTIVE);
+    return store;
+}
+
+Test(store_exposures, E7_a_task_s_end_covers_its_helpers_also_after_its_root_has_expired)
+{
+    for (int i = 0; i < 4; i++) {
+        struct store *store = store_with_task(false);
+        advance_to(store, T0 + MINUTE_MS);
+        report_grant(store, 2, 2, i & 1 ? 3 : 4);
+        expect_eq(enforce(store, i & 2 ? offboarding(AGENT) : revocation(2)), i & 1 ? OUTCOME_FAILED : OUTCOME_ENFORCED,
+                  "case %d", i);
+        expect_eq(fixture_state(store, 3), GRANT_REVOKED);
+        points_finish(store);
+    }
+}
+
+Test(store_exposures, revoking_the_ancestor_of_a_task_s_root_waits_for_the_task_s_helpers)
+{
+    for (int i = 0; i < 4; i++) {
+        struct store *store = store_with_task(true);
+        struct barrier barrier;
+        if (i & 2) /* The agent requests this extension within the task. */
+            extend(store, 6, 5, AGENT, "");
+        const uint64_t named = i & 2 ? 6 : 5, id = run(store, revocation(named));
+        const struct grant helper = fixture_get(store, 3);
+        expect_eq(helper.state, GRANT_REVOKED);
+        expect_geq(points_barrier(store, id).revision, helper.ended_revision);
+        expect(store_barrier_waits_for(store, id, fixture_random_id(2)));
+        expect(store_barrier_of(store, fixture_id(named), &barrier) && barrier.id == id);
+        store = tasks_restored(store);
+        report_grant(store, 2, 2, i & 1 ? 3 : 4);
+        expect_eq(confirm(store, id), i & 1 ? OUTCOME_FAILED : OUTCOME_ENFORCED, "case %d", i);
+        expect_eq(list(store, (struct exposure_selector){.grant = barrier.grant}).n, (uint32_t)(i & 1));
+        points_finish(store);
+    }
+}
+
+Test(store_exposures, revoking_the_ancestor_of_a_task_s_root_covers_an_absent_point_of_a_helper)
+{
+    for (int is_bulk = 0; is_bulk <= 1; is_bulk++) {
+        struct store *store = store_with_task(true);
+        run(store, points_end(1, POINT_END_LEFT));
+        run(store, points_end(2, POINT_END_LAPSED));
+        struct command command = revocation(5);
+        if (is_bulk) /* The filter selects the ancestor, but not the root. */
+            command = revocation_by((struct store_filter){.ticket = S("T-5")});
+        expect_eq(enforce(store, command), OUTCOME_NOT_ENDED, "case %d", is_bulk);
+        points_finish(store);
+    }
+}
+
+Test(store_exposures, a_filter_that_selects_only_an_extension_of_a_task_s_root_waits_for_the_task_s_helpers)
+{
+    struct store *store = store_with_task(false);
+    extend(store, 6, 2, AGENT, "T-1");
+    advance_to(store, T0 + MINUTE_MS);
+    report_grant(store, 2, 2, 3);
+    const struct store_filter filter = {.ticket = S("T-1"), .resource = S("mcp/*")};
+    expect_eq(enforce(store, revocation_by(filter)), OUTCOME_FAILED);
+    points_finish(store);
+}
+
+/* --- Retention --- */
+
+Test(store_exposures, a_grant_its_ancestor_and_its_task_are_kept_while_an_exposure_names_them)
+{
+    struct store *store = store_with_task(true);
+    struct task task;
+    report_grant(store, 2, 2, 3);
+    for (int hour = 1; hour <= 4; hour++) {
+        advance_to(store, T0 + hour * HOUR_MS);
+        store = tasks_restored(store);
+    }
+    expect(fixture_state(store, 3) == GRANT_EXPIRED && fixture_state(store, 5) == GRANT_EXPIRED);
+    expect(fixture_state(store, 4) == 0 && tasks_find(store, fixture_id(2), &task));
+    expect_eq(enforce(store, offboarding(AGENT)), OUTCOME_FAILED);
+    report(store, 2, 3, NULL);
+    advance_to(store, store_time_ms(store) + LIMIT_PINNED_TASK_MS);
+    expect(fixture_state(store, 3) == 0 && fixture_state(store, 5) == 0 && !tasks_find(store, fixture_id(2), &task));
+    points_finish(store);
+}
+
+Test(store_exposures, a_full_store_keeps_named_grants_and_widens_for_dropped_ones)
+{
+    const struct store_options options = {.ended_grants_max = 2};
+    struct store *store = fixture_store(&options);
+    run(store, registration("edge-1", 1, POINT_ENDS_SESSIONS));
+    for (uint64_t grant = 1; grant <= 6; grant++) {
+        points_activate(store, grant);
+        run(store, fixture_about(COMMAND_COMPLETE, grant, "user:req1"));
+        if (grant == 1)
+            report_grant(store, 1, 2, 1);
+    }
+    struct buf bytes = fixture_snapshot(store, 1000);
+    store_free(store);
+    store = fixture_restore(buf_slice(&bytes), 1000, &options, NULL);
+    buf_free(&bytes);
+    expect_not_null(store);
+    points_activate(store, 7);
+    run(store, fixture_about(COMMAND_COMPLETE, 7, "user:req1"));
+    expect(fixture_state(store, 1) == GRANT_COMPLETED && fixture_state(store, 6) == 0);
+    run(store, points_end(1, POINT_END_LAPSED));
+    expect(list(store, EVERYTHING).last.kind == EXPOSURE_ABSENT && list(store, EVERYTHING).last.widened);
+    store_free(store);
+}
+
+/* --- Check-only points --- */
+
+Test(store_exposures, a_check_only_point_counts_for_an_hour_and_only_for_access_in_its_scope)
+{
+    for (int has_left = 0; has_left <= 1; has_left++) {
+        struct store *store = new_store(POINT_ENDS_NOTHING);
+        activate_for(store, 3, "user:dev3", "web/shop");
+        const uint64_t id = run(store, revocation(1));
+        expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
+        expect(points_barrier(store, id).received == 1 && points_barrier(store, id).not_ended == 1);
+        if (has_left)
+            run(store, points_end(1, POINT_END_LEFT));
+        expect_eq(enforce(store, locking(LOCK_SUBJECT, "user:dev3")), OUTCOME_ENFORCED);
+        const struct command again = revocation_by((struct store_filter){.subject = S("user:dev1")});
+        advance_to(store, T0 + LIMIT_CHECK_ONLY_MS - 1);
+        expect_eq(enforce(store, again), OUTCOME_NOT_ENDED);
+        expect_eq(list(store, EVERYTHING).n, 0);
+        advance_to(store, T0 + LIMIT_CHECK_ONLY_MS);
+        expect_eq(enforce(store, again), OUTCOME_ENFORCED);
+        points_finish(store);
+    }
+}
+
+/* --- Session reports (E8) --- */
+
+Test(store_exposures, E8_a_session_is_recorded_with_its_own_time_after_its_grant_has_ended)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct command begin = points_session(COMMAND_SESSION_BEGIN, 5, 1, 1);
+    struct session session;
+    run(store, fixture_request(3));
+    fixture_must(store, revocation(1), T0 + 6);
+    begin.until_ms = T0 + 4;
+    run(store, begin);
+    expect(store_session_get(store, fixture_random_id(5), &session) && session.began_ms == T0 + 4);
+    expect_eq(try(store, points_session(COMMAND_SESSION_BEGIN, 6, 1, 3)), LAPSE_FAILED_PRECONDITION);
+    struct command end = points_session(COMMAND_SESSION_END, 5, 1, 0);
+    end.count = CALL_ASKED + 1;
+    expect_eq(try(store, end), LAPSE_INVALID_ARGUMENT);
+    points_finish(store);
+}
+
+Test(store_exposures, E8_a_later_instance_reports_the_end_of_a_forgotten_session)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct session session;
+    struct points_log log;
+    run(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1));
+    run(store, points_end(1, POINT_END_LAPSED));
+    expect_not(store_session_get(store, fixture_random_id(5), &session));
+    expect_eq(try(store, points_session(COMMAND_SESSION_END, 5, 1, 1)), LAPSE_ABORTED);
+    run(store, registration("edge-1", 2, POINT_ENDS_SESSIONS));
+    points_told(store, points_session(COMMAND_SESSION_END, 5, 2, 1), T0, &log);
+    expect(log.n == 1 && log.types[0] == STORE_EVENT_SESSION_ENDED);
+    points_finish(store);
+}
