@@ -51,17 +51,6 @@ struct named_barrier model_named_barrier(const struct store_event *event)
     return (struct named_barrier){event->barrier_id, event->has_barrier_points, event->barrier_points};
 }
 
-/* Points that have gone may have left a session open, so they are named, too. */
-static uint32_t count_gone(const struct enforcement_model *model, const struct known_barrier *barrier)
-{
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < model->n_instances; i++) {
-        const struct known_instance *instance = &model->instances[i];
-        n += instance->has_ended && scope_overlaps(slice_str(instance->scope), slice_str(barrier->scope));
-    }
-    return n;
-}
-
 /* The event that ended the barrier's grants names the barrier and the points that must confirm it. */
 static void check_named(struct enforcement_model *model, struct known_barrier *barrier,
                         const struct named_barrier *named)
@@ -69,8 +58,7 @@ static void check_named(struct enforcement_model *model, struct known_barrier *b
     if (named->id != barrier->id || !named->is_counted) {
         sim_fail(model->sim, "G9", "an event names barrier %" PRIu64 "%s, and its own is %" PRIu64, named->id,
                  named->is_counted ? "" : " without its points", barrier->id);
-    } else if (named->points < barrier->n_expected ||
-               named->points > barrier->n_expected + count_gone(model, barrier)) {
+    } else if (named->points != barrier->n_expected) {
         sim_fail(model->sim, "G9", "an event says that %u points have to confirm barrier %" PRIu64 ", and %u are there",
                  named->points, barrier->id, barrier->n_expected);
     }
@@ -225,12 +213,26 @@ static bool all_said(const struct known_barrier *barrier)
     return barrier->revision != 0;
 }
 
+/* A revocation must not succeed while an exposure names its grant or a descendant. */
+static void check_success(struct enforcement_model *model, const struct barrier *barrier)
+{
+    for (uint32_t i = 0; i < model->n_exposed; i++) {
+        if (model_is_below(model, model->exposed[i].grant, barrier->grant)) {
+            sim_fail(model->sim, "G5", "barrier %" PRIu64 " succeeds although exposure %" PRIu64 " is open",
+                     barrier->id, model->exposed[i].exposure);
+        }
+    }
+}
+
 /* An event comes before its command, and the command brings the receipts. */
 void model_barrier_closes(struct enforcement_model *model, const struct store_event *event)
 {
     struct known_barrier *barrier = find_barrier(model, event->barrier->id);
-    /* All points in its scope have gone, so the command that opened it has closed it. */
-    if (event->barrier->not_ended == event->barrier->points && (barrier == NULL || barrier->n_expected == 0)) {
+    if (event->barrier->outcome == OUTCOME_ENFORCED) {
+        check_success(model, event->barrier);
+    }
+    /* Without points, the command that opens a barrier also completes it. */
+    if (event->barrier->points == 0 && (barrier == NULL || barrier->n_expected == 0)) {
         return;
     }
     if (barrier == NULL || barrier->done || barrier->closing) {

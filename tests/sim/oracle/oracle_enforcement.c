@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/model.h"
 
 struct enforcement_model *enforcement_model_new(struct sim *sim)
 {
@@ -26,6 +27,7 @@ void enforcement_model_free(struct enforcement_model *model)
     free(model->instances);
     free(model->barriers);
     free(model->locks);
+    free(model->exposed);
     free(model);
 }
 
@@ -185,6 +187,24 @@ static void lock_event(struct enforcement_model *model, const struct store_event
     }
 }
 
+/* --- Exposures --- */
+
+static void track_exposure(struct enforcement_model *model, const struct store_event *event)
+{
+    struct exposure exposure = {0};
+    struct exposed_grant exposed;
+    CHECK(exposure_read(event->object->value, &exposure));
+    for (uint32_t i = model->n_exposed; i-- > 0;) {
+        if (model->exposed[i].exposure == exposure.id) {
+            model->exposed[i] = model->exposed[--model->n_exposed];
+        }
+    }
+    while (event->type == STORE_EVENT_EXPOSURE_OPENED && exposed_grant_next(&exposure.grants, &exposed)) {
+        model->exposed = model_grown(model->exposed, model->n_exposed, &model->exposed_max, sizeof(*model->exposed));
+        model->exposed[model->n_exposed++] = (struct known_exposed_grant){exposure.id, exposed.grant};
+    }
+}
+
 /* --- The history --- */
 
 void enforcement_model_event(struct enforcement_model *model, const struct store_event *event)
@@ -212,6 +232,10 @@ void enforcement_model_event(struct enforcement_model *model, const struct store
     case STORE_EVENT_LOCKED:
     case STORE_EVENT_UNLOCKED:
         lock_event(model, event);
+        break;
+    case STORE_EVENT_EXPOSURE_OPENED:
+    case STORE_EVENT_EXPOSURE_RESOLVED:
+        track_exposure(model, event);
         break;
     default:
         break;

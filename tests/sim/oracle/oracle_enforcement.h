@@ -37,6 +37,12 @@ struct known_instance {
     bool has_ended;
 };
 
+/* A grant that an open exposure names. */
+struct known_exposed_grant {
+    uint64_t exposure;
+    struct grant_id grant;
+};
+
 /* An instance that must confirm a barrier. */
 struct expected {
     uint32_t instance; /* Index in `instances`. */
@@ -70,6 +76,8 @@ struct enforcement_model {
     uint32_t n_barriers, barriers_max;
     struct known_lock *locks;
     uint32_t n_locks, locks_max;
+    struct known_exposed_grant *exposed;
+    uint32_t n_exposed, exposed_max;
     uint64_t revision; /* of the last event */
     uint64_t n_completed;
 };

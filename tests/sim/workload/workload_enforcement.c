@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/model.h"
+#include "store/exposures.h"
 #include "store/state/limits.h"
 #include "tests/sim/node.h"
 
@@ -23,8 +25,7 @@ static void on_written(struct replica_write *write, const struct store_outcome *
 static void submit_command(struct sim_node *node, const struct command *command)
 {
     struct replica_write *write = mem_calloc(1, sizeof(*write));
-    *write = (struct replica_write){
-        .done = on_written, .owner = node->sim, .leader_only = command->type != COMMAND_REGISTER};
+    *write = (struct replica_write){.done = on_written, .owner = node->sim, .leader_only = command->principal.len == 0};
     sim_trace(node->sim, node->id, "enforcement", command->type, 0, 0);
     replica_write(node->replica, write, command, TIMEOUT_MS);
 }
@@ -34,14 +35,17 @@ static void register_instance(struct sim_node *node)
     static const char *const scopes[POINT_IDS] = {"*", "db/r0 db/r1", "db/r1 db/r2 db/r4/*", "db/r4/*", "db/r5/x"};
     static const enum point_ends ends[] = {POINT_ENDS_ALWAYS, POINT_ENDS_SESSIONS, POINT_ENDS_NOTHING};
     uint32_t number = (uint32_t)sim_below(node->sim, POINT_IDS);
-    char principal[32];
+    char principal[32], locations[32];
+    snprintf(locations, sizeof(locations), "%.*s host", (int)strcspn(scopes[number], " "), scopes[number]);
     snprintf(principal, sizeof(principal), "user:ep%u", number);
     struct command command = {.type = COMMAND_REGISTER,
                               .principal = slice_str(principal),
                               .names = store_own_domains(replica_store(node->replica))->revision,
                               .text = slice_str(principal + strlen("user:")),
                               .scope = slice_str(scopes[number]),
+                              .locations = slice_str(locations),
                               .lease_ms = 1500,
+                              .max_work_ms = sim_chance(node->sim, 300000) ? LIMIT_MAX_WORK_MS_MIN : 0,
                               .count = nodes_new_level(node->sim),
                               .ends = ends[number % ARRAY_LEN(ends)]};
     sim_random_bytes(node->sim, command.instance.bytes, sizeof(command.instance.bytes));
@@ -59,6 +63,73 @@ static void end_instance(struct sim_node *node)
     }
 }
 
+/* Submits a command of `principal` whose value is `value`, and frees `value`. */
+static void submit_value(struct sim_node *node, struct command command, struct slice principal, struct buf *value)
+{
+    char name[LIMIT_PRINCIPAL + 1];
+    CHECK(slice_to_cstr(principal, name, sizeof(name)));
+    command.principal = slice_str(name);
+    command.names = store_own_domains(replica_store(node->replica))->revision;
+    command.value = buf_slice(value);
+    submit_command(node, &command);
+    buf_free(value);
+}
+
+/* Reports a scan. The report has a session if a revocation of one grant is in progress. */
+static void report_exposures(struct sim_node *node)
+{
+    const struct store *store = replica_store(node->replica);
+    const uint64_t revision = store_revision(store);
+    struct point point;
+    struct barrier barrier;
+    struct grant grant;
+    if (!store_point_at(store, (uint32_t)sim_below(node->sim, store_points(store) + 1), &point)) {
+        return;
+    }
+    struct buf grants, sessions, value;
+    buf_init(&grants, LIMIT_OBJECT_BYTES);
+    buf_init(&sessions, LIMIT_OBJECT_BYTES);
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&grants);
+    if (store_barrier_next_open(store, 0, &barrier) && store_get(store, barrier.grant, &grant) &&
+        grant.activated_ms != 0) {
+        exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){.grant = barrier.grant});
+        struct unverified_session session = {.grants = buf_slice(&grants)};
+        sim_random_bytes(node->sim, session.id.bytes, sizeof(session.id.bytes));
+        writer = wire_writer(&sessions);
+        unverified_session_put(&writer, FIELD_EXPOSURE_REPORT_SESSIONS, &session);
+    }
+    writer = wire_writer(&value);
+    exposure_report_write(&writer, &(struct exposure_report){.version = revision,
+                                                             .revision = revision,
+                                                             .scan_revision = revision,
+                                                             .sessions = buf_slice(&sessions)});
+    buf_free(&grants);
+    buf_free(&sessions);
+    submit_value(node, (struct command){.type = COMMAND_REPORT_EXPOSURES, .instance = point.instance}, point.principal,
+                 &value);
+}
+
+static void attest_exposure(struct sim_node *node)
+{
+    const struct store *store = replica_store(node->replica);
+    const struct object *object =
+        store_object_at(store, OBJECT_EXPOSURE, (uint32_t)sim_below(node->sim, store_exposures_open(store) + 1));
+    struct exposure exposure = {0};
+    struct buf value;
+    if (object == NULL) {
+        return;
+    }
+    CHECK(exposure_read(object->value, &exposure));
+    struct command command = {.type = COMMAND_RESOLVE_EXPOSURE, .revision = exposure.id, .text = slice_str("verified")};
+    sim_random_bytes(node->sim, command.key.bytes, sizeof(command.key.bytes));
+    buf_init(&value, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&value);
+    exposure_selector_write(
+        &writer, &(struct exposure_selector){.resource = slice_str(sim_chance(node->sim, 500000) ? "db/r1" : "")});
+    submit_value(node, command, slice_str("user:operator"), &value);
+}
+
 /* Until the faults end, some receipts are left for a later command, so that barriers stay open across faults. */
 static void submit_receipts(struct sim_node *node)
 {
@@ -74,8 +145,7 @@ static void submit_receipts(struct sim_node *node)
             if (!sim->healed && sim_chance(sim, 300000)) {
                 continue;
             }
-            receipt.level = sim_chance(sim, 950000) ? RECEIPT_ENFORCED : sim_between(sim, RECEIPT_FAILED, RECEIPT_LEFT);
-            receipt.reason = slice_str(receipt.level == RECEIPT_FAILED ? "a session is still open" : "");
+            receipt.level = sim_chance(sim, 950000) ? RECEIPT_ENFORCED : RECEIPT_FAILED;
             lapse_result result = receipts_add(&receipts, &receipt);
             CHECK(lapse_is_ok(result));
             n++;
@@ -96,6 +166,10 @@ static void submit_next(struct sim_node *node, void *arg, uint64_t tag)
         register_instance(node);
     } else if (!node->sim->healed && sim_chance(node->sim, 60000)) {
         end_instance(node);
+    } else if (!node->sim->healed && sim_chance(node->sim, 150000)) {
+        report_exposures(node);
+    } else if (!node->sim->healed && sim_chance(node->sim, 60000)) {
+        attest_exposure(node);
     } else {
         submit_receipts(node);
     }
