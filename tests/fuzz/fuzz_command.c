@@ -2,6 +2,7 @@
  * bytes that decode to the same. */
 #include "base/check.h"
 #include "proto/policy/issuer.h"
+#include "store/exposures.h"
 #include "store/store.h"
 #include "tests/fuzz/fuzz_command.h"
 
@@ -15,7 +16,7 @@ static void apply(struct store *store, const struct command *command, int64_t ti
     CHECK(store_revision(store) - before == outcome.n_events);
 }
 
-/* A point with a session under an active grant, and a barrier that waits for it. */
+/* A point with a session under an active grant, a barrier that waits for it, and an ended point's exposure. */
 static void add_point(struct store *store)
 {
     struct command join = {.type = COMMAND_REGISTER, .principal = slice_str("user:a"), .text = slice_str("edge-1")};
@@ -26,6 +27,8 @@ static void add_point(struct store *store)
     join.instance.bytes[0] = 1;
     join.scope = slice_str("db/*");
     join.lease_ms = 3000;
+    join.ends = POINT_ENDS_SESSIONS;
+    join.locations = slice_str("db/* db-1");
     apply(store, &join, 1000);
     request.terms.subject = slice_str("user:b");
     request.terms.resource = slice_str("db/x");
@@ -44,6 +47,14 @@ static void add_point(struct store *store)
     apply(store, &session, 1000);
     apply(store, &revoke, 1000);
     CHECK(store_revision(store) == FUZZ_BARRIER);
+
+    join.instance.bytes[0] = 9;
+    join.text = slice_str("edge-9");
+    join.scope = slice_str("db/* web");
+    join.locations = slice_str("db/* db-1\ndb/* db-2\nweb web-1");
+    apply(store, &join, 1000);
+    apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{9}}, .count = POINT_END_LAPSED}, 1000);
+    CHECK(store_revision(store) == FUZZ_EXPOSURE && store_exposures_open(store) == 1);
 }
 
 /* Somebody who is logged in. */
@@ -118,6 +129,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_round_trip(&command);
     struct store *store = seeded_store();
     apply(store, &command, 2000);
+    if (command.type == COMMAND_REPORT_EXPOSURES) /* completes the barrier against what was reported */
+        apply(store, &(struct command){.type = COMMAND_END_POINT, .instance = {{1}}, .count = POINT_END_LAPSED}, 2000);
     apply(store, &command, 1LL << 40);
     apply(store, &(struct command){.type = COMMAND_ADVANCE, .count = 100}, INT64_MAX);
     store_free(store);

@@ -21,9 +21,7 @@ static void walk_report(const struct lease_frame *frame)
     struct lease_item item;
     uint64_t barrier;
     while (lease_item_next(&items, &item)) {
-        CHECK(item.n_failures <= LEASE_FAILURES_MAX && item.state <= LEASE_GONE);
-        for (uint32_t i = 0; i < item.n_failures; i++)
-            read_all(item.failures[i].reason);
+        CHECK(item.state <= LEASE_GONE);
         CHECK(item.left_us <= LEASE_TIME_MAX && item.enforced <= item.received);
     }
     while (lease_barrier_next(&follows, &barrier) || lease_barrier_next(&unfollows, &barrier))

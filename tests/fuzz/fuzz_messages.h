@@ -36,7 +36,9 @@
     X(ListSessionsRequest)                                                                                             \
     X(EndSessionRequest)                                                                                               \
     X(PreviewRequest)                                                                                                  \
-    X(PreferRequest)
+    X(PreferRequest)                                                                                                   \
+    X(ListExposuresRequest)                                                                                            \
+    X(ResolveExposureRequest)
 
 /* The decoders that have callbacks or are written by hand come first: they share number 0. */
 enum fuzz_message {

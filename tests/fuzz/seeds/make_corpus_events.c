@@ -497,6 +497,15 @@ static void owned_point(struct story *story)
     tell_seed(story, "set-catalog", fixture_set_catalog("user:ep", &catalog));
 }
 
+/* Leaves one exposure open, for the snapshot. */
+static void exposures(struct story *story)
+{
+    const struct unverified_session sessions[] = {fixture_unverified(1, 53), fixture_unverified(2, 53)};
+    tell_seed(story, "report-exposures", fixture_report(3, (struct exposure_report){.version = 2}, sessions, 2));
+    tell_seed(story, "resolve-exposure",
+              fixture_attest(store_revision(story->store), (struct exposure_selector){.point = slice_str("edge-3")}));
+}
+
 /* --- */
 
 static void seed_governed_snapshot(struct store *store)
@@ -531,6 +540,7 @@ void seed_events(void)
     role_term(&story);
     standing(&story);
     used(&story);
+    exposures(&story);
     holds(&story);
     tasks(&story);
     leavers(&story);

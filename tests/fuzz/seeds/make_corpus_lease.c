@@ -20,11 +20,8 @@ static struct buf begin(const struct lease_frame *head)
 
 static void seed_reports(void)
 {
-    struct lease_failure failures[] = {{301, 304, slice_str("pts/3 does not end")}, {310, 310, slice_str("stuck")}};
     struct lease_item wanted = {.instance = instance, .state = LEASE_REQUESTED, .request = 7, .left_us = 2900000};
     struct lease_item acked = {.instance = instance, .received = 310, .enforced = 309, .goodbye = true};
-    memcpy(acked.failures, failures, sizeof failures);
-    acked.n_failures = 2;
     struct lease_item cut = {.instance = instance, .state = LEASE_CUT, .left_us = 1, .received = 5};
     struct lease_item gone = {.instance = instance, .state = LEASE_GONE};
     struct lease_frame head = {.kind = LEASE_REPORT, .report.sent_us = 123456789};

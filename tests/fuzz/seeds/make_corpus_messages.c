@@ -125,8 +125,10 @@ static void seed_enforcement(void)
                                .epoch = 1,
                                .revision = 299});
     SEED(SubscribeRequest, "ack", .which_kind = lapse_v1_SubscribeRequest_ack_tag, .kind.ack = {300, 298});
-    SEED(SubscribeRequest, "failure", .which_kind = lapse_v1_SubscribeRequest_failure_tag,
-         .kind.failure = {300, "pts/3 does not end"});
+    SEED(SubscribeRequest, "exposures", .which_kind = lapse_v1_SubscribeRequest_exposures_tag);
+    SEED(ListExposuresRequest, "list-exposures", .has_selector = true, .selector = {.subject = PRINCIPAL},
+         .page_size = 10);
+    SEED(ResolveExposureRequest, "resolve-exposure", .request_id = "r-9", .id = 300, .reason = "no backend is left");
     SEED(SubscribeRequest, "session", .which_kind = lapse_v1_SubscribeRequest_session_began_tag,
          .kind.session_began = {{16, "0123456789abcdef"}, "01JD8Z5M3N0V6Q2R4T8W9X1Y7Z", "sshd pts/3"});
     SEED(SubscribeResponse, "pong", .epoch = 1, .which_kind = lapse_v1_SubscribeResponse_pong_tag,

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "proto/model.h"
 #include "raft/consensus/members.h"
 #include "raft/replica/entry.h"
 #include "tests/fuzz/fuzz_command.h"
@@ -58,6 +59,8 @@ static struct command about_point(enum command_type type)
         command.scope = slice_str("db/* web/shop");
         command.lease_ms = LIMIT_LEASE_MS_DEFAULT;
         command.address = slice_str("postgresql://db-1:5432");
+        command.locations = slice_str("db/* db-1:5432\nweb/shop web-1:/var/lib/lapse");
+        command.max_work_ms = LIMIT_MAX_WORK_MS_MIN;
         return command;
     case COMMAND_RECEIPTS:
         return fixture_receipt(FUZZ_BARRIER, 1, RECEIPT_FAILED, T0);
@@ -172,6 +175,28 @@ void seed_commands(void)
     command = about_grant(COMMAND_REVOKE);
     memset(&command.key, 0, sizeof command.key);
     seed_command("revoke-without-key", &command);
+    struct unverified_session sessions[] = {fixture_unverified(1, 1), fixture_unverified(2, 1)};
+    struct buf grants;
+    buf_init(&grants, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&grants);
+    exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){{{FUZZ_ACTIVE_GRANT}}});
+    sessions[0].grants = buf_slice(&grants);
+    sessions[0].login_key = slice_str(FUZZ_LOGIN_KEY);
+    sessions[0].presenter = sessions[0].requester = slice_str("user:a");
+    sessions[1].abandoned = true;
+    command =
+        fixture_report(1, (struct exposure_report){2, FUZZ_EXPOSURE, FUZZ_EXPOSURE, .truncated = true}, sessions, 2);
+    command.principal = slice_str("user:a");
+    seed_command("report-sessions-and-scan", &command);
+    buf_free(&grants);
+    const struct exposure_selector selectors[] = {
+        {.grant = {{FUZZ_ACTIVE_GRANT}}}, {.subject = slice_str("user:b")}, {.resource = slice_str("db/x")}};
+    const char *const names[] = {"attest-grant", "attest-subject", "attest-resource"};
+    for (size_t i = 0; i < ARRAY_LEN(selectors); i++) {
+        command = fixture_attest(FUZZ_EXPOSURE, selectors[i]);
+        command.principal = slice_str("user:a");
+        seed_command(names[i], &command);
+    }
     const struct random_id others[] = {fixture_random_id(2), fixture_random_id(3)};
     const struct receipt batch = {FUZZ_BARRIER, fixture_random_id(1), RECEIPT_ENFORCED, T0,
                                   .others = slice_of(others, sizeof others)};
@@ -311,7 +336,10 @@ static struct store *store_of_points(void)
         struct command revoke = fixture_about(COMMAND_REVOKE, i + 1, "user:ops");
         barriers[i] = fixture_must(store, revoke, T0 + 1000).revision;
     }
-    fixture_must(store, fixture_receipt(barriers[0], 1, RECEIPT_LAPSED, T0 + 1000), T0 + 1000);
+    fixture_must(
+        store,
+        (struct command){.type = COMMAND_END_POINT, .instance = fixture_random_id(1), .count = POINT_END_LEFT_OPEN},
+        T0 + 1000);
     fixture_must(store, fixture_receipt(barriers[0], 2, RECEIPT_ENFORCED, T0 + 1000), T0 + 1000);
     fixture_must(store, fixture_receipt(barriers[0], 3, RECEIPT_FAILED, T0 + 1000), T0 + 1000);
     fixture_must(store, fixture_receipt(barriers[1], 2, RECEIPT_ENFORCED, T0 + 1000), T0 + 1000);
