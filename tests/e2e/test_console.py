@@ -19,6 +19,7 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parent / "login"))
 from console import Console
 from harness import ROOT, Cluster, eventually, free_ports
 from login_cluster import Issuer, LoginCluster, Person, alone
+from point import Point
 
 REQUEST = {"subject": "user:dev1", "resource": "db/prod/orders", "actions": ["read"], "justification": "order 4711 hangs", "duration_ms": 600_000}
 USAGE = 64
@@ -120,6 +121,19 @@ class Entry(WithCluster):
 
 class Calls(WithCluster):
     nodes = 3
+
+    def test_auditors_list_exposures_and_only_operators_attest_them(self):
+        self.cluster.request_active(resource="queue/jobs")
+        with Point(self.cluster, "worker", scope=["queue/*"], ends="SESSIONS") as point:
+            point.goodbye(not_ended=True)
+            eventually("the point has left", lambda: not point.reader.is_alive())
+        dev, auditor, operator = (self.console(user) for user in ("dev1", "auditor", "operator"))
+        dev.call("Enforcement/ListExposures", 403)
+        exposure, = auditor.call("Enforcement/ListExposures")["exposures"]
+        self.assertEqual((exposure["kind"], exposure["point"]), ("EXPOSURE_ABSENT", "worker"))
+        auditor.call("Enforcement/ResolveExposure", 403, id=exposure["id"], reason="no job is running")
+        operator.call("Enforcement/ResolveExposure", id=exposure["id"], reason="no job is running")
+        self.assertEqual(auditor.call("Enforcement/ListExposures").get("exposures", []), [])
 
     def test_a_grants_way_by_three_people(self):
         dev, oncall, operator = (self.console(user) for user in ("dev1", "oncall", "operator"))

@@ -20,6 +20,7 @@ import { Agents, useAgentCount } from './agents.js';
 import { Cluster } from './cluster.js';
 import { Doors } from './doors.js';
 import { Evidence } from './evidence.js';
+import { Exposures, useExposureCount } from './exposures.js';
 import { useHoldCount } from './holds.js';
 import { MyAccess } from './my_access.js';
 import { Queue } from './queue.js';
@@ -34,6 +35,7 @@ const PAGES = [
   { path: 'agents', name: 'Agents', icon: 'agents', page: Agents, roles: ['operator', 'auditor'] },
   { path: 'waiting', name: 'Waiting for me', short: 'Waiting', icon: 'waiting', page: Queue, roles: ['approver'] },
   { path: 'revoke', name: 'Revoke', icon: 'revoke', page: Revoke, roles: ['operator', 'approver'] },
+  { path: 'exposures', name: 'Exposures', short: 'Open', icon: 'exposures', page: Exposures, roles: ['operator', 'auditor'] },
   { path: 'cluster', name: 'Cluster', icon: 'cluster', page: Cluster, roles: ['operator', 'auditor'] },
   { path: 'doors', name: 'Doors', icon: 'doors', page: Doors, roles: ['operator', 'auditor', 'approver'] },
   { path: 'standing', name: 'Standing access', short: 'Standing', icon: 'standing', page: Standing, roles: ['operator', 'auditor'] },
@@ -82,7 +84,7 @@ function toContent(event) {
 
 function Side({ me, at }) {
   const { waiting = [], reviews = [] } = useWaiting();
-  const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me), agents: useAgentCount(me) };
+  const counts = { waiting: waiting.length + reviews.length, revoke: useHoldCount(me), agents: useAgentCount(me), exposures: useExposureCount(me) };
   useEffect(() => live.listen(({ event }) => {
     if (event?.grant?.subject === me.name && event.grant.resource.startsWith(ROLES)) session.learn(); // a role begins or ends
   }), [me.name]);

@@ -3,6 +3,8 @@
 import { html, useEffect, useState } from './preact.js';
 import { callNode, outage } from './api.js';
 import { useAnswer } from './data.js';
+import { probeAlarms, useProbeResults } from './doors.js';
+import { exposureAlarms, useExposures } from './exposures.js';
 import { useValue } from './observable.js';
 import { endpoints } from './outage.js';
 import { Power, termAlarms, useTerms } from './power.js';
@@ -12,20 +14,21 @@ import { Badge, Facts, Failure, Icon, Loading, PageHead, useFirst } from './ui.j
 
 const STATUS_EACH_MS = 3000, LATENCY_EACH_MS = 60_000, HOUR = 3600_000, SOON = 14 * 24 * HOUR;
 const OUT = 'The cluster doesn\'t answer. What stands here may be out of date.';
-const FEW = 5; // alarms of one kind
 const LATELY = { filter: { types: [17] }, descending: true, page_size: 1000 }; // lapse.v1.EVENT_ENFORCED
-const POINTS = ['EVENT_POINT_REGISTERED', 'EVENT_POINT_FENCED', 'EVENT_POINT_ENDED', 'EVENT_SESSION_BEGAN', 'EVENT_SESSION_ENDED'];
+const POINTS = ['EVENT_POINT_REGISTERED', 'EVENT_POINT_FENCED', 'EVENT_POINT_ENDED', 'EVENT_SESSION_BEGAN', 'EVENT_SESSION_ENDED', 'EVENT_EXPOSURE_RESOLVED'];
 
 export function Cluster() {
   const { answer: status, error } = useAnswer('Cluster/Status', {}, { eachMs: STATUS_EACH_MS });
   const { answer } = useAnswer('Enforcement/ListPoints', {}, { list: 'points', after: POINTS, eachMs: 10 * STATUS_EACH_MS });
   const each = useEachNode();
+  const exposures = useExposures(), probes = useProbeResults();
   const terms = useTerms(), out = useValue(outage);
   if (!status) return html`<${PageHead} title="Cluster" />${error ? html`<${Failure} error=${error} />` : html`<${Loading} />`}`;
   const points = answer?.points ?? [], silence = error ? [`The cluster doesn't answer: ${plain(error.message)}`] : [];
+  const alarms = out ? [OUT] : [...silence, ...exposureAlarms(exposures), ...probeAlarms(probes), ...alarmsOf(status, each)];
   return html`
     <${PageHead} title="Cluster" lead=${plain(status.cluster)} />
-    <${Alarms} of=${[...(out ? [OUT] : [...silence, ...alarmsOf(status, each, points)]), ...termAlarms(terms)]} />
+    <${Alarms} of=${[...alarms, ...termAlarms(terms)]} isComplete=${Boolean(exposures.answer && probes.answer)} />
     <${Figures} status=${status} points=${points} />
     <${Nodes} status=${status} each=${out ? {} : each} out=${out} />
     ${answer && html`<${Points} points=${points} />`}
@@ -84,14 +87,11 @@ function nodeAlarms({ nodes, leader_id: leader, warnings }, each) {
 }
 
 /** What somebody should know, the worst first. */
-function alarmsOf(status, each, points) {
+function alarmsOf(status, each) {
   const versions = new Set(status.nodes.map(node => node.version).filter(Boolean));
-  const gone = points.filter(point => point.gone_ms);
   return [
     ...nodeAlarms(status, each),
     ...timeAlarms(status),
-    ...gone.slice(0, FEW).map(point => `Enforcement point ${plain(point.id)} is gone without having ended what it had let in: start it again.`),
-    ...(gone.length > FEW ? [`So are ${(gone.length - FEW).toLocaleString('en')} more.`] : []),
     ...status.nodes.flatMap(node => certificateAlarm(`Node ${node.id}'s`, node.certificate_ends_ms)),
     ...certificateAlarm('The authority\'s', status.authority_ends_ms),
     ...(status.certificates ?? []).flatMap(({ name, ends_ms }) => certificateAlarm(`The offline operator ${plain(name)}'s`, ends_ms)),
@@ -99,9 +99,12 @@ function alarmsOf(status, each, points) {
   ];
 }
 
-const Alarms = ({ of: alarms }) => (alarms.length === 0
-  ? html`<p class="well" role="status"><${Icon} name="check" />All is well</p>`
-  : html`<div role="status"><ul class="alarms">${alarms.map(alarm => html`<li key=${alarm}>${prose(alarm)}</li>`)}</ul></div>`);
+/** `isComplete`: the exposures and the probe results have arrived. Until then, an empty list of alarms proves nothing. */
+function Alarms({ of: alarms, isComplete }) {
+  if (alarms.length > 0) return html`<div role="status"><ul class="alarms">${alarms.map(alarm => html`<li key=${alarm}>${prose(alarm)}</li>`)}</ul></div>`;
+  if (!isComplete) return html`<p class="soft" role="status">Checking exposures and probes …</p>`;
+  return html`<p class="well" role="status"><${Icon} name="check" />All is well</p>`;
+}
 
 // ---- Figures
 
@@ -195,5 +198,5 @@ const Point = ({ point }) => html`
   <li>
     <span class="row-main"><${Dot} isWell=${!point.gone_ms} /><b>${shown(point.id)}</b></span>
     <span class="soft">${count(point.sessions ?? 0, 'open connection')}</span>
-    <span class="soft">${point.gone_ms ? `gone since ${moment(point.gone_ms)}` : `since ${moment(point.registered_ms)}`}</span>
+    <span class="soft">${point.gone_ms ? `absent since ${moment(point.gone_ms)}` : `since ${moment(point.registered_ms)}`}</span>
   </li>`;

@@ -42,8 +42,20 @@ function verdictOf(reports) {
   return [5, 'good', 'Closed each time'];
 }
 
+/** Returns {answer, error} for the probe results of the last day. */
+export const useProbeResults = () => useAnswer('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_DOOR_TESTED'], eachMs: HOUR / 12 });
+
+/** Returns the warnings for the result of useProbeResults. An inconclusive test counts only until the next report. */
+export function probeAlarms({ answer, error }) {
+  if (error) return [`Probe results could not be read, so a probe may be failing: ${plain(error.message)}`];
+  if (answer?.next_page_token) return ['There are too many probe results to read here, so a probe may be failing.'];
+  const isFailing = ({ reports }) => reports.some(isOpen) || reports[0].unknown > 0 || now() - reports[0].time_ms > SILENT;
+  const n = byDoor(answer?.records ?? []).filter(isFailing).length;
+  return n === 0 ? [] : [`${count(n, 'probe has', 'probes have')} failed, been inconclusive or stopped reporting. See the Doors page.`];
+}
+
 export function Doors() {
-  const { answer, error } = useAnswer('Audit/Query', LAST_DAY, { list: 'records', after: ['EVENT_DOOR_TESTED'], eachMs: HOUR / 12 });
+  const { answer, error } = useProbeResults();
   const doors = byDoor(answer?.records ?? []).map(door => ({ ...door, verdict: verdictOf(door.reports) }));
   doors.sort((a, b) => a.verdict[0] - b.verdict[0] || (a.id < b.id ? -1 : 1));
   return html`

@@ -156,7 +156,7 @@ function Finish({ grant, onClose }) {
   const { run, busy, error } = useAction(async () => {
     const [method, reason] = hasBegun ? ['Grants/Complete', 'done'] : ['Grants/Cancel', 'not needed any more'];
     await change(method, { grant_id: grant.id, reason });
-    say(hasBegun ? 'Done. Your access has ended' : 'Withdrawn');
+    say(hasBegun ? 'Done. Your grant has ended' : 'Withdrawn');
     onClose();
   });
   return html`

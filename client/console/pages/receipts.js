@@ -5,12 +5,14 @@
 
 import { html, useEffect, useState } from './preact.js';
 import { call, outage } from './api.js';
+import { ExposureList } from './exposures.js';
 import { useValue } from './observable.js';
 import { count, shown } from './text.js';
 import { pause } from './time.js';
 import { Badge, Failure, Icon, Loading } from './ui.js';
 
 const AGAIN_MS = 120;
+const EXPOSED_AGAIN_MS = 1000; // polling interval while a complete barrier has not succeeded
 const FEW = 12; // points that can be looked at together: they stay in their places
 
 /** [its word, how several are counted, their number in the barrier]. Only the first is a point's own word that all has ended. */
@@ -22,17 +24,17 @@ const LEVELS = {
   RECEIPT_LEFT: ['Had left', 'had left', 'left'],
 };
 
-/** The barrier's newest answer, until it is done. */
+/** Polls the barrier until its outcome is ENFORCED. Any other outcome can change when an exposure is resolved. */
 function useBarrier(question) {
   const [view, setView] = useState({}), isOut = Boolean(useValue(outage));
   useEffect(() => {
     const abort = new AbortController();
     const follow = async () => {
-      for (let done = false; !done && !abort.signal.aborted;) {
-        const answer = await call('Enforcement/GetBarrier', question, abort);
+      while (!abort.signal.aborted) {
+        const answer = await call('Enforcement/GetBarrier', question, abort), { barrier } = answer;
         setView({ answer });
-        done = answer.barrier?.done ?? !answer.barrier;
-        await pause(AGAIN_MS);
+        if (!barrier || barrier.untracked || barrier.outcome === 'OUTCOME_ENFORCED') return;
+        await pause(barrier.done ? EXPOSED_AGAIN_MS : AGAIN_MS);
       }
     };
     follow().catch(error => error.name === 'AbortError' || setView(before => ({ ...before, error })));
@@ -54,39 +56,48 @@ function tally(barrier) {
 export function Receipts({ question }) {
   const { answer, error } = useBarrier(question);
   if (!answer) return error ? html`<${Failure} error=${error} />` : html`<${Loading} />`;
-  const { barrier, receipts = [], omitted } = answer;
-  if (!barrier?.points) return html`<${Unguarded} isUntracked=${barrier?.untracked} />`;
+  const { barrier = { untracked: true }, receipts = [], omitted, exposures = [] } = answer;
+  const [title, detail] = describeOutcome(barrier, receipts), unlisted = (barrier.exposures ?? 0) - exposures.length;
   if (receipts.length <= FEW) receipts.sort((a, b) => (a.point < b.point ? -1 : 1));
   return html`
     <div class="receipts">
-      <${barrier.done ? Done : UnderWay} barrier=${barrier} receipts=${receipts} />
-      <progress max=${barrier.points} value=${settled(barrier)} aria-label="Answered or waited out" />
-      <ul>${receipts.map(receipt => html`
-        <${One} key=${receipt.instance} receipt=${receipt} since=${barrier.time_ms} />`)}</ul>
+      <h3 role="status">${title}</h3>
+      <p class="soft">${detail}</p>
+      ${barrier.points > 0 && html`
+        <progress max=${barrier.points} value=${settled(barrier)} aria-label="Answered or waited out" />
+        <ul>${receipts.map(receipt => html`
+          <${One} key=${receipt.instance} receipt=${receipt} since=${barrier.time_ms} />`)}</ul>`}
       ${omitted > 0 && html`<p class="soft">and ${omitted.toLocaleString('en')} more</p>`}
       <${Failure} error=${error} />
-    </div>`;
+    </div>
+    <${ExposureList} exposures=${exposures} />
+    ${unlisted > 0 && html`<p class="soft">and ${count(unlisted, 'more exposure')}</p>`}`;
 }
 
-const Unguarded = ({ isUntracked }) => html`
-  <div class="receipts">
-    <h3 role="status">Nobody has confirmed it</h3>
-    <p class="soft">The cluster allows it no more. ${isUntracked ? 'Too many revocations were under way to keep the receipts of this one.'
-    : 'No enforcement point guards this, so nothing is known of what was open.'}</p>
-  </div>`;
+/** Returns [title, detail]. Only `outcome` decides whether the command has succeeded; the counts are for information. */
+function describeOutcome(barrier, receipts) {
+  const counts = barrier.points > 0 ? `${tally(barrier)}. ` : '';
+  const exposures = barrier.exposures > 0 ? ` The command matches ${count(barrier.exposures, 'open exposure')}.` : '';
+  switch (barrier.outcome) {
+  case 'OUTCOME_ENFORCED':
+    return describeSuccess(barrier, receipts, counts);
+  case 'OUTCOME_FAILED':
+    return ['A session could not be terminated', `${counts}New access is denied, but a session may still be open.${exposures}`];
+  case 'OUTCOME_NOT_ENDED':
+    return ['Existing sessions may still be open', `${counts}New access is denied, but the termination of existing sessions is not verified.${exposures}`];
+  default:
+    if (barrier.untracked) return ['The result is unknown', 'The cluster no longer allows this access, but it has no receipts for this command.'];
+    return [barrier.points > 0 ? tally(barrier) : 'Revoking …', 'The command is committed. It waits until each enforcement point has confirmed or its lease has expired.'];
+  }
+}
 
-const UnderWay = ({ barrier }) => html`
-  <h3 role="status">${tally(barrier)}</h3>
-  <p class="soft">Access is revoked already. Who doesn't answer is waited out.</p>`;
-
-function Done({ barrier, receipts }) {
+function describeSuccess(barrier, receipts, counts) {
+  if (barrier.first_outcome !== barrier.outcome) {
+    return ['Access has ended, as verified or attested later', `${counts}The command did not succeed at first. Its exposures have been resolved since then.`];
+  }
+  if (!barrier.points) return ['Nobody has confirmed it', 'The cluster no longer allows this access. No enforcement point guards this, and no exposure matches.'];
   const lastMs = Math.max(barrier.done_ms, ...receipts.map(receipt => receipt.time_ms ?? 0));
-  const goesOn = (barrier.not_ended ?? 0) + (barrier.failed ?? 0), hasEnded = goesOn === 0 && !barrier.lapsed;
-  return html`
-    <h3 role="status">${hasEnded ? 'Access has ended everywhere in' : 'Nobody is let in any more after'} ${milliseconds(lastMs - barrier.time_ms)}</h3>
-    <p class="soft">${tally(barrier)}.
-      ${barrier.lapsed > 0 && ' A point that was waited out has said nothing: its lease is over, so it denies by itself.'}
-      ${goesOn > 0 && html` <b>What was open before may go on at ${count(goesOn, 'point')}.</b>`}</p>`;
+  return [`Access has ended everywhere in ${milliseconds(lastMs - barrier.time_ms)}`, `${counts}No exposure matches.`];
 }
 
 /** How long a silent point is waited for: then it denies by itself. */
@@ -99,7 +110,7 @@ function One({ receipt, since }) {
     <li>
       <span class="step-mark ${tone}" aria-hidden="true">${!waits && html`<${Icon} name=${tone === 'good' ? 'check' : 'dash'} />`}</span>
       <b>${shown(receipt.point)}</b>
-      <span class="soft">${receipt.reason ? shown(receipt.reason) : receipt.not_ended && 'what was open may go on'}</span>
+      <span class="soft">${receipt.reason ? shown(receipt.reason) : receipt.not_ended && 'existing sessions may be open'}</span>
       <${Badge} tone=${tone}>${text}<//>
       <span class="took">${waits ? remaining(receipt.left_ms) : milliseconds(Math.max(0, receipt.time_ms - since))}</span>
     </li>`;

@@ -20,6 +20,7 @@ from approvers import Queue  # noqa: F401
 from case import Accessible, Pages, write_policy
 from harness import LAPSE, LONG_LEASES, ROOT, eventually, grpc, messages, principal, refused
 from login_cluster import Issuer, LoginCluster, Person, alone
+from exposures import Exposures  # noqa: F401
 from outages import Outages  # noqa: F401
 from point import Point
 from stranger import Stranger
@@ -325,7 +326,7 @@ class Access(Pages):
         operator = self.visitor(cluster, "operator")
         operator.go("cluster")
         eventually("all have told", lambda: operator.text().count("B free") == 3)
-        self.assertIn("All is well", operator.text())
+        operator.sees("All is well")
         few = {**cluster.environment("operator"), "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in cluster.nodes[:2])}
         operator = self.visitor(cluster, "operator", few)
         operator.go("cluster")
@@ -581,7 +582,7 @@ class Strangers(Pages):
 class Looks(Pages):
     def routes(self, grant, barrier):
         return {"dev1": ["", "request", f"request/{grant.id}"], "oncall": ["waiting"],
-                "operator": ["revoke", f"revoke/{grant.id}", "revoke/lock", "revoke/offboard", f"revoke/progress/{barrier}", "cluster", "doors",
+                "operator": ["revoke", f"revoke/{grant.id}", "revoke/lock", "revoke/offboard", f"revoke/progress/{barrier}", "exposures", "cluster", "doors",
                              "evidence?resource=db/prod/*&from=1d", f"evidence/{grant.id}", "evidence/report?from=-1d"]}
 
     def test_accessible_to_everybody(self):

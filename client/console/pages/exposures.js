@@ -1,0 +1,145 @@
+// Exposures: access that may still be usable although no grant allows it. The page lists the open exposures and the latest
+// resolutions, and lets an operator attest an exposure. An empty list is shown only if the cluster has returned one.
+
+import { html, useState } from './preact.js';
+import { change, outage } from './api.js';
+import { useAnswer } from './data.js';
+import { useValue } from './observable.js';
+import { link } from './route.js';
+import { hasRole, info } from './session.js';
+import { count, people, person, plain, shown } from './text.js';
+import { moment } from './time.js';
+import { Badge, Button, Command, Empty, Facts, Failure, Field, Loading, PageHead, say, useAction, useFirst } from './ui.js';
+
+// The reason of an exposure can change without an event, so the list is also polled.
+const REFRESH = { after: ['EVENT_EXPOSURE_OPENED', 'EVENT_EXPOSURE_RESOLVED'], eachMs: 10_000 };
+const LATEST_RESOLUTIONS = { filter: { types: [71] }, descending: true, page_size: 20 }; // lapse.v1.EVENT_EXPOSURE_RESOLVED
+const SUBJECTS_SHOWN = 8;
+
+const KINDS = {
+  EXPOSURE_SESSION: 'Session not terminated',
+  EXPOSURE_CANCEL_REQUESTED: 'Cancellation only requested',
+  EXPOSURE_TRUNCATED: 'Too many sessions to list',
+  EXPOSURE_UNCONFIRMED: 'Revocation not confirmed',
+  EXPOSURE_ABSENT: 'Enforcement point absent',
+  EXPOSURE_RESTORE: 'Cluster restored',
+  EXPOSURE_MERGED: 'Merged at a limit',
+  EXPOSURE_CHECK_ONLY: 'Check-only point',
+};
+
+const RESOLUTIONS = {
+  RESOLUTION_VERIFIED: 'Verified',
+  RESOLUTION_ATTESTED: 'Attested',
+  RESOLUTION_MAX_WORK: 'Attested by time limit',
+  RESOLUTION_REPLACED: 'Replaced',
+};
+
+/** Returns {answer, error} for the open exposures. Sends no request unless `isWanted`. */
+export const useExposures = (isWanted = true) => useAnswer(isWanted && 'Enforcement/ListExposures', {}, { list: 'exposures', ...REFRESH });
+
+/** Returns the number of open exposures for the side bar. */
+export const useExposureCount = me => useExposures(hasRole(me, 'operator', 'auditor')).answer?.exposures.length ?? 0;
+
+/** Returns the warnings for the result of useExposures. */
+export function exposureAlarms({ answer, error }) {
+  if (error) return [`Exposures could not be listed, so access may be open: ${plain(error.message)}`];
+  const n = answer?.exposures.length ?? 0;
+  return n === 0 ? [] : [`${count(n, 'exposure is', 'exposures are')} open: access may be usable without a grant. See the Exposures page.`];
+}
+
+export function Exposures() {
+  const { answer, error } = useExposures(), isOut = useValue(outage);
+  const exposures = [...answer?.exposures ?? []].sort((a, b) => a.id - b.id);
+  return html`
+    <${PageHead} title="Exposures" lead="Access that may still be usable although no grant allows it." />
+    ${error ? html`<${Failure} error=${error} />` : !answer && html`<${Loading} />`}
+    ${answer && !error && !isOut && exposures.length === 0 && html`
+      <${Empty} icon="check" title="No exposure is open">The cluster has no record of access that outlasts its grant.<//>`}
+    <${ExposureList} exposures=${exposures} />
+    ${answer?.next_page_token && html`<p class="soft">This list is incomplete. <code>lapse exposures</code> prints all exposures.</p>`}
+    ${answer && html`<${Resolutions} />`}`;
+}
+
+/** Shows complete exposures, or the summaries that a barrier has. */
+export function ExposureList({ exposures }) {
+  const [first, more] = useFirst(exposures, 'exposure');
+  return exposures.length > 0 && html`
+    <ul class="cards exposures">${first.map(exposure => html`<${Exposure} key=${exposure.id} exposure=${exposure} />`)}</ul>${more}`;
+}
+
+const nameOf = exposure => shown(exposure.point ?? exposure.principal);
+
+function subjectsOf({ session, grants = [], widened }) {
+  if (session?.subject) return person(session.subject);
+  if (widened) return 'any user of these resources';
+  const subjects = [...new Set(grants.map(grant => grant.subject))], omitted = subjects.length - SUBJECTS_SHOWN;
+  return subjects.length > 0 && [people(subjects.slice(0, SUBJECTS_SHOWN)), omitted > 0 && ` and ${omitted} more`];
+}
+
+function evidenceFor({ kind, session, revision }) {
+  if (session?.abandoned || kind === 'EXPOSURE_RESTORE' || kind === 'EXPOSURE_MERGED') return 'No enforcement point can resolve this exposure.';
+  const isRegistered = !revision || kind === 'EXPOSURE_UNCONFIRMED';
+  return isRegistered ? 'The enforcement point resolves this exposure when it has verified the termination.'
+    : 'Restart the enforcement point at the same location, so that it can verify the termination.';
+}
+
+function Exposure({ exposure }) {
+  const { id, kind, session, grants = [] } = exposure, me = useValue(info);
+  const facts = [
+    ['Since', moment(exposure.since_ms)],
+    ['Resources', shown(session?.resource ?? exposure.scope)],
+    ['Subjects', subjectsOf(exposure)],
+    ['Session', session?.description && shown(session.description)],
+    ['Grants', grants.length === 1 ? html`<a href=${link('request', grants[0].grant_id)}>${grants[0].grant_id}</a>` : grants.length > 0 && grants.length],
+    ['Locations', exposure.locations && exposure.locations.trim().split('\n').map(line => html`<p>${shown(line)}</p>`)],
+    ['Attested automatically', kind !== 'EXPOSURE_CHECK_ONLY' && exposure.attest_ms && moment(exposure.attest_ms)],
+  ];
+  return html`
+    <li class="card">
+      <div class="access-head">
+        <h2><b>${nameOf(exposure)}</b> <span class="soft">exposure ${id}</span></h2><${Badge} tone="open">${KINDS[kind] ?? kind}<//>
+      </div>
+      <p class="why">${shown(exposure.reason)}</p>
+      <${Facts} of=${facts} />
+      ${kind !== 'EXPOSURE_CHECK_ONLY' && html`
+        <p class="remedy">${evidenceFor(exposure)} After checking at the resource that the access has ended, an operator can attest it:</p>
+        <${Command} text=${`lapse exposures resolve ${id} --reason TEXT`} />
+        ${hasRole(me, 'operator') && html`<${Attestation} id=${id} />`}`}
+    </li>`;
+}
+
+function Attestation({ id }) {
+  const [reason, setReason] = useState('');
+  const { run, busy, error } = useAction(async () => {
+    await change('Enforcement/ResolveExposure', { id, reason: reason.trim() });
+    say(`Attested exposure ${id}`);
+  });
+  return html`
+    <form class="decision" onSubmit=${run}>
+      <${Field} label="Reason" required placeholder="How you verified that the access has ended" value=${reason} onValue=${setReason} />
+      <${Button} type="submit" busy=${busy}>Attest<//>
+      <${Failure} error=${error} />
+    </form>`;
+}
+
+function Resolutions() {
+  const { answer, error } = useAnswer('Audit/Query', LATEST_RESOLUTIONS, REFRESH);
+  const events = (answer?.records ?? []).map(record => record.readable);
+  return (error || events.length > 0) && html`
+    <section>
+      <h2>Latest resolutions</h2>
+      <${Failure} error=${error} />
+      <ul class="rows">${events.map(event => html`<${Resolution} key=${event.revision} ...${event} />`)}</ul>
+    </section>`;
+}
+
+/** Only a verified termination is green. An attestation is a statement, and names its author. */
+const Resolution = ({ exposure, actor, time_ms }) => html`
+  <li>
+    <span class="row-main">
+      <b>${nameOf(exposure)}</b> <span class="soft">exposure ${exposure.id}, ${moment(time_ms)}:</span> ${shown(exposure.resolution_reason)}
+    </span>
+    <${Badge} tone=${exposure.resolution === 'RESOLUTION_VERIFIED' ? 'good' : 'plain'}>
+      ${RESOLUTIONS[exposure.resolution] ?? exposure.resolution}${exposure.resolution === 'RESOLUTION_ATTESTED' && html`${' '}by ${person(actor)}`}
+    <//>
+  </li>`;
