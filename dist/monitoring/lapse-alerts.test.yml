@@ -145,13 +145,19 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'lapse_receipts_failed_total{instance="node1"}', values: 0x9 1x60}
+      - {series: 'lapse_exposures{instance="node1"}', values: 0x9 1x9 0x50}
+      - {series: 'lapse_ready{instance="node1"}', values: 1x70}
+      # A node without a quorum must neither raise the alert nor keep it from clearing.
+      - {series: 'lapse_exposures{instance="node2"}', values: 1x70}
+      - {series: 'lapse_ready{instance="node2"}', values: 0x70}
     promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapsePointCannotEnd",alertstate="firing"})'
-        eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapsePointCannotEnd",alertstate="firing"})'
-        eval_time: 10m
+      - expr: 'count(ALERTS{alertname="LapseExposureOpen",alertstate="firing"})'
+        eval_time: 14m
+      - expr: 'count(ALERTS{alertname="LapseExposureOpen",alertstate="firing"})'
+        eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
+      - expr: 'count(ALERTS{alertname="LapseExposureOpen",alertstate="firing"})'
+        eval_time: 20m
 
   - interval: 1m
     input_series:
@@ -498,16 +504,6 @@ tests:
         eval_time: 19m
       - expr: 'count(ALERTS{alertname="LapseNoPolicy",alertstate="firing"})'
         eval_time: 20m
-        exp_samples: [{labels: '{}', value: 1}]
-
-  - interval: 1m
-    input_series:
-      - {series: 'lapse_mcp_calls_total{instance="mcp1",outcome="asked_to_stop"}', values: 0 9x8 10x60}
-    promql_expr_test:
-      - expr: 'count(ALERTS{alertname="LapseCallsMayGoOn",alertstate="firing"})'
-        eval_time: 9m
-      - expr: 'count(ALERTS{alertname="LapseCallsMayGoOn",alertstate="firing"})'
-        eval_time: 10m
         exp_samples: [{labels: '{}', value: 1}]
 
   - interval: 1m

@@ -105,12 +105,14 @@ groups:
           summary: A revocation isn't confirmed everywhere
           runbook: docs/OPERATIONS.md#lapserevocationopen
 
-      - alert: LapsePointCannotEnd
-        expr: sum by (cluster) (increase(lapse_receipts_failed_total[15m])) >= 1
+      # The delay lets a point restart and resolve its own exposure. A node without a quorum has a stale count.
+      - alert: LapseExposureOpen
+        expr: max by (cluster) (lapse_exposures * lapse_ready) > 0
+        for: 5m
         labels: {severity: critical}
         annotations:
-          summary: An enforcement point can't end a session whose access has ended
-          runbook: docs/OPERATIONS.md#lapsepointcannotend
+          summary: Access may still be usable although no grant allows it
+          runbook: docs/OPERATIONS.md#lapseexposureopen
 
       - alert: LapsePointCutOff
         expr: sum by (cluster) (increase(lapse_receipts_lapsed_total[15m])) >= 1
@@ -145,13 +147,6 @@ groups:
   # What agents do at gateways of MCP
   - name: lapse-mcp
     rules:
-      - alert: LapseCallsMayGoOn
-        expr: increase(lapse_mcp_calls_total{outcome="asked_to_stop"}[1h]) >= 10
-        labels: {severity: warning}
-        annotations:
-          summary: Calls were only asked to stop, and may go on at an MCP server
-          runbook: docs/OPERATIONS.md#lapsecallsmaygoon
-
       - alert: LapseAgentsRefused
         expr: increase(lapse_mcp_calls_total{outcome="refused"}[10m]) >= 100
         labels: {severity: warning}

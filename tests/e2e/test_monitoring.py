@@ -7,6 +7,7 @@ Checks dist/monitoring, in less than a minute; with --files only the first two, 
 2. What an alert names as its runbook is there.
 3. On a real cluster with an agent, a proxy, a gateway and a prober, scraped by a real Prometheus, every query of the
    dashboard has a result, and so has every alert's without its threshold. When a node is killed, Prometheus knows the alert.
+   An exposure reaches the gauge of every node and raises its alert, and an attestation clears both.
 
 Needs a build (LAPSE_BUILD, else build/) and Debian's package "prometheus". Exit code: 0; 1 when something is wrong; 77
 when it is missing.
@@ -29,6 +30,7 @@ sys.path[:0] = [str(ROOT / "tests" / "e2e" / folder) for folder in ("", "databas
 from documents import block  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from harness import LAPSE, Cluster, eventually, free_ports  # noqa: E402
+from point import Point  # noqa: E402
 from proxies import Process, fetch, shipped  # noqa: E402
 
 MONITORING = ROOT / "dist" / "monitoring"
@@ -196,6 +198,18 @@ def use(cluster):
     cluster.said("operator", "cluster", "backup", cluster.dir / "lapse.backup")
 
 
+def check_exposure_alert(cluster, prometheus):
+    alert = 'ALERTS{alertname="LapseExposureOpen"}'
+    cluster.request_active(resource="queue/jobs")
+    with Point(cluster, "worker", scope=["queue/*"], ends="SESSIONS") as point:
+        point.goodbye(not_ended=True)
+        eventually("the point has left", lambda: not point.reader.is_alive())
+    eventually("all nodes count the exposure", lambda: prometheus.number("count(lapse_exposures == 1)") == 3 and prometheus.query(alert))
+    exposure, = cluster.call("operator", "Enforcement", "ListExposures").exposures
+    cluster.call("operator", "Enforcement", "ResolveExposure", id=exposure.id, reason="no job is running")
+    eventually("the alert clears", lambda: prometheus.number("count(lapse_exposures == 0)") == 3 and not prometheus.query(alert))
+
+
 def dashboard_queries():
     """(title, query), with Grafana's variables filled in."""
     dashboard = json.loads((MONITORING / "lapse-dashboard.json").read_text())
@@ -226,6 +240,7 @@ def check_on_cluster(queries):
         eventually("the cluster is well, and no alert says otherwise",
                    lambda: not prometheus.query('ALERTS{alertname!="LapseCoreSlow"}'))
         empty = [f"{name}: {expression}" for name, expression in queries if not prometheus.query(expression)]
+        check_exposure_alert(cluster, prometheus)
         cluster.nodes[2].kill()
         eventually("Prometheus knows the alert", lambda: prometheus.query('ALERTS{alertname="LapseNodeDown"}'))
     return empty
