@@ -2,10 +2,12 @@
 """G10 with real processes: a cluster is back from a backup, or from one survivor, as a new epoch; nothing that was revoked comes back to life."""
 
 import re
+import shlex
 import shutil
 import unittest
 
-from harness import LAPSED, Cluster, eventually, generated, grpc, principal, run, spiffe_id
+import documents
+from harness import LAPSED, Cluster, eventually, generated, grpc, messages, principal, run, spiffe_id
 
 
 class Restore(unittest.TestCase):
@@ -35,6 +37,18 @@ class Restore(unittest.TestCase):
         self.check(cluster, node, False)
         cluster.request_active(node)
         self.check(cluster, node, True)
+        self.attest_restore(cluster)
+
+    def attest_restore(self, cluster):
+        """Runs the runbook's commands for the exposure that a restore opens."""
+        exposure, = cluster.call("operator", "Enforcement", "ListExposures").exposures
+        self.assertEqual((exposure.kind, exposure.scope, exposure.widened), (messages("grant").EXPOSURE_RESTORE, "*", True))
+        listing, attestation = (shlex.split(block.replace("4711", str(exposure.id)))[1:]
+                                for block in documents.blocks("docs/operations/restore.md", "bash", "## Resolve the exposures"))
+        self.assertIn("RESTORE", cluster.said("operator", *listing))
+        self.assertEqual(cluster.said("operator", "exposures", "--output", "id").split(), [str(exposure.id)])
+        cluster.lapse("operator", *attestation)
+        self.assertEqual(len(cluster.call("operator", "Enforcement", "ListExposures").exposures), 0)
 
     def test_G10_restorable_from_a_backup_on_new_machines(self):
         with Cluster() as cluster:

@@ -33,6 +33,12 @@ until_true() {
   done
 }
 ready() { admin <<<"lapse cluster status --endpoints $1.example.org:7400 --timeout 5s" >/dev/null 2>&1; }
+# No enforcement point runs here, so the restore's own exposure is the only one.
+resolve_exposures() {
+  local id
+  id=$(admin <<<'lapse exposures --output id')
+  runbook $restore "Resolve the exposures" | sed "s/ 4711 / $id /" | admin
+}
 
 machines_begin "${1:-$root/build-packages}"
 say "a cluster of three"
@@ -110,6 +116,7 @@ runbook $incidents "A majority is gone" | admin | tee "$work/printed"
 runbook $restore "From a node that is left" | admin
 until_true ready lapse1
 runbook $restore "Look, and open it" | admin
+resolve_exposures
 ! may || die "a grant has survived that may have been revoked"
 # Somebody has disabled their nodes while they had no network.
 rm "$work"/lapse[23]/disk/etc/systemd/system/multi-user.target.wants/lapsed.service
@@ -129,6 +136,7 @@ runbook $restore "New machines" | sed 's/ node3//' | admin
 runbook $restore "From a backup" | admin
 until_true ready lapse1
 runbook $restore "Look, and open it" | admin
+resolve_exposures
 runbook $restore "Add the other nodes" | admin
 ask
 until_true may

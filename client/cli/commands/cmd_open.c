@@ -73,10 +73,10 @@ static int open_and_tell(struct cli *cli, const struct lapse_cluster_status *sta
     if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_roles_change, &change, cli_request_id());
     else
-        fprintf(
-            cli->out,
-            "The cluster is open. Revocations can be confirmed after about 90 seconds, when the last promises of the "
-            "old nodes have run out.\n");
+        fprintf(cli->out,
+                "The cluster is open. Revocations can be confirmed after about 90 seconds, when the old leases have "
+                "expired.\nLocks and offboardings exit 7 until the restore's exposures are resolved: see `lapse "
+                "exposures`.\n");
     return CLI_OK;
 }
 
