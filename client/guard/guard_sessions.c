@@ -409,7 +409,11 @@ static bool is_represented(struct lapse_guard_session *session)
         if (other == session || !other->is_abandoned || !slice_equal(query->key, own->key) ||
             !slice_equal(query->spiffe_id, own->spiffe_id) || !slice_equal(query->requester, own->requester))
             continue;
-        if (resource_covers(query->resource, own->resource) && SLIST_EMPTY(&session->ties))
+        /* A session may have no resource, which resource_covers() never matches. */
+        const bool is_covered = slice_equal(query->resource, own->resource) ||
+                                slice_equal(query->resource, slice_str("*")) ||
+                                resource_covers(query->resource, own->resource);
+        if (is_covered && SLIST_EMPTY(&session->ties))
             return true;
         n++;
     }

@@ -61,6 +61,25 @@ static struct lapse_guard_session *enter_table(struct fixture *f, uint32_t numbe
     return enter_at(f, resource);
 }
 
+static const uint8_t token[32] = {1};
+
+static void add_token_grant(struct fixture *f)
+{
+    wait_revision(
+        f, fake_edge_put(f->edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .token_sha256 = token}));
+}
+
+static struct lapse_guard_session *enter_identified(struct fixture *f, const char *resource)
+{
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    const struct lapse_guard_session_options options = {
+        .query = {.resource = resource, .token_sha256 = {token, sizeof token}, .identifies = true}, .data = &f->seen};
+    expect(lapse_is_ok(lapse_guard_session_begin(f->guard, &options, &decision, &session, NULL)));
+    expect_not_null(session, "%s", decision.verdict);
+    return session;
+}
+
 static uint64_t revoke_grant(struct fixture *f, uint32_t number)
 {
     const uint64_t revision = fake_edge_put(f->edge, &(struct fake_grant){.number = number, .state = GRANT_REVOKED});
@@ -243,17 +262,10 @@ Test(guard_exposures, G8_a_set_that_is_too_large_is_truncated_until_it_fits)
 /* The guard does not validate the resource of a query that only identifies its subject. */
 Test(guard_exposures, G5_a_session_with_a_malformed_resource_does_not_invalidate_the_report)
 {
-    static const uint8_t token[32] = {1};
     struct fixture f;
-    struct lapse_guard_decision decision;
-    struct lapse_guard_session *session;
     begin_point(&f, 50);
-    wait_revision(
-        &f, fake_edge_put(f.edge, &(struct fake_grant){.number = 2, .state = GRANT_ACTIVE, .token_sha256 = token}));
-    const struct lapse_guard_session_options options = {
-        .query = {.resource = "db/\n", .token_sha256 = {token, sizeof token}, .identifies = true}, .data = &f.seen};
-    expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL)));
-    expect_not_null(session, "%s", decision.verdict);
+    add_token_grant(&f);
+    (void)enter_identified(&f, "db/\n");
     wait_confirmed(&f, revoke_grant(&f, 2));
     expect_str_eq(f.edge->messages.report.grant, fake_edge_id(2));
     expect_str_eq(f.edge->messages.report.resource, "");
@@ -308,6 +320,19 @@ Test(guard_exposures, G8_abandoned_sessions_of_an_active_grant_are_merged_and_no
     expect_str_eq(f.edge->messages.report.resource, "*");
     wait_confirmed(&f, revoke_grant(&f, 2));
     expect_eq(f.edge->messages.n_abandoned, LIMIT_GUARD_ABANDONED_PER_GRANT + 1);
+    end(&f);
+}
+
+Test(guard_exposures, G8_abandoned_sessions_without_a_resource_are_merged)
+{
+    struct fixture f;
+    begin_point(&f, 60000);
+    add_token_grant(&f);
+    for (uint32_t i = 0; i < 100; i++)
+        lapse_guard_session_ended(enter_identified(&f, NULL), &asked);
+    expect_eq(status_of(&f).sessions, 1);
+    wait_confirmed(&f, revoke_grant(&f, 2));
+    expect_eq(f.edge->messages.n_abandoned, 1);
     end(&f);
 }
 
@@ -414,6 +439,25 @@ Test(guard_exposures, G5_a_scan_is_evidence_only_after_the_closing_sessions_have
     lapse_guard_session_failed(session, "timeout");
     WAIT_FOR(f.edge, f.edge->messages.report.scan_revision != 0);
     expect_eq(f.edge->messages.report.n_sessions, 1);
+    end(&f);
+}
+
+Test(guard_exposures, G5_work_that_a_scan_adopts_is_reported_with_the_scan)
+{
+    struct fixture f;
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    begin_point(&f, 50);
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = "user:dev1@example.com", .resource = "db/prod/orders", .action = "read"},
+        .grant = fake_edge_id(9),
+        .data = &f.seen,
+        .adopts = true};
+    expect(lapse_is_ok(lapse_guard_session_begin(f.guard, &options, &decision, &session, NULL)));
+    expect(session != NULL && !decision.permit);
+    lapse_guard_scan_complete(f.guard);
+    WAIT_FOR(f.edge, f.edge->messages.report.scan_revision != 0);
+    expect_str_eq(f.edge->messages.report.grant, fake_edge_id(9));
     end(&f);
 }
 
