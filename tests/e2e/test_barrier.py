@@ -53,6 +53,31 @@ class Barrier(unittest.TestCase):
         self.assertTrue(answer.barrier.done)
         self.assertEqual((answer.barrier.id, answer.barrier.points, answer.barrier.grants), (answer.revision, 0, 1))
 
+    def test_operators_and_auditors_list_exposures_in_pages(self):
+        cluster = self.cluster
+        page = lambda user, **fields: cluster.call(user, "Enforcement", "ListExposures", **fields)
+        with Point(cluster, "edge-1") as point:
+            grant = cluster.request_active()
+            sessions = [point.fail(grant, "timeout", description=f"pts/{n}") for n in range(5)]
+            eventually("the sessions are reported", lambda: len(self.exposures()) == 5)
+            first = page("auditor", page_size=2)
+            # The next page does not depend on the exposure with which the previous one ended.
+            removed = first.exposures[-1].session.description
+            point.terminate(sessions.pop(int(removed[-1])))
+            eventually("one exposure is resolved", lambda: len(self.exposures()) == 4)
+            second = page("auditor", page_size=2, page_token=first.next_page_token)
+            last = page("auditor", page_size=2, page_token=second.next_page_token)
+            self.assertEqual([[exposure.session.description for exposure in each.exposures] for each in (first, second, last)],
+                             [["pts/0", "pts/1"], ["pts/2", "pts/3"], ["pts/4"]])
+            self.assertEqual(last.next_page_token, "")
+            for user in "dev1", "proxy1":
+                with self.assertRaises(grpc.RpcError) as denied:
+                    page(user)
+                self.assertEqual(denied.exception.code(), grpc.StatusCode.PERMISSION_DENIED)
+            for session in sessions:
+                point.terminate(session)
+            eventually("all exposures are resolved", lambda: not self.exposures())
+
     def test_G5_the_barrier_waits_for_each_point_and_holds_their_receipts(self):
         cluster = self.cluster
         with Point(cluster, "edge-1", node=cluster.nodes[0]) as one, Point(cluster, "edge-2", node=cluster.nodes[1]) as two, \
