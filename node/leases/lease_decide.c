@@ -1,7 +1,7 @@
 /* Decides which points are waited out, and when.
  *
  *   a barrier waits for it, and it has not received     LAPSED   once its bound has passed
- *   ... has received, and does not confirm              FAILED   a lease later (it stays: its cache denies)
+ *   ... has received, and does not confirm              FAILED   a lease later (the store opens an exposure)
  *   a newer instance of its id is registered            FENCED   once its bound has passed
  *   it has no stream anywhere for a minute              LAPSED   once its bound has passed
  *   it said goodbye                                     LEFT     at once
