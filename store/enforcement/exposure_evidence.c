@@ -91,9 +91,10 @@ static const struct exposure *find_session(const struct store *store, const stru
     const struct exposure_range range = own_range(store, reporter);
     for (uint32_t i = range.first; i < range.end; i++) {
         const struct exposure *exposure = exposure_at(store, i);
+        const bool may_be_taken_over = exposure->revision != 0 || exposure->session.abandoned;
         if (random_id_equal(&exposure->session.id, id) &&
             (is_own(reporter, exposure) ||
-             (exposure->revision != 0 && is_same_process(reporter, exposure) && !reporter->point.fenced)))
+             (may_be_taken_over && is_same_process(reporter, exposure) && !reporter->point.fenced)))
             return exposure;
     }
     return NULL;

@@ -285,6 +285,22 @@ Test(store_exposures, only_an_attestation_resolves_an_abandoned_session)
     points_finish(store);
 }
 
+Test(store_exposures, an_abandoned_session_that_the_same_process_reports_again_has_one_exposure)
+{
+    struct store *store = new_store(POINT_ENDS_ASKS);
+    struct unverified_session session = fixture_unverified(1, 1);
+    session.abandoned = true;
+    report(store, 1, 2, &session);
+    const uint64_t id = only_exposure(store).id;
+    run(store, points_end(1, POINT_END_LAPSED));
+    struct command again = registration("edge-1", 2, POINT_ENDS_ASKS);
+    again.process = fixture_random_id(1);
+    run(store, again);
+    report(store, 2, 2, &session);
+    expect_eq(only_exposure(store).id, id);
+    points_finish(store);
+}
+
 Test(store_exposures, an_invalid_report_is_rejected_and_a_point_cannot_obstruct_other_scopes)
 {
     struct store *store = new_store(POINT_ENDS_SESSIONS);
@@ -570,6 +586,18 @@ static void abandon_sessions(struct store *store, const char *principal, uint64_
     }
 }
 
+Test(store_exposures, E6_a_report_replaces_the_merged_exposure_only_once)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    abandon_sessions(store, "user:ep", 1, LIMIT_EXPOSURES_PER_PRINCIPAL + 1);
+    add_point(store, "edge-2", 2, SCOPE);
+    const uint64_t before = store_revision(store);
+    abandon_sessions(store, "user:ep", 2, 100);
+    expect_eq(store_revision(store), before + 2, "one exposure is opened, and one is resolved");
+    expect(list(store, EVERYTHING).last.id > before);
+    points_finish(store);
+}
+
 Test(store_exposures, E6_a_merged_exposure_blocks_commands_only_within_the_principal_s_scope)
 {
     char scope[32];
@@ -690,6 +718,26 @@ Test(store_exposures, E7_a_logout_does_not_cover_the_sessions_of_another_login)
     session.login_key = key(2);
     report(store, 1, 2, &session);
     expect_eq(enforce(store, log_out("user:ops", "user:dev1")), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, E7_a_policy_change_covers_its_revocations_after_the_policy_allows_them_again)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct policy_rule rule;
+    struct policy policy = fixture_open_policy(&rule);
+    struct barrier barrier;
+    policy.end_disallowed = rule.automatic = true;
+    run(store, fixture_applying(&policy));
+    run(store, task_ask(3, "user:req1", "user:dev1", "db/test/y"));
+    rule.max_duration_ms = 1000;
+    run(store, fixture_applying(&policy));
+    report_grant(store, 1, 2, 3);
+    expect(store_barrier_next_open(store, 0, &barrier));
+    expect_eq(confirm(store, barrier.id), OUTCOME_FAILED);
+    rule.max_duration_ms = 0;
+    run(store, fixture_applying(&policy));
+    expect_eq(outcome_of(store, barrier.id), OUTCOME_FAILED);
     points_finish(store);
 }
 
