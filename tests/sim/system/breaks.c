@@ -115,6 +115,31 @@ WRAP(bool, location_next, (struct slice * locations, struct slice *pattern, stru
     return has_next;
 }
 
+WRAP(lapse_result, exposure_report_decode,
+     (struct slice bytes, struct exposure_report *report, struct lapse_error *error))
+{
+    const lapse_result result = __real_exposure_report_decode(bytes, report, error);
+    if (is_broken(BREAK_TRUNCATED))
+        report->truncated = false;
+    return result;
+}
+
+static bool is_reporting;
+
+WRAP(lapse_result, exposures_apply_report, (struct apply * apply))
+{
+    is_reporting = true;
+    const lapse_result result = __real_exposures_apply_report(apply);
+    is_reporting = false;
+    return result;
+}
+
+WRAP(void, point_read, (const struct point_item *item, uint8_t *const *chunks, struct point *point))
+{
+    __real_point_read(item, chunks, point);
+    point->fenced = point->fenced && !(is_reporting && is_broken(BREAK_LOCKED_POINT));
+}
+
 static bool is_matching;
 
 WRAP(uint32_t, parent_index_parent, (const struct store *store, uint32_t slot))

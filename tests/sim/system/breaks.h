@@ -24,6 +24,7 @@
     X(BREAK_PUT_BACK, "put-back", "an enforcement point forgets its history when it restarts")                         \
     X(BREAK_RESTORE, "restore", "a restore keeps the grants of the backup")                                            \
     X(BREAK_REPORT_ONCE, "report-once", "E1: a guard does not repeat a report that was lost")                          \
+    X(BREAK_TRUNCATED, "truncated", "E1: the store takes a truncated report for a complete one")                       \
     X(BREAK_ABANDONED, "abandoned", "E1: a guard treats an abandoned session as terminated")                           \
     X(BREAK_CONFIRM_CLOSING, "confirm-closing", "E2: a guard confirms while a session is still closing")               \
     X(BREAK_CONFIRM_EARLY, "confirm-early", "E2: a guard confirms before its report is committed")                     \
@@ -33,6 +34,7 @@
     X(BREAK_RESTORE_EXPOSURE, "restore-exposure", "E3: a restore opens no exposure")                                   \
     X(BREAK_SCAN_LOCATION, "scan-location", "E4: a scan of another location counts as evidence")                       \
     X(BREAK_SCAN_TIME, "scan-time", "E4: a scan from before the end of an instance counts as evidence")                \
+    X(BREAK_LOCKED_POINT, "locked-point", "E4: the report of a locked point counts as evidence")                       \
     X(BREAK_NO_SCAN, "no-scan", "E4: a guard never starts a scan, so exposures stay open")                             \
     X(BREAK_MAX_WORK, "max-work",                                                                                      \
       "E4: the cluster attests an exposure before the maximum duration of work has passed")                            \

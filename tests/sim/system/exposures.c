@@ -47,7 +47,8 @@ static bool may_widen(struct slice scope)
     uint32_t n = 0;
     for (uint32_t i = 0; i < world.n_grants; i++)
         n += scope_overlaps(scope, slice_str(world.grants[i]->resource));
-    return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || history_epoch() > 1;
+    return n > LIMIT_EXPOSURE_GRANTS || feature_is_enabled(WITH_LOW_LIMITS) || feature_is_enabled(WITH_BURSTS) ||
+           history_epoch() > 1;
 }
 
 /* --- The history --- */
@@ -76,7 +77,7 @@ static void record_opening(struct slice encoded)
     void *copy = memcpy(mem_alloc(encoded.len), encoded.data, encoded.len);
     CHECK(exposure_read(slice_of(copy, encoded.len), &known->opened));
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
-        if (slice_equal(known->opened.point, slice_str(point->id)))
+        if (slice_starts_with(known->opened.point, slice_str(point->name)))
             known->point = point;
     if (known->opened.session.description.len > 0)
         known->session = points_find_session(known->opened.session.description);
@@ -222,10 +223,9 @@ static bool is_exposed(const struct known_exposure *known, const struct access *
     return known->opened.widened;
 }
 
-/* Returns whether the access of the exposure has ended. With `part`, only the access that its revocation covers counts. */
-static bool has_ended(const struct known_exposure *known, struct known_grant *part)
+/* Returns whether the access of the exposure has ended. With `part`, only the access that it covers counts. */
+static bool has_ended(const struct known_exposure *known, const struct command_run *part)
 {
-    const struct command_run revocation = {.coverage = COVERS_GRANT, .grant = part};
     /* A point that has not noticed a restore yet still admits users. */
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++)
         if (instance_is_deciding(point->instance) && point->instance->guard->state.epoch != history_epoch())
@@ -233,16 +233,19 @@ static bool has_ended(const struct known_exposure *known, struct known_grant *pa
     for (uint32_t i = 0; i < world.n_accesses; i++) {
         const struct access *access = world.accesses[i];
         if (access->closed_us > sim_now_us() && is_exposed(known, access) &&
-            (part == NULL || command_covers_access(&revocation, access)))
+            (part == NULL || command_covers_access(part, access)))
             return false;
     }
     return true;
 }
 
-static void attest(struct lapse_client *operator, uint64_t id, const struct known_grant *part)
+static void attest(struct lapse_client *operator, uint64_t id, const struct command_run *part)
 {
-    const struct lapse_resolve_exposure_args args = {
-        .id = id, .reason = ATTESTATION, .selector.grant_id = part != NULL ? part->id_text : NULL};
+    struct lapse_resolve_exposure_args args = {.id = id, .reason = ATTESTATION};
+    if (part != NULL && part->coverage == COVERS_GRANT)
+        args.selector.grant_id = part->grant->id_text;
+    else if (part != NULL)
+        args.selector.subject = part->grant->person->name;
     struct lapse_roles_change change;
     struct lapse_error error;
     if (lapse_is_ok(lapse_resolve_exposure(operator, & args, 3000, &change, &error)))
@@ -260,9 +263,12 @@ void exposures_run_attestations(void *unused)
         if (known == NULL || known->resolved_revision != 0)
             continue;
         struct slice grants = known->opened.grants;
-        struct known_grant *part = NULL;
+        struct command_run selection = {.coverage = COVERS_GRANT};
         while (sim_chance(50))
-            part = take_grant(&grants);
+            selection.grant = take_grant(&grants);
+        if (selection.grant != NULL && selection.grant->person != NULL && sim_chance(50))
+            selection.coverage = COVERS_PERSON_GRANTS;
+        const struct command_run *part = selection.grant != NULL ? &selection : NULL;
         if (has_ended(known, part))
             attest(client, known->opened.id, part);
     }
@@ -275,7 +281,7 @@ void exposures_run_attestations(void *unused)
 static bool needs_attestation(const struct lapse_exposure *exposure)
 {
     const struct known_exposure *known = find_exposure(exposure->id);
-    char location[2 * NAME_SIZE];
+    char location[NAME_SIZE];
     if (exposure->attest_ms != 0)
         return false;
     if (exposure->kind == LAPSE_EXPOSURE_RESTORE || exposure->kind == LAPSE_EXPOSURE_MERGED)
@@ -287,9 +293,12 @@ static bool needs_attestation(const struct lapse_exposure *exposure)
     const struct instance *instance = known->point->instance;
     if (memcmp(known->opened.process.bytes, instance->process_id, sizeof instance->process_id) == 0)
         return false;
-    return !instance_get_location(instance, location) ||
-           strncmp(exposure->scope, instance->area, strlen(instance->area)) != 0 ||
-           (exposure->locations[0] != '\0' && strstr(exposure->locations, location) == NULL);
+    if (known->point->kind == POINT_GATEWAY || strncmp(exposure->scope, instance->area, strlen(instance->area)) != 0)
+        return true;
+    for (uint32_t i = 0; i < LOCATIONS; i++)
+        if (instance_get_location(instance, i, location) && strstr(exposure->locations, location) != NULL)
+            return false;
+    return exposure->locations[0] != '\0';
 }
 
 void exposures_check_cleared(struct lapse_client *operator, int64_t timeout_us)

@@ -3,8 +3,11 @@
 
 #include <stdio.h>
 
+#include "client/guard/guard_internal.h"
+#include "proto/model.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/commands.h"
+#include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 #include "tests/sim/system/points.h"
 #include "tests/sim/system/runtime/platform.h"
@@ -234,19 +237,40 @@ static void replace_point(struct enforcement_point *point)
     point->is_being_replaced = false;
 }
 
-/* A lock on an enforcement point fences its instance, which then exits. */
+/* Commits the report of a compromised instance: it claims to have scanned its locations and to have no session. */
+static void forge_report(struct random_id instance)
+{
+    const uint64_t revision = history_revision();
+    struct buf value;
+    buf_init(&value, SIZE_MAX);
+    struct wire_writer writer = wire_writer(&value);
+    exposure_report_write(
+        &writer, &(struct exposure_report){.version = UINT32_MAX, .revision = revision, .scan_revision = revision});
+    (void)cluster_commit(CORE_OWN_WRITE, &(struct command){.type = COMMAND_REPORT_EXPOSURES,
+                                                           .principal = slice_str(ENFORCER),
+                                                           .instance = instance,
+                                                           .value = buf_slice(&value)});
+}
+
+/* A lock on an enforcement point fences its instance, which then exits. An attacker may report in its name. */
 static void lock_point(struct enforcement_point *point)
 {
-    const struct lapse_lock_args args = {.lock = {.kind = LAPSE_LOCK_POINT, .target = point->id, .reason = "suspect"}};
-    struct lapse_change change;
     char name[2 * NAME_SIZE];
+    (void)snprintf(name, sizeof name, "point:%s", point->id);
+    const struct lapse_lock_args args = {
+        .lock = {.kind = LAPSE_LOCK_POINT, .target = strchr(name, ':') + 1, .reason = "suspect"}};
+    struct lapse_change change;
+    struct random_id instance = {{0}};
     if (point->is_locked)
         return;
     point->is_locked = true;
+    if (instance_has_guard(point->instance))
+        memcpy(instance.bytes, point->instance->guard->instance, sizeof instance.bytes);
     if (!lapse_is_ok(lapse_lock(operator, & args, 60000, &change, NULL)))
         sim_trace("%s may not be locked", point->id);
+    else if (!random_id_is_zero(&instance))
+        forge_report(instance);
     sleep_during_fault();
-    (void)snprintf(name, sizeof name, "point:%s", point->id);
     commands_unlock(operator, name);
     point->is_locked = false;
     point_start(point, false);
@@ -288,6 +312,7 @@ static void inject_fault(void *arg)
     for (bool repeats = true; repeats;) {
         struct fault *fault = faults_record(kind, point);
         oracle_count(COUNT_FAULTS);
+        oracle_check_leases(); /* The monitor may have missed a short interval with a quorum. */
         sim_trace("fault %s begins at %s", feature_name(kind), target);
         if (point != NULL)
             injectors[kind].at_point(point);

@@ -55,6 +55,8 @@
     X(WITH_ABANDONED_CALLS, "abandoned-calls", 70)                                                                     \
     X(WITH_SCOPE_CHANGES, "scope-changes", 25)                                                                         \
     X(WITH_LOCATION_CHANGES, "location-changes", 25)                                                                   \
+    X(WITH_ID_CHANGES, "id-changes", 20)                                                                               \
+    X(WITH_BURSTS, "bursts", 4)                                                                                        \
     X(WITH_MAX_WORK, "max-work", 40)                                                                                   \
     X(WITH_LONG_OUTAGES, "long-outages", 50)                                                                           \
     X(WITH_CHECKER, "checker", 8)                                                                                      \

@@ -16,6 +16,8 @@
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 
+/* More sessions than one exposure report can hold. */
+#define BURST_ACCESSES 180
 #define TRANSIENT_POINTS 300
 #define TRANSIENT_MAX_WORK_MS 5000
 
@@ -79,10 +81,16 @@ bool instance_guards(const struct instance *instance, const struct known_grant *
     return strncmp(grant->resource, instance->area, strlen(instance->area)) == 0;
 }
 
-bool instance_get_location(const struct instance *instance, char name[2 * NAME_SIZE])
+static bool has_location(const struct instance *instance, uint32_t location)
 {
-    (void)snprintf(name, 2 * NAME_SIZE, "%s-%u", instance->point->id, instance->location);
-    return instance->point->kind != POINT_GATEWAY && instance->point->kind != POINT_CHECKER;
+    return (instance->locations & 1u << location) != 0;
+}
+
+bool instance_get_location(const struct instance *instance, uint32_t location, char name[NAME_SIZE])
+{
+    const enum point_kind kind = instance->point->kind;
+    (void)snprintf(name, NAME_SIZE, "%s-%u", instance->point->name, location % LOCATIONS);
+    return has_location(instance, location) && kind != POINT_GATEWAY && kind != POINT_CHECKER;
 }
 
 struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
@@ -236,7 +244,7 @@ static bool begin_session(struct instance *instance, struct access *access, bool
     return true;
 }
 
-static void admit_user(struct instance *instance, struct known_grant *grant)
+static void admit_user(struct instance *instance, struct known_grant *grant, uint32_t stuck_percent)
 {
     struct enforcement_point *point = instance->point;
     const bool is_role = point->kind == POINT_PROVISIONER;
@@ -255,7 +263,9 @@ static void admit_user(struct instance *instance, struct known_grant *grant)
                               .grant = grant,
                               .login = login,
                               .has_statement = point->kind == POINT_PROXY && sim_chance(50),
-                              .location = instance->location};
+                              .location = sim_below(LOCATIONS)};
+    while (!has_location(instance, access->location))
+        access->location = sim_below(LOCATIONS);
     world.accesses[access->number] = access;
     if (!begin_session(instance, access, is_role))
         return; /* It stays in the list as an access that was never open. */
@@ -263,7 +273,7 @@ static void admit_user(struct instance *instance, struct known_grant *grant)
     const int64_t longest_us = point->max_work_ms != 0 ? point->max_work_ms * MILLISECOND * 98 / 100 : 100 * SECOND;
     access->closed_us = is_role ? FOREVER : sim_now_us() + sim_spread(100 * MILLISECOND, longest_us);
     const bool can_be_stuck = !is_forwarding(point) || access->has_statement;
-    if (can_be_stuck && feature_is_enabled(WITH_STUCK_SESSIONS) && sim_chance(30))
+    if (can_be_stuck && sim_chance(stuck_percent))
         access->stuck_until_us = sim_chance(25) ? FOREVER : sim_now_us() + sim_spread(3 * SECOND, 100 * SECOND);
     oracle_count(COUNT_ACCESSES);
     sim_trace("admits " ACCESS_PREFIX "%u under grant-%u%s%s", access->number, access->grant->number,
@@ -278,7 +288,7 @@ static bool is_orphan_of(const struct access *access, const struct instance *ins
     for (const struct known_session *session = access->session; session != NULL; session = session->previous)
         if (session->instance == instance)
             return false;
-    return access->point == instance->point && access->location == instance->location &&
+    return access->point == instance->point && has_location(instance, access->location) &&
            access->closed_us > sim_now_us() && instance_guards(instance, access->grant);
 }
 
@@ -294,7 +304,7 @@ static void run_scan(void *arg)
     thread_sleep(sim_spread(100, SECOND));
     const uint32_t n_accesses = world.n_accesses;
     struct thread **terminators = mem_calloc(n_accesses + 1, sizeof *terminators), **end = terminators;
-    sim_trace("scans location %u", instance->location);
+    sim_trace("scans its locations");
     for (uint32_t i = 0; i < n_accesses && instance->guard != NULL; i++) {
         struct access *access = world.accesses[i];
         instance->guard_calls++;
@@ -376,11 +386,15 @@ static void open_guard(struct instance *instance)
 {
     const struct enforcement_point *point = instance->point;
     const bool keeps_history = point->history.epoch != 0 && !is_broken(BREAK_PUT_BACK);
-    char scope[NAME_SIZE], location[2 * NAME_SIZE];
-    const bool can_scan = instance_get_location(instance, location);
+    char scope[NAME_SIZE], names[LOCATIONS][NAME_SIZE];
+    struct lapse_guard_location locations[LOCATIONS];
+    size_t n_locations = 0;
     (void)snprintf(scope, sizeof scope, "%s*", instance->area);
+    for (uint32_t i = 0; i < LOCATIONS; i++)
+        if (instance_get_location(instance, i, names[i]))
+            locations[n_locations++] = (struct lapse_guard_location){scope, names[i]};
     struct lapse_guard_options options = {.client = cluster_client_options(ENFORCER),
-                                          .id = point->id,
+                                          .id = instance->process->name,
                                           .scope = (const char *const[]){scope},
                                           .n_scope = 1,
                                           .lease_ms = point->lease_ms,
@@ -388,8 +402,8 @@ static void open_guard(struct instance *instance)
                                           .ends = kinds[point->kind].ends,
                                           .end_sessions_when_stale =
                                               point->kind == POINT_PROVISIONER || point->kind == POINT_PROXY,
-                                          .locations = &(struct lapse_guard_location){scope, location},
-                                          .n_locations = can_scan,
+                                          .locations = locations,
+                                          .n_locations = n_locations,
                                           .max_work_ms = point->max_work_ms,
                                           .session_end_ms = point->session_end_ms,
                                           .head = {point->audit_head.data, keeps_history ? point->audit_head.len : 0},
@@ -407,7 +421,7 @@ static void open_guard(struct instance *instance)
                                               .on_warn_session = on_warn_session,
                                               .on_head = on_head,
                                               .on_history = on_history,
-                                              .on_scan = can_scan ? on_scan : NULL};
+                                              .on_scan = n_locations > 0 ? on_scan : NULL};
     if (point->kind == POINT_PROVISIONER) {
         callbacks.on_grant = on_grant;
         callbacks.on_grant_gone = on_grant_gone;
@@ -466,6 +480,17 @@ static void finish_instance(void *arg)
     }
 }
 
+static void admit_users(struct instance *instance, struct known_grant *grant)
+{
+    struct enforcement_point *point = instance->point;
+    const bool is_burst = feature_is_enabled(WITH_BURSTS) && !point->has_had_burst &&
+                          instance_check(instance, grant, NULL) != NULL && sim_chance(10);
+    point->has_had_burst |= is_burst;
+    for (int i = 0; i < BURST_ACCESSES && is_burst; i++)
+        admit_user(instance, grant, 100);
+    admit_user(instance, grant, feature_is_enabled(WITH_STUCK_SESSIONS) ? 30 : 0);
+}
+
 static void run_instance(void *arg)
 {
     struct instance *instance = arg;
@@ -475,7 +500,7 @@ static void run_instance(void *arg)
         struct known_grant *grant = history_pick_grant(instance->area);
         if (grant != NULL && sim_now_us() < world.active_until_us && !history_is_frozen() &&
             (point->kind != POINT_PROVISIONER || !has_open_access(point, grant)))
-            admit_user(instance, grant);
+            admit_users(instance, grant);
         if (!instance->is_stopping)
             (void)thread_wait(&instance->changed, sim_now_us() + sim_spread(20 * MILLISECOND, SECOND));
     }
@@ -485,13 +510,15 @@ static void run_instance(void *arg)
     process_kill(process_current());
 }
 
-static void start_instance(struct enforcement_point *point, const char *area, uint32_t location)
+static void start_instance(struct enforcement_point *point, const char *area, uint32_t locations, bool may_rename)
 {
+    if (may_rename && feature_is_enabled(WITH_ID_CHANGES) && sim_chance(50))
+        (void)snprintf(point->id, sizeof point->id, "%s-%u", point->name, sim_below(100));
     struct instance *instance = mem_alloc(sizeof *instance);
     *instance = (struct instance){
-        .point = point, .area = area, .location = location, .ended_us = FOREVER, .quorum_seen_us = sim_now_us()};
+        .point = point, .area = area, .locations = locations, .ended_us = FOREVER, .quorum_seen_us = sim_now_us()};
     point->instance = instance;
-    sim_trace("starts %s for %s at location %u", point->id, area, location);
+    sim_trace("starts %s for %s at the locations %#x", point->id, area, locations);
     instance->process = process_start(point->host, point->id, run_instance, instance);
     struct process *previous = process_enter(instance->process);
     process_on_exit(finish_instance, instance);
@@ -503,13 +530,14 @@ void point_start(struct enforcement_point *point, bool may_move)
     if (point->is_locked || (point->instance != NULL && point->instance->ended_us == FOREVER))
         return;
     const bool changes_scope = may_move && feature_is_enabled(WITH_SCOPE_CHANGES) && sim_chance(50);
-    const bool changes_location = may_move && feature_is_enabled(WITH_LOCATION_CHANGES) && sim_chance(50);
-    start_instance(point, changes_scope ? "other/" : point_get_area(point), changes_location);
+    const bool draws_locations = feature_is_enabled(WITH_LOCATION_CHANGES) && (may_move || point->instance == NULL);
+    const uint32_t locations = draws_locations ? 1 + sim_below((1u << LOCATIONS) - 1) : 1;
+    start_instance(point, changes_scope ? "other/" : point_get_area(point), locations, may_move);
 }
 
 void point_start_replacement(struct enforcement_point *point)
 {
-    start_instance(point, point->instance->area, point->instance->location);
+    start_instance(point, point->instance->area, point->instance->locations, true);
 }
 
 void point_kill(struct enforcement_point *point)
@@ -530,7 +558,8 @@ void points_create(void)
     for (uint32_t i = 0; i < world.n_points; i++) {
         struct enforcement_point *point = &world.points[i];
         point->kind = i == 0 && feature_is_enabled(WITH_CHECKER) ? POINT_CHECKER : sim_below(POINT_CHECKER);
-        (void)snprintf(point->id, sizeof point->id, "%s%u", kinds[point->kind].name, i + 1);
+        (void)snprintf(point->name, sizeof point->name, "%s%c", kinds[point->kind].name, '1' + i);
+        strcpy(point->id, point->name);
         point->host = host_new(point->id, sim_below(3));
         point->lease_ms = (uint32_t)(feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
                                      : has_regions                        ? sim_between(3000, 5000)

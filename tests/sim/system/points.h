@@ -11,9 +11,9 @@
 void points_create(void);
 /* Returns the path below which the resources of this kind of enforcement point are, such as "db/". */
 const char *point_get_area(const struct enforcement_point *point);
-/* Starts a new instance unless one is running. With `may_move`, it may get another scope or location than usual. */
+/* Starts a new instance unless one is running. With `may_move`, it may get another scope, location or ID than usual. */
 void point_start(struct enforcement_point *point, bool may_move);
-/* Starts a new instance on the point's current host, even if another one is running. */
+/* Starts a new instance on the point's current host, even if another one is running. It may get another ID. */
 void point_start_replacement(struct enforcement_point *point);
 void point_kill(struct enforcement_point *point);
 /* Acts like SIGTERM, and returns at once. */
@@ -28,8 +28,8 @@ bool instance_has_guard(const struct instance *instance);
 bool instance_is_deciding(const struct instance *instance);
 /* Returns whether the resource of `grant` is in the instance's scope. */
 bool instance_guards(const struct instance *instance, const struct known_grant *grant);
-/* Formats the name of the instance's location. Returns false if this kind of point cannot scan. */
-bool instance_get_location(const struct instance *instance, char name[2 * NAME_SIZE]);
+/* Formats the name of a location. Returns false if the instance does not scan it. */
+bool instance_get_location(const struct instance *instance, uint32_t location, char name[NAME_SIZE]);
 /* Returns the grant by which the guard would now admit the subject of `grant` to its resource, or NULL. */
 struct known_grant *instance_check(const struct instance *instance, const struct known_grant *grant,
                                    const struct known_login *login);

@@ -24,6 +24,7 @@
 #define NODES_MAX 5u
 #define POINTS_MAX 6u
 #define PEOPLE 4u
+#define LOCATIONS 2u
 #define GRANTS_MAX 4096u
 #define ACCESSES_MAX 8192u
 #define SESSIONS_MAX 16384u
@@ -90,7 +91,8 @@ enum point_kind {
 
 /* A place at which an enforcement point runs, with the files that survive its restarts. */
 struct enforcement_point {
-    char id[NAME_SIZE];
+    char name[16];
+    char id[NAME_SIZE]; /* Of its latest instance: the name, possibly with a suffix. */
     enum point_kind kind;
     struct host *host;
     struct host *spare_host; /* Where a replacement starts; NULL until one is needed. */
@@ -102,6 +104,7 @@ struct enforcement_point {
     uint64_t revision_before_rollback; /* The revision in `history` when the cluster was rolled back. */
     bool is_locked;
     bool is_being_replaced;
+    bool has_had_burst;
 };
 
 /* One process of an enforcement point. */
@@ -110,7 +113,7 @@ struct instance {
     struct process *process;
     struct lapse_guard *guard; /* NULL before it is open, and from the start of lapse_guard_close. */
     const char *area;          /* Its scope is all resources below this path. */
-    uint32_t location;         /* It finds only the work of instances with the same location. */
+    uint32_t locations;        /* A set of bits. It creates and finds work only there. */
     uint8_t process_id[16];    /* The ID by which the cluster recognizes the process. */
     bool has_exited_cleanly;
     bool is_stopping;
