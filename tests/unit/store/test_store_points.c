@@ -343,23 +343,23 @@ Test(store_points, a_session_that_goes_on_under_another_grant_is_told_under_both
     points_told(store, moves, T0 + 60, &log);
     expect_eq(log.n, 0, "told again");
     (void)points_revoke(store, 1);
-    expect_eq(fixture_apply(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 70).error.code,
-              LAPSE_FAILED_PRECONDITION, "not to one that has ended");
+    points_told(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 1), T0 + 70, &log);
+    expect_eq(log.n, 2, "the report may arrive after the grant has ended");
     points_finish(store);
 }
 
-Test(store_points, a_session_needs_its_point_and_an_active_grant_in_scope)
+Test(store_points, a_session_needs_its_point_and_a_grant_in_scope_that_was_active)
 {
     struct store *store = fixture_store(NULL);
     struct command command = points_session(COMMAND_SESSION_BEGIN, 5, 1, 1);
-    expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_NOT_FOUND, "no such instance");
+    expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_ABORTED, "no such instance");
     fixture_must(store, fixture_register("edge-1", 1, SCOPE), T0);
     fixture_must(store, fixture_register("edge-2", 2, SCOPE), T0);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_NOT_FOUND, "no such grant");
     fixture_must(store, fixture_request(1), T0);
     expect_eq(fixture_apply(store, command, T0).error.code, LAPSE_FAILED_PRECONDITION, "pending");
     fixture_must(store, fixture_about(COMMAND_APPROVE, 1, "user:app1"), T0);
-    expect_eq(fixture_apply(store, command, T0 + 60000).error.code, LAPSE_FAILED_PRECONDITION, "past its deadline");
+    fixture_must(store, points_session(COMMAND_SESSION_BEGIN, 6, 1, 1), T0 + 60000); /* The grant has expired. */
     points_activate_on(store, 2, "web");
     points_activate(store, 3);
     expect_eq(fixture_apply(store, points_session(COMMAND_SESSION_BEGIN, 5, 1, 2), T0).error.code,

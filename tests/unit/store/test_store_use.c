@@ -106,7 +106,7 @@ Test(store_use, a_point_reports_only_about_its_scope_and_only_for_itself)
 {
     struct store *store = store_with_points();
     expect_eq(fixture_apply(store, used(2, 1, 1, T0, T0), T0).error.code, LAPSE_PERMISSION_DENIED);
-    expect_eq(fixture_apply(store, used(3, 1, 1, T0, T0), T0).error.code, LAPSE_NOT_FOUND);
+    expect_eq(fixture_apply(store, used(3, 1, 1, T0, T0), T0).error.code, LAPSE_ABORTED);
     struct command foreign = used(1, 1, 1, T0, T0);
     foreign.principal = slice_str("user:ops");
     expect_eq(fixture_apply(store, foreign, T0).error.code, LAPSE_PERMISSION_DENIED);

@@ -209,7 +209,7 @@ Test(store_leavers, grants_end_for_good_behind_a_barrier)
     points_finish(store);
 }
 
-Test(store_leavers, the_receipts_name_a_dead_point_that_may_have_a_session_under_any_name)
+Test(store_leavers, a_deactivation_covers_a_dead_point_that_may_have_a_session_under_any_name)
 {
     struct store *store = store_with_dev1();
     struct command proxy = fixture_register("proxy", 7, SCOPE);
@@ -220,7 +220,7 @@ Test(store_leavers, the_receipts_name_a_dead_point_that_may_have_a_session_under
     for (int again = 0; again < 2; again++) { /* the second time no grant is left */
         say(store, 1, DEV1, false);
         pass(store, 1);
-        expect_eq(points_barrier(store, leaver_of(store, DEV1).barrier).not_ended, 1);
+        expect_eq(points_barrier(store, leaver_of(store, DEV1).barrier).outcome, OUTCOME_NOT_ENDED);
         say(store, 1, DEV1, true);
     }
     points_finish(store);

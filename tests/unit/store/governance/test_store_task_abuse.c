@@ -112,7 +112,7 @@ Test(store_task_abuse, G5_its_id_names_no_barrier_while_grants_of_it_go_on)
     struct barrier barrier;
     fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
     fixture_must(store, task_ask(3, HELPER, NULL, "db/a"), T0);
-    fixture_must(store, fixture_about(COMMAND_REVOKE, 1, "user:ops"), T0);
+    fixture_must(store, fixture_about(COMMAND_COMPLETE, 1, AGENT), T0); /* REVOKE would end the task at once. */
     expect(fixture_state(store, 2) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
     expect_not(store_barrier_of(store, fixture_id(2), &barrier));
     tasks_advance(store, T0);
