@@ -140,18 +140,21 @@ static bool is_over(const struct enforcement_model *model, const struct known_gr
     return false;
 }
 
-/* Returns true if the barrier revokes the root grant of a task that has had a grant outside the barrier's scope. */
+/* Returns true if the barrier revokes a root grant of a task that has had a grant outside the barrier's scope. */
 static bool ends_wider_task(const struct enforcement_model *model, const struct known_barrier *barrier, int64_t time_ms)
 {
     for (uint32_t i = 0; i < model->n_grants; i++) {
-        const struct known_grant *grant = &model->grants[i];
-        if (grant_id_is_zero(grant->task) || resource_covers(slice_str(barrier->scope), slice_str(grant->resource))) {
+        const struct known_grant *root = &model->grants[i];
+        if (!root->is_task_root || root->state == GRANT_PENDING || is_over(model, root, time_ms) ||
+            !is_taken(model, barrier, root->id)) {
             continue;
         }
-        const struct known_grant *root = model_find_grant(model, grant->task);
-        if (root != NULL && root->state != GRANT_PENDING && !is_over(model, root, time_ms) &&
-            is_taken(model, barrier, root->id)) {
-            return true;
+        for (uint32_t k = 0; k < model->n_grants; k++) {
+            const struct known_grant *grant = &model->grants[k];
+            if (grant_id_compare(grant->task, root->task) == 0 &&
+                !resource_covers(slice_str(barrier->scope), slice_str(grant->resource))) {
+                return true;
+            }
         }
     }
     return false;

@@ -65,7 +65,8 @@ static struct known_grant *add_grant(struct enforcement_model *model, const stru
     }
     model->grants = model_grown(model->grants, model->n_grants, &model->grants_max, sizeof(*model->grants));
     struct known_grant *known = &model->grants[model->n_grants++];
-    *known = (struct known_grant){.id = grant->id, .parent = grant->parent, .task = grant->task_id};
+    *known = (struct known_grant){
+        .id = grant->id, .parent = grant->parent, .task = grant->task_id, .is_task_root = grant->task_root};
     *slot_of(model, grant->id) = model->n_grants;
     bool fits = slice_to_cstr(grant->subject, known->subject, sizeof(known->subject)) &&
                 slice_to_cstr(grant->resource, known->resource, sizeof(known->resource)) &&

@@ -18,6 +18,7 @@ struct known_grant {
     struct grant_id id, parent, task;
     char subject[32], resource[32], requester[32], responsible[32];
     enum grant_state state;
+    bool is_task_root;
     int64_t deadline_ms, pending_until_ms;
     uint64_t ended; /* the revision of its end */
     struct named_barrier barrier;
