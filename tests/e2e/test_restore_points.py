@@ -2,9 +2,10 @@
 """Enforcement points over a restore: they deny everything until the cluster's recovery key has signed it, and then go on by themselves."""
 
 import json
+import signal
 import unittest
 
-from harness import LAPSE, LAPSED, Cluster, eventually, free_ports, generated, run
+from harness import LAPSE, LAPSED, Cluster, eventually, free_ports, generated, messages, run
 from proxies import Process, fetch
 
 AGENT = """
@@ -17,17 +18,17 @@ authorities = {authorities}
 id = web1
 scope = *
 state-directory = {state}
-[http]
-listen = 127.0.0.1:{port}
 """
+CHECKS = "[http]\nlisten = 127.0.0.1:{port}\n"
+SESSIONS = "ends = sessions\n[local]\nlisten = unix:{state}.sock\nstate = {state}-sessions\n"
 
 
 class RestorePoints(unittest.TestCase):
-    def agent(self, cluster):
+    def agent(self, cluster, settings=CHECKS):
         self.port, = free_ports(1)
         certificate, key, authorities = cluster.pki.files("proxy1")
         config = cluster.dir / "agent.conf"
-        config.write_text(AGENT.format(endpoint=cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=authorities, state=cluster.dir / "state", port=self.port))
+        config.write_text((AGENT + settings).format(endpoint=cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=authorities, state=cluster.dir / "state", port=self.port))
         return Process("agent", cluster.dir, LAPSE, "agent", "--config", config)
 
     def permits(self, resource):
@@ -57,6 +58,25 @@ class RestorePoints(unittest.TestCase):
             cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", "--recovery-key", cluster.pki.dir / "recovery.key")
             eventually("the agent follows", lambda: self.permits("db/new"))
             self.assertFalse(self.permits("db/old"), "it ended with the restore")
+
+    def test_G5_a_point_resolves_its_own_exposure_after_a_restore_but_not_that_of_the_restore(self):
+        types = messages("grant")
+        with Cluster(nodes=1, recovery_key=True) as cluster:
+            agent = self.agent(cluster, SESSIONS).start()
+            self.addCleanup(agent.stop)
+            eventually("the agent is registered", lambda: cluster.call("operator", "Enforcement", "ListPoints").points)
+            agent.stop(signal.SIGKILL)
+            self.restore(cluster)
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", "--recovery-key", cluster.pki.dir / "recovery.key")
+
+            def exposures():
+                return {(e.kind, e.point, e.widened) for e in cluster.call("operator", "Enforcement", "ListExposures").exposures}
+
+            # The restored store has no grant, but the agent may have used one that was issued after the backup.
+            restore = (types.EXPOSURE_RESTORE, "", True)
+            eventually("the agent is absent", lambda: exposures() == {restore, (types.EXPOSURE_ABSENT, "web1", True)})
+            agent.start()
+            eventually("the agent has scanned", lambda: exposures() == {restore})
 
 
 if __name__ == "__main__":
