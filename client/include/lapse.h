@@ -1119,7 +1119,8 @@ void lapse_exposure_list_free(struct lapse_exposure_list *list);
 typedef void (*lapse_list_exposures_cb)(void *arg, const struct lapse_exposure_list *result,
                                         const struct lapse_error *error);
 
-/* Lists the open exposures with a linearizable read. Requires the role operator or auditor (PERMISSION_DENIED). */
+/* Lists the open exposures with a linearizable read. Requires the role operator or auditor (PERMISSION_DENIED). An
+ * enforcer may select by resource, and receives only the exposures of its own principal. */
 lapse_result lapse_list_exposures(struct lapse_client *client, const struct lapse_list_exposures_args *args,
                                   uint32_t timeout_ms, struct lapse_exposure_list *result,
                                   struct lapse_error *error) LAPSE_MUST_USE;

@@ -81,12 +81,15 @@ void core_points_list(struct core_call *call)
 
 struct exposure_page {
     struct core_page page;
-    struct slice cursor; /* of the last exposure, if the page is full */
+    struct slice cursor;    /* of the last exposure, if the page is full */
+    struct slice principal; /* lists only the exposures of this principal; empty: all */
 };
 
 static bool add_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
 {
     struct exposure_page *list = arg;
+    if (list->principal.len > 0 && !slice_equal(list->principal, exposure->principal))
+        return true;
     list->page.result =
         PROTO_ENCODE_ITEM(&list->page.call->response, exposure, ANSWER_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
     if (!core_page_takes_more(&list->page))
@@ -97,13 +100,16 @@ static bool add_exposure(void *arg, const struct exposure *exposure, struct slic
 void core_exposures_list(struct core_call *call)
 {
     struct position position = core_call_position(call);
-    if ((call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) == 0) {
+    const bool sees_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0;
+    /* A selector for a grant or a person would reveal their relations to an enforcer. */
+    const bool sees_own = (call->roles & ROLE_ENFORCER) != 0 && call->scan.filter.resource.len > 0;
+    if (!sees_all && !sees_own) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list exposures");
         return;
     }
     const struct exposure_selector selector = {call->grant, call->scan.filter.person, call->scan.filter.resource,
                                                call->scan.point};
-    struct exposure_page list = {.page.call = call};
+    struct exposure_page list = {.page.call = call, .principal = slice_str(sees_all ? "" : call->principal)};
     list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, PROTO_POINT(position));
     if (lapse_is_ok(list.page.result))
         store_exposure_list(core_call_store(call), &selector, call->scan.after, add_exposure, &list);
