@@ -39,6 +39,7 @@ struct store;
 /* All slices are valid until the next apply. */
 
 bool store_point_get(const struct store *store, struct random_id instance, struct point *point);
+bool store_point_is_locked(const struct store *store, struct slice id);
 /* Point `i` in canonical order (id, then revision); false past the end. O(log n). */
 bool store_point_at(const struct store *store, uint32_t i, struct point *point);
 uint32_t store_points(const struct store *store);

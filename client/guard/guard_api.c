@@ -280,5 +280,6 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     status->reconnects = guard->reconnects;
     status->registrations = guard->registrations;
     status->history_refused = guard->history_refused;
+    status->is_locked = guard->is_locked;
     pthread_mutex_unlock(&guard->lock);
 }

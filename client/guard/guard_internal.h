@@ -164,7 +164,7 @@ struct lapse_guard {
     char message[LAPSE_ERROR_MESSAGE_SIZE];
     char endpoint[LINK_ENDPOINT_SIZE];
     uint64_t resyncs, reconnects, registrations;
-    bool history_refused;
+    bool history_refused, is_locked;
     struct {
         int64_t time_us, at_us; /* cluster time, as guard_state has it, outliving its instance */
     } clock;

@@ -286,8 +286,11 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
 
 static void take_ended(struct lapse_guard *guard, const struct guard_ended *ended)
 {
-    bool fenced = ended->cause == GUARD_END_FENCED;
-    guard_begin_anew(guard, fenced);
+    const bool is_locked = ended->cause == GUARD_END_LOCKED, fenced = ended->cause == GUARD_END_FENCED;
+    pthread_mutex_lock(&guard->lock);
+    guard->is_locked = is_locked;
+    pthread_mutex_unlock(&guard->lock);
+    guard_begin_anew(guard, fenced || is_locked);
     guard_stream_leave(guard, *ended->reason != '\0' ? ended->reason : "the cluster has ended this instance");
     if (fenced)
         guard_set_message(guard, "another process has registered under this id: give each its own, and restart");

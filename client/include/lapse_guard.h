@@ -110,9 +110,10 @@ struct lapse_guard_options {
 enum lapse_guard_state {
     LAPSE_GUARD_STARTING = 1, /* no complete cache yet: denies everything */
     LAPSE_GUARD_DECIDING = 2,
-    LAPSE_GUARD_STALE = 3,  /* its lease ran out: denies everything, reconnects by itself */
-    LAPSE_GUARD_FENCED = 4, /* another process has registered under its id: denies everything, for good */
-    LAPSE_GUARD_FAILED = 5  /* what can't be mended by waiting (a role is missing, the scope is foreign): denies
+    LAPSE_GUARD_STALE = 3, /* its lease ran out: denies everything, reconnects by itself */
+    LAPSE_GUARD_FENCED =
+        4, /* another process has registered under its ID, or the ID was locked: denies everything, permanently */
+    LAPSE_GUARD_FAILED = 5 /* what can't be mended by waiting (a role is missing, the scope is foreign): denies
                                everything; still retries, slowly. So it is, too, while the cluster's history isn't the
                                one that this guard knows: an operator has to look */
 };
@@ -304,6 +305,7 @@ struct lapse_guard_status {
     /* The cluster has not committed the current set of unverified sessions. Keep the record of an abandoned session until
      * this is false, so that a successor's scan finds it after a crash. */
     bool has_unreported_exposures;
+    bool is_locked; /* FENCED by a lock on this point: no successor takes over its work */
 };
 void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status *status);
 

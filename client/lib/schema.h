@@ -59,7 +59,7 @@ struct guard_write_result {
     const char *message;
 };
 
-enum guard_end { GUARD_END_LAPSED = 1, GUARD_END_FENCED = 2, GUARD_END_UNKNOWN = 3 };
+enum guard_end { GUARD_END_LAPSED = 1, GUARD_END_FENCED = 2, GUARD_END_UNKNOWN = 3, GUARD_END_LOCKED = 4 };
 
 struct guard_ended {
     enum guard_end cause;

@@ -175,10 +175,16 @@ lapse_result point_begin(struct point *point, const struct point_options *option
 lapse_result point_serve(struct point *point, struct lapse_error *error)
 {
     const char *id = point->config->id;
+    struct lapse_guard_status status;
     notify_ready();
     (void)uv_run(&point->loop, UV_RUN_DEFAULT);
     if (!point->put_out)
         return lapse_ok();
+    lapse_guard_get_status(point->guard, &status);
+    if (status.is_locked)
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "an operator has locked the point \"%s\". Run \"lapse unlock point:%s\" before you start it again", id, id);
     return lapse_fail(
         error, LAPSE_FAILED_PRECONDITION,
         "another process has registered as \"%s\", so this one may not decide any more; give each its own "

@@ -229,6 +229,7 @@ void point_answer_ping(void *owner, uint64_t sequence, struct promise promise)
 
 _Static_assert((int)LEASE_END_LAPSED == (int)lapse_v1_PointEnded_Cause_LAPSED &&
                    (int)LEASE_END_FENCED == (int)lapse_v1_PointEnded_Cause_FENCED &&
+                   (int)LEASE_END_LOCKED == (int)lapse_v1_PointEnded_Cause_LOCKED &&
                    (int)LEASE_END_UNKNOWN == (int)lapse_v1_PointEnded_Cause_UNKNOWN,
                "a cause goes out as it is");
 
@@ -242,6 +243,7 @@ static const struct {
                           "a newer instance has registered under this id: if both are meant to run, give them two ids"},
     [LEASE_END_UNKNOWN] = {LAPSE_ABORTED, "this instance is not registered any more, or not with these terms: "
                                           "register as a new instance"},
+    [LEASE_END_LOCKED] = {LAPSE_FAILED_PRECONDITION, "an operator has locked this point: see `lapse locks`"},
     [LEASE_END_REPLACED] = {LAPSE_ABORTED, "a newer stream of this instance has taken over"},
 };
 

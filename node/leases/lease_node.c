@@ -179,7 +179,8 @@ void lease_entry_end(struct lease_node *node, struct lease_entry *entry, enum le
     if (!is_noted(stream))
         TAILQ_INSERT_TAIL(&node->noted, stream, noted);
     stream->admitted_note = false;
-    stream->ended = why;
+    const bool is_locked = why == LEASE_END_FENCED && store_point_is_locked(node->store, slice_str(entry->point));
+    stream->ended = is_locked ? LEASE_END_LOCKED : why;
     unseat(node, stream);
 }
 

@@ -28,6 +28,7 @@ enum lease_end {
     LEASE_END_LAPSED = 1,
     LEASE_END_FENCED,
     LEASE_END_UNKNOWN,
+    LEASE_END_LOCKED,  /* fenced by a lock on the point's ID */
     LEASE_END_REPLACED /* by a newer stream of the same instance */
 };
 

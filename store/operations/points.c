@@ -2,7 +2,13 @@
 #include "store/limits.h"
 #include "store/points.h"
 
+#include "store/governance/governance.h"
 #include "store/state/internal.h"
+
+bool store_point_is_locked(const struct store *store, struct slice id)
+{
+    return locks_of_point(store, id, store_time_ms(store)) != NULL;
+}
 
 bool store_point_get(const struct store *store, struct random_id instance, struct point *point)
 {
