@@ -68,7 +68,8 @@ agent_lib = static_library('lapse-agent', schema_tables[1],
     'agent/programs/program_files.c', 'agent/programs/programs.c'),
   files(
     'point/catalog.c', 'point/config.c', 'point/counters.c', 'point/databases.c', 'point/history_file.c',
-    'point/location.c', 'point/metrics.c', 'point/metrics_port.c', 'point/own_directory.c', 'point/point.c', 'point/readers.c', 'point/worker_pool.c'),
+    'point/location.c', 'point/metrics.c', 'point/metrics_port.c', 'point/own_directory.c', 'point/point.c', 'point/readers.c',
+    'point/server_locations.c', 'point/worker_pool.c'),
   files(
     'agent/http/decide.c', 'agent/http/ext_authz.c', 'agent/http/ext_authz_message.c', 'agent/http/http.c',
     'agent/http/http_answer.c', 'agent/http/program_events.c'),
@@ -102,7 +103,7 @@ provisioner_dep = declare_dependency(link_with: provisioner_lib, dependencies: p
 
 # The proxy, a subcommand, too.
 proxy_deps = [agent_dep, client_dep, jansson_dep, postgres_dep, pq_dep, standing_dep]
-proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c', 'proxy/leftovers.c', 'proxy/open_roles.c', 'proxy/places.c', 'proxy/proxy.c', 'proxy/server.c',
+proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c', 'proxy/leftovers.c', 'proxy/scan.c', 'proxy/open_roles.c', 'proxy/places.c', 'proxy/proxy.c', 'proxy/server.c',
     'proxy/session.c', 'proxy/session_login.c', 'proxy/session_end.c', 'proxy/session_relay.c', 'proxy/session_startup.c', 'proxy/shared_role.c', 'proxy/standing.c', 'proxy/statement_log.c', 'proxy/watchdog.c', 'proxy/watchdog_process.c'),
   implicit_include_directories: false, dependencies: proxy_deps)
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)

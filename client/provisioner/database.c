@@ -33,6 +33,19 @@ void database_look(struct database *database)
     wake(database, NULL);
 }
 
+void database_scan(struct database *database)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    database->wants_scan = true;
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+    wake(database, NULL);
+}
+
+bool database_is_cleared(const struct database *database)
+{
+    return database->is_cleared;
+}
+
 /* The guard may call this before lapse_guard_session_begin has returned. */
 void database_on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
 {
@@ -71,11 +84,17 @@ void access_forget(struct access *access)
     free(access);
 }
 
+static bool is_terminating(const struct access *access)
+{
+    return access->phase == ENDING || access->phase == LATE || access->phase == RETAINED;
+}
+
 static struct access *find_action(struct database *database, const char *subject, const char *action)
 {
     struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (strcmp(access->at.subject, subject) == 0 && strcmp(access->at.action, action) == 0)
+        if (access->phase != RETAINED && strcmp(access->at.subject, subject) == 0 &&
+            strcmp(access->at.action, action) == 0)
             return access;
     return NULL;
 }
@@ -84,8 +103,8 @@ struct access *access_find_listed(struct database *database, const struct server
 {
     struct access *access, *found = NULL;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (strcmp(access->at.account, at->account) == 0 && strcmp(access->at.role, at->role) == 0 &&
-            (found == NULL || access->phase != REFUSED))
+        if (access->phase != RETAINED && strcmp(access->at.account, at->account) == 0 &&
+            strcmp(access->at.role, at->role) == 0 && (found == NULL || access->phase != REFUSED))
             found = access;
     return found;
 }
@@ -146,7 +165,7 @@ static bool has_from_here(const struct database *database, const char *account, 
 {
     const struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->at.is_ours && strcmp(access->at.account, account) == 0 &&
+        if (access->at.is_ours && access->phase != RETAINED && strcmp(access->at.account, account) == 0 &&
             (role == NULL || strcmp(access->at.role, role) == 0))
             return true;
     return false;
@@ -163,9 +182,9 @@ static bool give(struct access *access)
         if (strcmp(database->grants[i].id, access->at.grant) == 0)
             access->at.deadline_ms = database->grants[i].deadline_ms;
     access->at.is_known = has_from_here(database, access->at.account, NULL);
-    lapse_result result = access->at.is_ours
-                              ? lapse_ok()
-                              : database->servers.kind->admit(database->servers.all[0].server, &access->at, &error);
+    const bool may_exist = access->at.is_ours;
+    lapse_result result =
+        may_exist ? lapse_ok() : database->servers.kind->admit(database->servers.all[0].server, &access->at, &error);
     access->at.is_ours = lapse_is_ok(result);
     if (lapse_is_ok(result))
         result = database->servers.kind->begin(database->servers.all[0].server, &access->at, &error);
@@ -173,9 +192,12 @@ static bool give(struct access *access)
         if (servers_silence(&database->servers, i) == NULL)
             servers_note(&database->servers, i,
                          database->servers.kind->begin(database->servers.all[i].server, &access->at, &error), &error);
-    access->is_given = lapse_is_ok(result);
-    if (access->is_given)
+    /* If the account may have the role already, the session stays open, so that the end of the grant removes the role. */
+    access->is_given = lapse_is_ok(result) || (may_exist && result.code == LAPSE_FAILED_PRECONDITION);
+    if (lapse_is_ok(result))
         log_access(LOG_INFO, "role given", access, "");
+    else if (access->is_given)
+        log_access(LOG_WARN, "the server refused to renew a role", access, error.message);
     else if (result.code == LAPSE_FAILED_PRECONDITION)
         refuse(access, error.message);
     else
@@ -188,7 +210,8 @@ static bool give_all(struct database *database)
 {
     struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->phase == OPEN && !access->is_given && !give(access))
+        if (access->phase == OPEN && !access->is_given && lapse_guard_session_may_pass(access->session) &&
+            !give(access))
             return false; /* the others would wait as long */
     return true;
 }
@@ -208,7 +231,10 @@ static bool ask_guard(struct access *access, const char *resource, struct lapse_
 {
     struct lapse_guard_decision decision;
     char description[LIMIT_SESSION_DESCRIPTION + 1];
-    (void)snprintf(description, sizeof description, "role at %.*s", LIMIT_POINT_ID, access->database->config->name);
+    if (!origin_describe(&access->at, description)) {
+        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the names of the role and the account are too long together");
+        return true;
+    }
     const struct lapse_guard_session_options options = {
         .query = {.subject = access->at.subject, .resource = resource, .action = access->at.action, .only_asks = true},
         .description = description,
@@ -227,18 +253,18 @@ static bool ask_guard(struct access *access, const char *resource, struct lapse_
 void access_begin_if_allowed(struct database *database, const char *subject, const struct database_role *role)
 {
     struct server_access at = {.deadline_ms = 0};
-    struct lapse_error error;
+    struct lapse_error error, no_account;
     (void)snprintf(at.subject, sizeof at.subject, "%s", subject);
     memcpy(at.action, role->action, sizeof at.action);
     memcpy(at.role, role->name, sizeof at.role);
+    const bool has_account = lapse_is_ok(provisioner_account_of(database->config, subject, at.account, &no_account));
     struct access *access = add_access(database, &at, OPEN);
     if (!ask_guard(access, database->config->resource, &error)) {
         access_forget(access);
         return;
     }
-    if (access->session == NULL ||
-        !lapse_is_ok(provisioner_account_of(database->config, subject, access->at.account, &error)))
-        refuse(access, error.message);
+    if (access->session == NULL || !has_account)
+        refuse(access, access->session == NULL ? error.message : no_account.message);
     access->at.is_ours = has_from_here(database, access->at.account, access->at.role); /* another grant's */
 }
 
@@ -330,7 +356,7 @@ static void on_listed(void *arg, const struct server_access *at)
         access->is_seen = true;
         /* A trace that is gone is left again. A program leaves none. */
         access->is_given = access->is_given && (at->is_ours || at->began_before_ms == INT64_MAX);
-        if (access->phase == OPEN && !access->is_given && !access->at.is_ours)
+        if (access->phase != FOREIGN && !access->is_given && !access->at.is_ours)
             access->at.is_ours = is_ours(database, at);
     } else if (access != NULL && !at->is_ours) {
         leave_alone(database, at); /* that is why it was refused */
@@ -341,6 +367,28 @@ static void on_listed(void *arg, const struct server_access *at)
     }
 }
 
+/* Terminates a role again whose termination an ended instance could not verify. */
+static void on_unverified(void *arg, const struct server_access *at)
+{
+    struct database *database = arg;
+    const struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (is_terminating(access) && access->at.is_ours && strcmp(access->at.account, at->account) == 0 &&
+            strcmp(access->at.role, at->role) == 0)
+            return;
+    take_away(database, at);
+}
+
+static bool list_unverified(struct database *database)
+{
+    struct lapse_error error;
+    lapse_result result = origin_list_unverified(&database->origin, database->config, on_unverified, database, &error);
+    if (!lapse_is_ok(result))
+        log_warn("cannot list the exposures of earlier instances; retrying",
+                 LOG_STR("database", database->config->name), LOG_STR("error", error.message));
+    return lapse_is_ok(result);
+}
+
 static bool reconcile(struct database *database)
 {
     struct access *access;
@@ -349,6 +397,8 @@ static bool reconcile(struct database *database)
         access->is_seen = false;
     database->is_unsure = false;
     lapse_result result = database->servers.kind->list(database->servers.all[0].server, on_listed, database, &error);
+    if (lapse_is_ok(result) && !database->is_unsure && database->scan == SCAN_LISTING && list_unverified(database))
+        database->scan = SCAN_REMOVING;
     origin_close(&database->origin);
     if (lapse_is_ok(result) && database->is_unsure)
         return false;
@@ -404,20 +454,38 @@ static void look_at_use(struct database *database)
 
 /* ---- The thread */
 
-static void settle(struct database *database)
+/* Everything that the thread reads from the server afterwards is evidence for the requested scan. */
+static void start_scan_if_wanted(struct database *database)
 {
-    const struct access *access;
-    TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->phase == ENDING || access->phase == LATE)
-            return;
-    database->is_settled = true;
-    database->options.on_settled(database->options.arg);
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    if (database->wants_scan)
+        database->scan = SCAN_LISTING;
+    database->wants_scan = false;
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
 }
 
-/* Compares the server with the cluster: at the start, and every minute. False: to be tried again soon. */
+/* The guard reports an access that has a session. An access without one keeps the scan open. */
+static void complete_scan_if_verified(struct database *database)
+{
+    const struct access *access;
+    if (database->scan != SCAN_REMOVING)
+        return;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->session == NULL && is_terminating(access))
+            return;
+    database->scan = SCAN_IDLE;
+    database->options.on_scanned(database->options.arg);
+}
+
+static bool is_reconcile_due(const struct database *database)
+{
+    return database->scan == SCAN_LISTING || clock_boot_us() >= database->reconcile_us;
+}
+
+/* Compares the server with the cluster: for a scan, and every minute. False: to be tried again soon. */
 static bool reconcile_if_due(struct database *database, enum lapse_guard_state state)
 {
-    if (clock_boot_us() < database->reconcile_us)
+    if (!is_reconcile_due(database))
         return true;
     /* A guard that has never heard of the cluster knows nothing yet, so the server stays as it is. After a lease the
      * guard denies everything, and then nobody has a role. */
@@ -427,14 +495,14 @@ static bool reconcile_if_due(struct database *database, enum lapse_guard_state s
         return false;
     database->reconcile_us = clock_boot_us() + RECONCILE_MS * 1000;
     database_end_those_over(database);
-    return give_all(database);
+    return give_all(database) && database->scan != SCAN_LISTING;
 }
 
 static bool has_given(const struct database *database)
 {
     const struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->phase != REFUSED && access->phase != FOREIGN)
+        if (access->phase == OPEN || access->phase == ENDING || access->phase == LATE)
             return true;
     return false;
 }
@@ -444,10 +512,11 @@ static bool work_through(struct database *database)
 {
     struct lapse_guard_status status;
     lapse_guard_get_status(database->options.guard, &status);
-    if (status.state == LAPSE_GUARD_FENCED) /* another process takes care of the server */
+    if (status.state == LAPSE_GUARD_FENCED && !status.is_locked) /* the successor adopts the roles */
         return true;
+    start_scan_if_wanted(database);
     database_end_those_over(database);
-    if (clock_boot_us() >= database->reconcile_us) {
+    if (is_reconcile_due(database)) {
         /* Accesses that were refused are tried again: perhaps the account exists now. Roles of others that are gone are
          * forgotten. */
         struct access *access, *next;
@@ -467,6 +536,7 @@ static bool work_through(struct database *database)
     free(database->grants);
     database->grants = NULL;
     database->n_grants = 0;
+    done = database_poll_retained(database) && done;
     done = database_drive_ends(database, LATE) && done;
     look_at_use(database);
     database->stand_by_ms = 0;
@@ -474,8 +544,8 @@ static bool work_through(struct database *database)
         if (servers_silence(&database->servers, i) == NULL)
             database->stand_by_ms =
                 database->servers.kind->stand_by(database->servers.all[i].server, has_given(database));
-    if (!database->is_settled && database->reconcile_us != 0)
-        settle(database);
+    complete_scan_if_verified(database);
+    database->is_cleared = status.is_locked && !has_given(database);
     return done;
 }
 

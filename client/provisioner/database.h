@@ -2,8 +2,8 @@
  *
  *   a grant allows it --> OPEN --on_end_session--> ENDING --no role, no connection--> gone
  *         |                                          |
- *         '--the server refuses--> REFUSED           '--not in time: reported as failed--> LATE --> gone
- *            (tried again each minute)                                          (tried again until it is done)
+ *         '--the server refuses--> REFUSED           |--not in time--> LATE: an exposure; retried --> gone
+ *            (tried again each minute)               '--usable another way--> RETAINED: an exposure; polled --> LATE
  *
  *   found at the server, and no grant has ever given it --> FOREIGN: it stays, and is named
  *
@@ -28,8 +28,8 @@ struct database_options {
     struct active_grants *grants;
     uint32_t end_ms;   /* how long an end may take before it is reported as failed */
     uint32_t lease_ms; /* who has not heard from the cluster for so long takes all roles away */
-    /* What an earlier process had left behind is dealt with. Once, on the database's thread. */
-    void (*on_settled)(void *arg);
+    /* The scan that database_scan requested is complete. Runs on the database's thread. */
+    void (*on_scanned)(void *arg);
     void *arg;
 };
 
@@ -37,6 +37,10 @@ struct database_options {
 struct database *database_start(const struct database_options *options);
 /* Grants have changed, or what the guard may decide. Any thread; doesn't block. */
 void database_look(struct database *database);
+/* Requests a scan. It is complete when each role of another instance is removed or has become a session. Any thread. */
+void database_scan(struct database *database);
+/* Returns true once the point is locked, and its roles and their connections are removed. Any thread. */
+bool database_is_cleared(const struct database *database);
 /* The guard's callbacks, for sessions that a database has begun. */
 void database_on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
 void database_on_move_session(void *point, struct lapse_guard_session *session, const char *grant);

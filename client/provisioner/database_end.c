@@ -2,7 +2,9 @@
  *
  *   database_end_those_over: again and again, until all that end are gone, or reported as late
  *     tell_server: each server is told        on_connection: who is still connected?
- *     finish: nothing is left, here and elsewhere --> the guard hears that the session has ended */
+ *     finish: nothing is left, here and elsewhere --> the guard hears that the session has ended
+ *
+ * An access keeps its guard session until the termination is verified. Each failure updates the session's exposure. */
 #include <stdio.h>
 #include <time.h>
 
@@ -167,22 +169,73 @@ static lapse_result look_for_rest(struct access *access, char found[ELSEWHERE_SI
     return result;
 }
 
-/* Ends an access of which no connection is left. False: whether anything else is left can't be known now. */
+/* Lists the ways in which the access is still usable, from a check after `since_us`. Returns false if a server failed. */
+static bool find_remaining(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE])
+{
+    struct servers *servers = &access->database->servers;
+    if (servers->looked_us <= since_us && !lapse_is_ok(servers_look_elsewhere(servers, &access->error)))
+        return false;
+    found[0] = '\0';
+    if (servers->unmanaged_us > access->added_us)
+        servers_append(found, servers->unmanaged);
+    if (servers->remaining[0] != '\0')
+        servers_append(found, servers->remaining);
+    return lapse_is_ok(look_for_rest(access, found));
+}
+
+static void report_failure(const struct access *access, const char *reason)
+{
+    if (access->session != NULL)
+        lapse_guard_session_failed(access->session, reason);
+}
+
+/* Keeps an access that is still usable. A session on an unmanaged server can never be verified, so it is abandoned. */
+static void retain(struct access *access, const char *found)
+{
+    access->phase = RETAINED;
+    memset(access->moments, 0, sizeof access->moments);
+    report_failure(access, found);
+    if (access->session == NULL || access->database->servers.unmanaged_us <= access->added_us)
+        return;
+    access_release(access, &(struct lapse_guard_session_end){.failure = found});
+    access_forget(access);
+}
+
+bool database_poll_retained(struct database *database)
+{
+    const int64_t now_us = clock_boot_us();
+    struct access *access, *next;
+    bool is_empty = true;
+    for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
+        char found[ELSEWHERE_SIZE];
+        next = TAILQ_NEXT(access, entry);
+        if (access->phase != RETAINED)
+            continue;
+        is_empty = false;
+        if (!find_remaining(access, now_us, found))
+            break; /* the others would wait as long */
+        if (found[0] != '\0') {
+            retain(access, found);
+            continue;
+        }
+        /* The user may have connected in the meantime, so the connections are terminated again. */
+        access->phase = LATE;
+        access->clean_us = 0;
+        access->error.message[0] = '\0';
+    }
+    return is_empty;
+}
+
+/* Concludes an access that has no connection left. Returns false if a server failed. */
 static bool finish(struct access *access)
 {
-    struct database *database = access->database;
-    char found[ELSEWHERE_SIZE] = "";
-    if (database->servers.looked_us <= access->clean_us &&
-        !lapse_is_ok(servers_look_elsewhere(&database->servers, &access->error)))
-        return false;
-    if (database->servers.elsewhere_us >= access->added_us && database->servers.elsewhere_us != 0)
-        memcpy(found, database->servers.elsewhere, sizeof found);
-    if (!lapse_is_ok(look_for_rest(access, found)))
+    char found[ELSEWHERE_SIZE];
+    if (!find_remaining(access, access->clean_us, found))
         return false;
     if (found[0] != '\0') {
-        const struct lapse_guard_session_end end = {.failure = found};
-        log_access(LOG_ERROR, "access is denied, but what was open may go on", access, found);
-        access_release(access, &end);
+        log_access(LOG_ERROR, "the role was removed, but the access is still usable", access, found);
+        retain(access, found);
+        return true;
     }
     bool keeps_role = what_stays(access->database, access) == SERVER_KEEPS_ROLE;
     const struct lapse_guard_session_end end = {.record = keeps_role
@@ -212,17 +265,18 @@ static bool is_answered(struct access *access, bool is_clean)
     } else {
         access->clean_us = 0;
     }
+    if (access->phase == LATE && access->error.message[0] != '\0')
+        report_failure(access, access->error.message);
     if (access->phase != ENDING || now_us - access->ending_us < end_us)
         return false;
-    const struct lapse_guard_session_end end = {.failure = access->error.message};
     log_access(LOG_ERROR, "an access could not be ended in time; it is tried again", access, access->error.message);
-    access_release(access, &end);
+    report_failure(access, access->error.message);
     access->phase = LATE;
     return true;
 }
 
 /* A role that was never given needs no end, and its account may not even be a person's. If an earlier process gave the
- * role, the next comparison with the server finds it, and nothing is confirmed before that. */
+ * role, that process has an exposure until a scan finds the role. */
 static void drop_those_not_given(struct database *database)
 {
     const struct lapse_guard_session_end end = {.record = "the role was not given"};

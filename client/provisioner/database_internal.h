@@ -4,20 +4,27 @@
 #define LAPSE_CLIENT_PROVISIONER_DATABASE_INTERNAL_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <sys/queue.h>
 
 #include "client/provisioner/database.h"
 #include "client/provisioner/origin.h"
 #include "client/provisioner/servers.h"
 
-enum phase { OPEN, ENDING, LATE, REFUSED, FOREIGN };
+enum phase { OPEN, ENDING, LATE, RETAINED, REFUSED, FOREIGN };
+
+enum scan_phase {
+    SCAN_IDLE,
+    SCAN_LISTING, /* until the server and the cluster have listed what other instances left */
+    SCAN_REMOVING /* until the roles that no grant allows are verified as removed */
+};
 
 struct access {
     TAILQ_ENTRY(access) entry;
     struct database *database;
     struct server_access at;
     enum phase phase;
-    struct lapse_guard_session *session; /* NULL: the cluster doesn't wait for its end */
+    struct lapse_guard_session *session; /* NULL: found at the server, or refused */
     const char *reason;                  /* of its end; static */
     uint64_t revision;                   /* likewise; 0: the cluster has none for it */
     int64_t added_us, ending_us;
@@ -48,10 +55,11 @@ struct database {
     struct database_options options;
     const struct provisioner_database *config;
     pthread_t thread;
-    pthread_mutex_t lock; /* guards the next four */
+    pthread_mutex_t lock; /* guards the next five */
     pthread_cond_t changed;
     STAILQ_HEAD(, notice) notices;
-    bool looks, stops;
+    bool looks, stops, wants_scan;
+    _Atomic(bool) is_cleared;
     /* The thread's own. */
     struct servers servers;
     struct origin origin;
@@ -60,7 +68,7 @@ struct database {
     size_t n_grants;
     int64_t started_us, reconcile_us, use_us;
     uint32_t stand_by_ms; /* within which the servers want the next round; 0: they don't care */
-    bool is_settled;
+    enum scan_phase scan;
     bool sees_lock; /* which keeps a grant from counting: nobody is told when it is lifted */
     bool is_away;   /* the server, as the log has been told */
     bool is_unsure; /* the cluster didn't say whether a role is from here */
@@ -81,5 +89,7 @@ void database_take_notices(struct database *database);
 void database_end_those_over(struct database *database);
 /* Has the servers end all that are in this phase, and looks whether they have. False: some go on. */
 bool database_drive_ends(struct database *database, enum phase phase);
+/* Checks whether the RETAINED accesses are still usable, and makes the others LATE. Returns true if none was RETAINED. */
+bool database_poll_retained(struct database *database);
 
 #endif

@@ -241,5 +241,11 @@ static lapse_result check(struct server *server, server_fault_cb each, void *arg
     return list(server, ignore, NULL, error);
 }
 
-const struct server_kind server_exec = {open_server, admit, begin, end,  1,           connections,
-                                        elsewhere,   list,  check, NULL, close_server};
+static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+{
+    (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "exec:%s", address);
+    return true;
+}
+
+const struct server_kind server_exec = {
+    open_server, admit, begin, end, 1, connections, elsewhere, list, check, NULL, close_server, .describe = describe};

@@ -595,6 +595,12 @@ static lapse_result elsewhere(struct server *server, const struct server_access 
 {
     if (access != NULL)
         return find_rest(server, access, each, arg, error);
+    lapse_result result = connect_server(server, error);
+    return lapse_is_ok(result) && server->follows == NULL ? find_left_behind(server, each, arg, error) : result;
+}
+
+static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
     MYSQL_RES *rows = NULL;
     lapse_result result = connect_server(server, error);
     if (lapse_is_ok(result))
@@ -602,9 +608,24 @@ static lapse_result elsewhere(struct server *server, const struct server_access 
     if (lapse_is_ok(result))
         server_compare_identity(server->identity, mysql_fetch_row(rows)[0], each, arg);
     mysql_free_result(rows);
-    if (lapse_is_ok(result))
-        result = find_other_servers(server, each, arg, error);
-    return lapse_is_ok(result) && server->follows == NULL ? find_left_behind(server, each, arg, error) : result;
+    return lapse_is_ok(result) ? find_other_servers(server, each, arg, error) : result;
+}
+
+/* The option file selects the server, so the description has the file's lines that name a host, a port or a socket. */
+static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+{
+    char path[AGENT_PATH_SIZE], line[AGENT_PATH_SIZE], key[8], value[256];
+    size_t len = (size_t)snprintf(description, SERVER_DESCRIPTION_SIZE, "mariadb:%s", address);
+    (void)snprintf(path, sizeof path, "%.*s", (int)strcspn(address, " "), address);
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return true;
+    while (len < SERVER_DESCRIPTION_SIZE && fgets(line, sizeof line, file) != NULL)
+        if (sscanf(line, " %7[a-z] = %255s", key, value) == 2 &&
+            (strcmp(key, "host") == 0 || strcmp(key, "port") == 0 || strcmp(key, "socket") == 0))
+            len += (size_t)snprintf(description + len, SERVER_DESCRIPTION_SIZE - len, ",%s=%s", key, value);
+    (void)fclose(file);
+    return true;
 }
 
 /* ---- What there is */
@@ -747,6 +768,8 @@ static lapse_result check(struct server *server, server_fault_cb each, void *arg
     if (lapse_is_ok(result))
         result = check_self(server, each, arg, error);
     if (lapse_is_ok(result))
+        result = other_servers(server, each, arg, error);
+    if (lapse_is_ok(result))
         result = elsewhere(server, NULL, each, arg, error);
     if (server->follows != NULL)
         return result;
@@ -775,5 +798,6 @@ static lapse_result others(struct server *server, server_fault_cb each, void *ar
     return report(rows, result, each, arg);
 }
 
-const struct server_kind server_mariadb = {open_server, admit, begin, end,    SERVER_ENDS_MAX, connections,
-                                           elsewhere,   list,  check, others, close_server};
+const struct server_kind server_mariadb = {open_server,  admit,     begin,         end,     SERVER_ENDS_MAX,
+                                           connections,  elsewhere, list,          check,   others,
+                                           close_server, NULL,      other_servers, describe};

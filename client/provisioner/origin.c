@@ -1,5 +1,6 @@
 #include "client/provisioner/origin.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "client/include/lapse.h"
@@ -8,6 +9,7 @@
 
 #define ASK_MS 2000
 #define PAGE 1000
+#define DESCRIPTION_PREFIX "role %s of "
 
 static bool stands_for(const struct provisioner_database *database, const char *action, const char *role)
 {
@@ -57,19 +59,70 @@ static lapse_result look_through(const struct origin *origin, const struct provi
     return result;
 }
 
+static lapse_result open_client(struct origin *origin, struct lapse_error *error)
+{
+    const struct lapse_client_options options = point_client_options(origin->point);
+    return origin->client == NULL ? lapse_client_new(&options, &origin->client, error) : lapse_ok();
+}
+
 lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_database *database,
                                const struct server_access *found, bool *is_a_grant, struct lapse_error *error)
 {
-    const struct lapse_client_options options = point_client_options(origin->point);
     char subject[LIMIT_SUBJECT + 1];
     lapse_result result = lapse_ok();
     if (!provisioner_subject_of(database, found->account, subject)) {
         *is_a_grant = false;
         return result;
     }
-    if (origin->client == NULL)
-        result = lapse_client_new(&options, &origin->client, error);
+    result = open_client(origin, error);
     return lapse_is_ok(result) ? look_through(origin, database, subject, found, is_a_grant, error) : result;
+}
+
+bool origin_describe(const struct server_access *access, char description[LIMIT_SESSION_DESCRIPTION + 1])
+{
+    return snprintf(description, LIMIT_SESSION_DESCRIPTION + 1, DESCRIPTION_PREFIX "%s", access->role,
+                    access->account) <= LIMIT_SESSION_DESCRIPTION;
+}
+
+/* Reads the role and the account from a session's description. Returns false if the database does not have the role. */
+static bool parse_description(const struct provisioner_database *database, const char *description,
+                              struct server_access *access)
+{
+    char prefix[sizeof DESCRIPTION_PREFIX + sizeof access->role];
+    for (uint32_t i = 0; i < database->n_roles; i++) {
+        memcpy(access->role, database->roles[i].name, sizeof access->role);
+        const size_t len = (size_t)snprintf(prefix, sizeof prefix, DESCRIPTION_PREFIX, access->role);
+        if (strncmp(description, prefix, len) == 0)
+            return slice_to_cstr(slice_str(description + len), access->account, sizeof access->account);
+    }
+    return false;
+}
+
+lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
+                                    server_access_cb each, void *arg, struct lapse_error *error)
+{
+    char *token = NULL;
+    lapse_result result = open_client(origin, error);
+    while (lapse_is_ok(result) && (token == NULL || *token != '\0')) {
+        const struct lapse_list_exposures_args args = {
+            .selector = {.resource = database->resource}, .page_size = PAGE, .page_token = token};
+        struct lapse_exposure_list list;
+        result = lapse_list_exposures(origin->client, &args, ASK_MS, &list, error);
+        if (!lapse_is_ok(result))
+            break;
+        for (size_t i = 0; i < list.n_exposures; i++) {
+            const struct lapse_exposure *exposure = &list.exposures[i];
+            struct server_access access = {.is_ours = true};
+            if (exposure->kind == LAPSE_EXPOSURE_SESSION && exposure->revision != 0 && !exposure->session.abandoned &&
+                parse_description(database, exposure->session.description, &access))
+                each(arg, &access);
+        }
+        free(token);
+        token = mem_strdup(list.next_page_token);
+        lapse_exposure_list_free(&list);
+    }
+    free(token);
+    return result;
 }
 
 void origin_close(struct origin *origin)

@@ -16,6 +16,14 @@ struct origin {
 lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_database *database,
                                const struct server_access *found, bool *is_a_grant,
                                struct lapse_error *error) LAPSE_MUST_USE;
+/* Calls `each` for the roles that an ended instance reported as not terminated in this database. The server's list of
+ * members does not show a role that was revoked while its connections or a second GRANT remained. Blocks and fails like
+ * origin_is_a_grant. */
+lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
+                                    server_access_cb each, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
+/* Writes the description of the guard session for `access`, from which origin_list_unverified reads the role and the
+ * account. Returns false if they do not fit. */
+bool origin_describe(const struct server_access *access, char description[LIMIT_SESSION_DESCRIPTION + 1]);
 /* May be used again: the next question connects anew, with the certificate of then. */
 void origin_close(struct origin *origin);
 

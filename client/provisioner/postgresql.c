@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/point/server_locations.h"
 #include "client/postgres/pg_elsewhere.h"
 #include "client/postgres/pg_locks.h"
 #include "client/postgres/pg_message.h"
@@ -477,7 +478,9 @@ static lapse_result find_other_servers(struct server *server, struct faults *fau
 /* A user who works as a role can give it a password, and then log in as the role itself. */
 static const char open_roles[] =
     "SELECT format('whoever had the role %I may log in as it: ALTER ROLE %I NOLOGIN', rolname, rolname) FROM pg_roles "
-    "WHERE rolname = ANY ($1::text[]) AND rolcanlogin AND (rolvaliduntil IS NULL OR rolvaliduntil > now())";
+    "WHERE rolname = ANY ($1::text[]) AND rolcanlogin AND (rolvaliduntil IS NULL OR rolvaliduntil > now()) UNION ALL "
+    "SELECT format('process %s has logged in as the role %I: SELECT pg_terminate_backend(%s)', pid, usename, pid) FROM "
+    "pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid WHERE usename = ANY ($1::text[]) AND NOT r.rolcanlogin";
 
 /* `sql`: for an array of all roles. */
 static lapse_result find_in_roles(struct server *server, const char *sql, struct faults *faults,
@@ -561,16 +564,64 @@ static lapse_result elsewhere(struct server *server, const struct server_access 
     struct faults faults = {each, arg};
     if (access != NULL)
         return find_rest(server, access, &faults, error);
+    if (server->follows != NULL)
+        return lapse_ok();
+    lapse_result result = find_in_roles(server, open_roles, &faults, error);
+    return lapse_is_ok(result) ? find_in_roles(server, left_behind, &faults, error) : result;
+}
+
+static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
     PGresult *rows = NULL;
     lapse_result result = ask(server, which_server, NULL, NULL, &rows, error);
     if (lapse_is_ok(result))
-        server_compare_identity(server->identity, PQgetvalue(rows, 0, 0), faults.each, faults.arg);
+        server_compare_identity(server->identity, PQgetvalue(rows, 0, 0), each, arg);
     PQclear(rows);
-    if (lapse_is_ok(result))
-        result = find_other_servers(server, &faults, error);
-    if (lapse_is_ok(result) && server->follows == NULL)
-        result = find_in_roles(server, open_roles, &faults, error);
-    return lapse_is_ok(result) && server->follows == NULL ? find_in_roles(server, left_behind, &faults, error) : result;
+    return lapse_is_ok(result) ? find_other_servers(server, &(struct faults){each, arg}, error) : result;
+}
+
+/* ---- Its location */
+
+/* Returns the value of a connection parameter, or its default from the environment. */
+static const char *find_parameter(const PQconninfoOption *options, const char *keyword)
+{
+    for (; options->keyword != NULL; options++)
+        if (strcmp(options->keyword, keyword) == 0) {
+            const char *value =
+                options->val != NULL || options->envvar == NULL ? options->val : getenv(options->envvar);
+            return value == NULL ? "" : value;
+        }
+    return "";
+}
+
+static bool has_local_host(const char *hosts)
+{
+    for (const char *at = hosts; *hosts != '\0' && at != NULL; at = strchr(at, ',')) {
+        at += *at == ',';
+        if (*at == ',' || server_host_is_local(at))
+            return true;
+    }
+    return false;
+}
+
+static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+{
+    PQconninfoOption *options = PQconninfoParse(address, NULL);
+    if (options == NULL) { /* It is a database name, or it is invalid and may contain a password. */
+        (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s", strpbrk(address, "=:") ? "" : address);
+        return true;
+    }
+    const char *host = find_parameter(options, "host"), *ip = find_parameter(options, "hostaddr");
+    const char *port = find_parameter(options, "port"), *service = find_parameter(options, "service");
+    const char *user = find_parameter(options, "user");
+    (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s@%s:%s/%s%s%s", user, *ip != '\0' ? ip : host,
+                   *port != '\0' ? port : "5432", find_parameter(options, "dbname"),
+                   *service != '\0' ? ",service=" : "", service);
+    /* A service file and the default user name belong to this host. */
+    const bool is_local =
+        *service != '\0' || *user == '\0' || (*ip == '\0' && *host == '\0') || has_local_host(*ip != '\0' ? ip : host);
+    PQconninfoFree(options);
+    return is_local;
 }
 
 /* ---- What there is */
@@ -638,6 +689,8 @@ static lapse_result check(struct server *server, server_fault_cb each, void *arg
 {
     lapse_result result = report(server, check_self, NULL, each, arg, error);
     if (lapse_is_ok(result))
+        result = other_servers(server, each, arg, error);
+    if (lapse_is_ok(result))
         result = elsewhere(server, NULL, each, arg, error);
     if (!lapse_is_ok(result) || server->follows != NULL)
         return result;
@@ -655,5 +708,6 @@ static lapse_result others(struct server *server, server_fault_cb each, void *ar
     return report(server, sql, NULL, each, arg, error);
 }
 
-const struct server_kind server_postgresql = {open_server, admit, begin, end,    SERVER_ENDS_MAX, connections,
-                                              elsewhere,   list,  check, others, close_server,    stand_by};
+const struct server_kind server_postgresql = {open_server,  admit,     begin,         end,     SERVER_ENDS_MAX,
+                                              connections,  elsewhere, list,          check,   others,
+                                              close_server, stand_by,  other_servers, describe};

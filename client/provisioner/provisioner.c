@@ -13,6 +13,7 @@
 #include "client/point/point.h"
 #include "client/provisioner/database.h"
 #include "client/provisioner/origin.h"
+#include "client/provisioner/servers.h"
 
 #define END_MS_MAX 1500u     /* for an access to end, before it is reported as failed */
 #define REPORT_MS_MAX 10000u /* for the report, which waits for a statement that is under way */
@@ -24,7 +25,8 @@ struct provisioner {
     struct active_grants grants;
     _Atomic(bool) has_databases; /* callbacks may look at them */
     struct database *databases[LIMIT_PROVISIONER_DATABASES];
-    _Atomic(uint32_t) unsettled;                           /* databases */
+    _Atomic(bool) wants_scan;     /* on_scan was called, and the databases have not received the request yet */
+    _Atomic(uint32_t) n_scanning; /* databases whose scan is not complete */
     struct scanner *scanners[LIMIT_PROVISIONER_DATABASES]; /* NULL: a program switches access there */
 };
 
@@ -34,6 +36,23 @@ static void look(struct provisioner *provisioner)
 {
     for (uint32_t i = 0; provisioner->has_databases && i < provisioner->config->n_databases; i++)
         database_look(provisioner->databases[i]);
+}
+
+/* The guard can request a scan before the databases exist. */
+static void start_scan_if_wanted(struct provisioner *provisioner)
+{
+    if (!provisioner->has_databases || !atomic_exchange(&provisioner->wants_scan, false))
+        return;
+    provisioner->n_scanning = provisioner->config->n_databases;
+    for (uint32_t i = 0; i < provisioner->config->n_databases; i++)
+        database_scan(provisioner->databases[i]);
+}
+
+static void on_scan(void *point)
+{
+    struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    provisioner->wants_scan = true;
+    start_scan_if_wanted(provisioner);
 }
 
 static void on_state(void *point, enum lapse_guard_state state, const char *message)
@@ -80,10 +99,18 @@ static void on_stop(struct point *point, int signal)
     uv_stop(&point->loop);
 }
 
+/* A locked point has no successor, so it exits only after it has removed its roles. */
 static void on_tick(struct point *point)
 {
-    if (point->put_out)
-        uv_stop(&point->loop);
+    const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    struct lapse_guard_status status;
+    if (!point->put_out)
+        return;
+    lapse_guard_get_status(point->guard, &status);
+    for (uint32_t i = 0; status.is_locked && i < provisioner->config->n_databases; i++)
+        if (!database_is_cleared(provisioner->databases[i]))
+            return;
+    uv_stop(&point->loop);
 }
 
 static void add_catalog(struct point *point, struct point_catalog *served)
@@ -105,13 +132,19 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
 {
     const struct provisioner_config *config = provisioner->config;
     const char *scope[LIMIT_PROVISIONER_DATABASES];
-    for (uint32_t i = 0; i < config->n_databases; i++)
+    struct server_locations locations = {0};
+    for (uint32_t i = 0; i < config->n_databases; i++) {
         scope[i] = config->databases[i].resource;
+        servers_add_locations(&config->databases[i], &locations);
+    }
+    server_locations_fit(&locations);
     const struct point_options options = {
         .config = &config->point,
         .accept_new_history = accept_new_history,
         .guard = {.scope = scope,
                   .n_scope = config->n_databases,
+                  .locations = locations.items,
+                  .n_locations = locations.n,
                   .ends = LAPSE_POINT_ENDS_SESSIONS,
                   .end_sessions_when_stale = true,
                   .misses_use = true, /* people log in at the server, which is only looked at from time to time */
@@ -121,21 +154,24 @@ static lapse_result begin(struct provisioner *provisioner, bool accept_new_histo
                                 .on_end_session = database_on_end_session,
                                 .on_move_session = database_on_move_session,
                                 .on_grant = on_grant,
-                                .on_grant_gone = on_grant_gone},
+                                .on_grant_gone = on_grant_gone,
+                                .on_scan = on_scan},
                       .reload = reload,
                       .stop = on_stop,
                       .tick = on_tick,
                       .tick_ms = 500,
                       .catalog = add_catalog,
                       .metrics = write_metrics}};
-    return point_begin(&provisioner->point, &options, error);
+    lapse_result result = point_begin(&provisioner->point, &options, error);
+    server_locations_free(&locations);
+    return result;
 }
 
 /* On a database's thread. */
-static void on_settled(void *arg)
+static void on_scanned(void *arg)
 {
     struct provisioner *provisioner = arg;
-    if (atomic_fetch_sub(&provisioner->unsettled, 1) != 1)
+    if (atomic_fetch_sub(&provisioner->n_scanning, 1) != 1)
         return;
     log_info("what an earlier process had left behind is dealt with");
     lapse_guard_scan_complete(provisioner->point.guard);
@@ -154,7 +190,6 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
             provisioner.scanners[i] = scanner_start(provisioner_standing_target(config, i));
     lapse_result result = begin(&provisioner, accept_new_history, error);
     if (lapse_is_ok(result)) {
-        provisioner.unsettled = config->n_databases;
         for (uint32_t i = 0; i < config->n_databases; i++) {
             const struct database_options options = {.config = &config->databases[i],
                                                      .point = &config->point,
@@ -163,11 +198,12 @@ lapse_result provisioner_run(const char *file, struct provisioner_config *config
                                                      .end_ms =
                                                          (uint32_t)min_i64(config->point.lease_ms / 2, END_MS_MAX),
                                                      .lease_ms = config->point.lease_ms,
-                                                     .on_settled = on_settled,
+                                                     .on_scanned = on_scanned,
                                                      .arg = &provisioner};
             provisioner.databases[i] = database_start(&options);
         }
         provisioner.has_databases = true;
+        start_scan_if_wanted(&provisioner);
         look(&provisioner);
         result = point_serve(&provisioner.point, error);
         for (uint32_t i = 0; i < config->n_databases; i++)

@@ -36,6 +36,7 @@ struct server_end {
     enum server_keeps keeps;
 };
 #define SERVER_ENDS_MAX 64u
+#define SERVER_DESCRIPTION_SIZE (2 * AGENT_PATH_SIZE)
 
 typedef void (*server_access_cb)(void *arg, const struct server_access *access);
 /* `account` NULL: it can't be known yet whose it is; `listed_as` is what the server says. `began`: comparable with the
@@ -61,8 +62,8 @@ struct server_kind {
     uint32_t ends_max; /* at a time; at most SERVER_ENDS_MAX */
     /* Who is connected. */
     lapse_result (*connections)(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error);
-    /* Where access may go on when no connection is left here, as sentences: what only this one has left; NULL: what
-     * concerns all, such as another server that nobody looks after. NOT_FOUND: the account is gone, or has another name. */
+    /* Reports the ways in which access remains usable without a connection, such as a second GRANT or a view. `access` NULL:
+     * the ways that concern all accounts. NOT_FOUND: the account was dropped or renamed. */
     lapse_result (*elsewhere)(struct server *server, const struct server_access *access, server_fault_cb each,
                               void *arg, struct lapse_error *error);
     /* Lists the accounts that have a role which this provisioner may have granted. */
@@ -76,13 +77,19 @@ struct server_kind {
     /* Keeps ready what it takes to end an access while `is_needed`, and lets it go afterwards. Returns within how many
      * milliseconds it must be called again; 0: never. NULL: it takes nothing. */
     uint32_t (*stand_by)(struct server *server, bool is_needed);
+    /* Reports other servers on which the provisioner cannot terminate sessions, such as a standby that is not configured.
+     * NULL: there are none. */
+    lapse_result (*other_servers)(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error);
+    /* Describes the server at `address` and the provisioner's account there, without secrets and without connecting. Returns
+     * true if the description names a different server on each host. */
+    bool (*describe)(const char *address, char description[SERVER_DESCRIPTION_SIZE]);
 };
 
 extern const struct server_kind server_postgresql, server_mariadb, server_exec;
 const struct server_kind *server_kind_of(const struct provisioner_database *database);
 /* A sentence with names from the server, whose people choose them: it can be read wherever it is shown. */
 void server_tell(server_fault_cb each, void *arg, const char *sentence);
-/* For `elsewhere`: a sentence when this isn't the server that it was. */
+/* For `other_servers`: a sentence when this isn't the server that it was. */
 #define SERVER_IDENTITY_SIZE 128
 void server_compare_identity(char kept[SERVER_IDENTITY_SIZE], const char *now, server_fault_cb each, void *arg);
 /* The account has the role anyway, by somebody else: no grant can end it. FAILED_PRECONDITION, and what to do. */

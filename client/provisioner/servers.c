@@ -25,6 +25,21 @@ void servers_close(struct servers *servers)
         servers->kind->close(servers->all[i].server);
 }
 
+void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations)
+{
+    const struct server_kind *kind = server_kind_of(config);
+    char server[SERVER_DESCRIPTION_SIZE];
+    bool is_local = kind->describe(config->server, server);
+    for (uint32_t i = 0; i < config->n_roles; i++)
+        server_locations_add(locations, config->resource, server, is_local, "role", config->roles[i].name);
+    for (uint32_t i = 0; i < config->n_servers; i++) {
+        if (*config->servers[i].address == '\0')
+            continue;
+        is_local = kind->describe(config->servers[i].address, server);
+        server_locations_add(locations, config->resource, server, is_local, "server", config->servers[i].name);
+    }
+}
+
 const struct lapse_error *servers_silence(const struct servers *servers, uint32_t i)
 {
     return clock_boot_us() < servers->all[i].again_us ? &servers->all[i].silent : NULL;
@@ -54,9 +69,17 @@ void servers_append(void *text, const char *where)
     (void)snprintf(all + len, ELSEWHERE_SIZE - len, "%s%s", len > 0 ? "; " : "", where);
 }
 
+static void update_finding(const struct servers *servers, char kept[ELSEWHERE_SIZE], const char found[ELSEWHERE_SIZE])
+{
+    if (found[0] != '\0' && strcmp(found, kept) != 0)
+        log_warn("access can continue where the provisioner cannot terminate it",
+                 LOG_STR("database", servers->config->name), LOG_STR("detail", found));
+    memcpy(kept, found, ELSEWHERE_SIZE);
+}
+
 lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error *error)
 {
-    char found[ELSEWHERE_SIZE] = "";
+    char remaining[ELSEWHERE_SIZE] = "", unmanaged[ELSEWHERE_SIZE] = "";
     int64_t now_us = clock_boot_us();
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < servers->n; i++) {
@@ -64,7 +87,10 @@ lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error 
         struct lapse_error why;
         lapse_result asked = {.code = LAPSE_UNAVAILABLE};
         if (silence == NULL) {
-            asked = servers->kind->elsewhere(servers->all[i].server, NULL, servers_append, found, &why);
+            struct server *server = servers->all[i].server;
+            asked = servers->kind->elsewhere(server, NULL, servers_append, remaining, &why);
+            if (lapse_is_ok(asked) && servers->kind->other_servers != NULL)
+                asked = servers->kind->other_servers(server, servers_append, unmanaged, &why);
             servers_note(servers, i, asked, &why);
         }
         if (!lapse_is_ok(asked)) {
@@ -72,13 +98,13 @@ lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error 
             result = asked;
         }
     }
-    if (found[0] != '\0') {
-        if (strcmp(found, servers->elsewhere) != 0)
-            log_warn("access can go on where it can't be ended", LOG_STR("database", servers->config->name),
-                     LOG_STR("detail", found));
-        memcpy(servers->elsewhere, found, ELSEWHERE_SIZE);
-        servers->elsewhere_us = now_us;
+    if (unmanaged[0] != '\0') {
+        update_finding(servers, servers->unmanaged, unmanaged);
+        servers->unmanaged_us = now_us;
     }
-    servers->looked_us = lapse_is_ok(result) ? now_us : servers->looked_us;
+    if (lapse_is_ok(result)) {
+        update_finding(servers, servers->remaining, remaining);
+        servers->looked_us = now_us;
+    }
     return result;
 }

@@ -3,6 +3,7 @@
 #ifndef LAPSE_CLIENT_PROVISIONER_SERVERS_H
 #define LAPSE_CLIENT_PROVISIONER_SERVERS_H
 
+#include "client/point/server_locations.h"
 #include "client/provisioner/limits.h"
 #include "client/provisioner/server.h"
 
@@ -19,13 +20,17 @@ struct servers {
         struct lapse_error silent; /* why */
     } all[SERVERS_MAX];
     uint32_t n;
-    char elsewhere[ELSEWHERE_SIZE];  /* where access can go on unseen, as it was found last */
-    int64_t elsewhere_us, looked_us; /* when, and when it was looked for last; 0: never */
+    /* Results of servers_look_elsewhere. A session on another server can outlive the finding, so `unmanaged` is kept. */
+    char remaining[ELSEWHERE_SIZE];  /* ways in which access remained usable at the last successful check */
+    char unmanaged[ELSEWHERE_SIZE];  /* other servers, as they were last found */
+    int64_t unmanaged_us, looked_us; /* times of that finding and of the last successful check; 0: never */
 };
 
 /* Connects to none yet. */
 void servers_open(struct servers *servers, const struct provisioner_database *config);
 void servers_close(struct servers *servers);
+/* Adds the locations that a scan of this database covers: each role on the first server, and each follower. */
+void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations);
 
 /* Why follower `i` isn't to be asked now; NULL: it may be. The first server always may. */
 const struct lapse_error *servers_silence(const struct servers *servers, uint32_t i);

@@ -6,33 +6,26 @@
 #include "client/limits.h"
 #include "client/postgres/pg_elsewhere.h"
 
-void leftovers_init(struct leftovers *leftovers, const struct proxy_database *database)
-{
-    leftovers->database = database;
-    for (uint32_t i = 0; i < database->n_roles; i++)
-        (void)server_add_name(leftovers->roles, sizeof leftovers->roles, slice_str(database->roles[i].name));
-}
-
-/* ---- Prepared transactions: they keep their locks, and whoever has the role can commit them */
-
 /* Only its owner may roll one back, so that is who logs in. */
-static bool roll_back(const struct leftovers *leftovers, const struct place *place, const char *role, const char *since,
-                      struct lapse_error *error)
+bool leftovers_roll_back_role(const struct proxy_database *database, const struct place *place, const char *role,
+                              const char *since, const char *until, struct lapse_error *error)
 {
     static const char next[] =
         "select format('rollback prepared %L', gid) from pg_prepared_xacts where owner = current_user"
-        " and prepared >= to_timestamp($1::float8) and database = current_database() limit 1";
+        " and prepared between to_timestamp($1::float8) and to_timestamp($2::float8)"
+        " and database = current_database() limit 1";
+    const char *const times[] = {since, until};
     char sql[512], which[sizeof place->which];
     struct place own = {.n = 0};
-    const struct server_login login = {.role = role, .application = "lapse proxy: watchdog", .at = place->at};
-    if (!lapse_is_ok(server_connect(leftovers->database, &login, &own.connection, error)))
+    const struct server_login login = {.role = role, .application = "lapse proxy: rollback", .at = place->at};
+    if (!lapse_is_ok(server_connect(database, &login, &own.connection, error)))
         return false;
     bool done = place_ask(&own, pg_which_server, NULL, 0, which, sizeof which, error);
     if (done && strcmp(which, place->which) != 0) {
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "the address leads to another server by now");
         done = false;
     }
-    while (done && (done = place_ask(&own, next, &since, 1, sql, sizeof sql, error)) && sql[0] != '\0')
+    while (done && (done = place_ask(&own, next, times, 2, sql, sizeof sql, error)) && sql[0] != '\0')
         done = place_ask(&own, sql, NULL, 0, which, sizeof which, error);
     PQfinish(own.connection);
     return done;
@@ -67,7 +60,7 @@ static bool is_left_as_another(struct place *place, const char *const whose[2], 
     return true;
 }
 
-bool leftovers_roll_back(const struct leftovers *leftovers, struct place *place,
+bool leftovers_roll_back(const struct proxy_database *database, struct place *place,
                          const struct left_transactions *transactions, struct lapse_error *error)
 {
     static const char left[] = "select r.rolname from pg_prepared_xacts p join pg_roles r on r.rolname = p.owner"
@@ -82,44 +75,8 @@ bool leftovers_roll_back(const struct leftovers *leftovers, struct place *place,
         return !is_left_as_another(place, whose, error);
     if (transactions->may_be_others)
         (void)lapse_fail(error, LAPSE_UNAVAILABLE, "another session that has prepared transactions is open");
-    else if (roll_back(leftovers, place, role, transactions->since, error))
+    else if (leftovers_roll_back_role(database, place, role, transactions->since, "infinity", error))
         return !is_left_as_another(place, whose, error);
     name(place, role, error);
     return false;
-}
-
-/* ---- After a crash */
-
-/* While another proxy's watchdog is at this database, what is there may be its. */
-#define ALONE                                                                                                          \
-    " and not exists (select from pg_stat_activity other"                                                              \
-    " where other.usename = current_user and other.datname = current_database()"                                       \
-    " and other.pid <> pg_backend_pid() and other.application_name = 'lapse proxy: watchdog')"
-
-static bool end_sessions(struct leftovers *leftovers, struct place *place, struct lapse_error *error)
-{
-    static const char all[] =
-        "select '{' || string_agg(pid::text, ',') || '}', count(pg_terminate_backend(pid)) from pg_stat_activity"
-        " where usename = any($1::text[]) and datname = current_database()" ALONE;
-    static const char these[] = "select string_agg(pid::text, ','), count(pg_terminate_backend(pid))"
-                                " from pg_stat_activity where usename = any($1::text[]) and pid = any($2::int[])";
-    char still[16];
-    const char *const parameters[] = {leftovers->roles, leftovers->pids};
-    if (leftovers->pids[0] == '\0')
-        return place_ask(place, all, parameters, 1, leftovers->pids, sizeof leftovers->pids, error) &&
-               leftovers->pids[0] == '\0';
-    return place_ask(place, these, parameters, 2, still, sizeof still, error) && still[0] == '\0';
-}
-
-bool leftovers_settle(struct leftovers *leftovers, struct place *place, struct lapse_error *error)
-{
-    static const char any[] = "select owner from pg_prepared_xacts where owner = any($1::text[])"
-                              " and database = current_database()" ALONE " limit 1";
-    const char *const parameters[] = {leftovers->roles};
-    char role[LIMIT_DATABASE_NAME + 1] = "";
-    bool done = end_sessions(leftovers, place, error);
-    while (place->prepares && done && (done = place_ask(place, any, parameters, 1, role, sizeof role, error)) &&
-           role[0] != '\0')
-        done = roll_back(leftovers, place, role, "0", error);
-    return done;
 }

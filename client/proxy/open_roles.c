@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/limits.h"
 #include "client/limits.h"
 #include "proto/grant/grant.h"
@@ -18,6 +19,7 @@ struct open_role {
     char grant[GRANT_ID_TEXT_SIZE];
     char role[LIMIT_DATABASE_NAME + 1];
     char why[LIMIT_SESSION_DESCRIPTION + 1];
+    int64_t failed_us; /* when its access ended; 0: it has not */
 };
 
 struct open_roles {
@@ -57,7 +59,7 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
     struct open_role *role;
     CHECK(pthread_mutex_lock(&roles->lock) == 0);
     TAILQ_FOREACH (role, &roles->all, entry)
-        if (strcmp(role->grant, grant) == 0 && strcmp(role->role, name) == 0)
+        if (role->failed_us == 0 && strcmp(role->grant, grant) == 0 && strcmp(role->role, name) == 0)
             break;
     if (role == NULL) { /* not known yet */
         role = mem_calloc(1, sizeof *role);
@@ -91,17 +93,42 @@ void open_roles_on_move(struct open_roles *roles, const struct lapse_guard_sessi
     CHECK(pthread_mutex_unlock(&roles->lock) == 0);
 }
 
-/* One that may still pass goes on under another grant: open_roles_on_move follows. */
-void open_roles_on_grant_end(struct open_roles *roles, const char *grant)
+void open_roles_on_end(struct open_roles *roles, const struct lapse_guard_session *session)
 {
-    struct open_role *role, *next;
+    struct open_role *role;
     CHECK(pthread_mutex_lock(&roles->lock) == 0);
-    for (role = TAILQ_FIRST(&roles->all); role != NULL; role = next) {
-        next = TAILQ_NEXT(role, entry);
-        if (strcmp(role->grant, grant) != 0 || lapse_guard_session_may_pass(role->session))
-            continue;
-        lapse_guard_session_ended(role->session, &(struct lapse_guard_session_end){.failure = role->why});
-        drop(roles, role);
-    }
+    TAILQ_FOREACH (role, &roles->all, entry)
+        if (role->session == session) {
+            role->failed_us = clock_boot_us();
+            lapse_guard_session_failed(role->session, role->why);
+        }
     CHECK(pthread_mutex_unlock(&roles->lock) == 0);
+}
+
+static struct open_role *find_failed(struct open_roles *roles, int64_t before_us)
+{
+    struct open_role *role;
+    CHECK(pthread_mutex_lock(&roles->lock) == 0);
+    TAILQ_FOREACH (role, &roles->all, entry)
+        if (role->failed_us != 0 && role->failed_us < before_us)
+            break;
+    CHECK(pthread_mutex_unlock(&roles->lock) == 0);
+    return role;
+}
+
+bool open_roles_need_scan(struct open_roles *roles)
+{
+    return find_failed(roles, INT64_MAX) != NULL;
+}
+
+void open_roles_release(struct open_roles *roles, int64_t scan_started_us)
+{
+    struct open_role *role;
+    while ((role = find_failed(roles, scan_started_us)) != NULL) {
+        struct lapse_guard_session *session = role->session;
+        CHECK(pthread_mutex_lock(&roles->lock) == 0);
+        drop(roles, role);
+        CHECK(pthread_mutex_unlock(&roles->lock) == 0);
+        lapse_guard_session_ended(session, NULL); /* waits for callbacks, which take the lock */
+    }
 }

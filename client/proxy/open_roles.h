@@ -1,10 +1,9 @@
-/* Grants under which somebody has worked as a role that takes passwords. They can have given it one, and log in beside
- * the proxy when their access has ended, long after their last session here. So the guard has one more session for each
- * such grant, which nobody can end: whatever takes the grant away is told so, in place of "enforced".
+/* Tracks the grants under which a user has worked as a role that accepts passwords. The user may have set a password, and
+ * can then bypass the proxy after the grant has ended. Each such grant therefore has one more guard session.
  *
- *   a login --> begun --the grant's end, as the cluster tells it--> failed, with the SQL that mends the role
+ *   login --> open --access ends--> failed, with the SQL that fixes the role --a later scan succeeds--> verified
  *
- * A proxy that is started again knows of none. */
+ * A scan (scan.h) succeeds only if no role accepts passwords, so it also covers the sessions of an earlier process. */
 #ifndef LAPSE_CLIENT_PROXY_OPEN_ROLES_H
 #define LAPSE_CLIENT_PROXY_OPEN_ROLES_H
 
@@ -21,6 +20,11 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
 
 /* The guard's callbacks. Its sessions from here have no data (lapse_guard_session_data). */
 void open_roles_on_move(struct open_roles *roles, const struct lapse_guard_session *session, const char *grant);
-void open_roles_on_grant_end(struct open_roles *roles, const char *grant);
+void open_roles_on_end(struct open_roles *roles, const struct lapse_guard_session *session);
+
+/* Returns true if a session has failed, and needs a scan. */
+bool open_roles_need_scan(struct open_roles *roles);
+/* Releases the sessions that had failed when a successful scan started. */
+void open_roles_release(struct open_roles *roles, int64_t scan_started_us);
 
 #endif

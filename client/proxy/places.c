@@ -122,8 +122,6 @@ static bool learn_which(struct place *place, struct lapse_error *error)
     return known;
 }
 
-#define NAME "lapse proxy: watchdog"
-
 /* Takes over the connection. */
 static lapse_result look(const struct places *places, PGconn *connection, struct place *place,
                          struct lapse_error *error)
@@ -143,7 +141,7 @@ static lapse_result look(const struct places *places, PGconn *connection, struct
 /* Wherever new sessions are led. */
 static lapse_result reach(const struct places *places, struct place *place, struct lapse_error *error)
 {
-    const struct server_login login = {.role = places->database->control, .application = NAME};
+    const struct server_login login = {.role = places->database->control, .application = places->application};
     PGconn *connection = NULL;
     lapse_result result = server_connect(places->database, &login, &connection, error);
     return lapse_is_ok(result) ? look(places, connection, place, error) : result;
@@ -257,7 +255,8 @@ static void go_on_trying(struct places *places, struct place *place)
 static bool search(struct places *places, struct place *place)
 {
     if (clock_boot_ms() >= place->again_ms) {
-        const struct server_login login = {.role = places->database->control, .application = NAME, .at = place->at};
+        const struct server_login login = {
+            .role = places->database->control, .application = places->application, .at = place->at};
         PQfinish(place->trying);
         place->trying = server_begin(places->database, &login);
         place->step = PGRES_POLLING_WRITING;

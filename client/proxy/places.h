@@ -2,7 +2,7 @@
  *
  * Usually there is one. After a failover the address leads to another one, while sessions at the old one may go on:
  * that is kept until nothing of them is left. What is where is asked there, and known by what the server says of
- * itself, not by its address. In the watchdog's process alone; all of it may block for some seconds. */
+ * itself, not by its address. All of it may block for some seconds. */
 #ifndef LAPSE_CLIENT_PROXY_PLACES_H
 #define LAPSE_CLIENT_PROXY_PLACES_H
 
@@ -26,6 +26,7 @@ struct place {
 
 struct places {
     const struct proxy_database *database;
+    const char *application; /* application_name of its connections */
     struct place items[PLACES_MAX];
     int current; /* where new sessions should be */
     int64_t give_way_ms;

@@ -1,6 +1,7 @@
 #include "client/proxy/proxy.h"
 
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -8,15 +9,20 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/random.h"
 #include "client/limits.h"
 #include "client/proxy/limits.h"
+#include "client/proxy/scan.h"
 #include "client/proxy/session.h"
 
-/* After a revocation the server has so long to end a session; a revocation waits as long for a proxy that is silent. */
+/* After a revocation the server has so long to end a session, before the session becomes an exposure. */
 #define SESSION_END_MS 2000u
 
 /* A client that doesn't read has so long to take the last message. */
 #define LAST_WORDS_MS 3000u
+
+/* Time that a stopping proxy gives the watchdogs to terminate or abandon lost sessions. */
+#define LOST_DRAIN_MS 1000
 
 struct proxy {
     struct point point;
@@ -28,7 +34,10 @@ struct proxy {
     uv_poll_t watchdogs[LIMIT_PROXY_DATABASES];
     uint32_t n_watchdogs;
     struct scanner *scanners[LIMIT_PROXY_DATABASES];
-    bool settled, watchdog_died;
+    struct scan *scans[LIMIT_PROXY_DATABASES];
+    _Atomic(int64_t) scan_requested_us; /* when the guard requested the pending scan; 0: none is pending */
+    int64_t drain_until_ms;             /* lost sessions delay the exit until then */
+    bool has_checked, watchdog_died;
 };
 
 static const struct proxy_config *config_of(const struct proxy *proxy)
@@ -44,34 +53,57 @@ static void on_move_session(void *point, struct lapse_guard_session *session, co
     if (lapse_guard_session_data(session) != NULL)
         session_on_move(session, grant);
     else
-        open_roles_on_move(proxy->host.open_roles, session, grant);
+        for (uint32_t i = 0; i < LIMIT_PROXY_DATABASES && proxy->host.upstreams[i].open_roles != NULL; i++)
+            open_roles_on_move(proxy->host.upstreams[i].open_roles, session, grant);
 }
 
-static void on_grant_gone(void *point, const char *grant)
+static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
 {
     const struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
-    open_roles_on_grant_end(proxy->host.open_roles, grant);
+    if (lapse_guard_session_data(session) != NULL)
+        session_on_end(session, ending);
+    else
+        for (uint32_t i = 0; i < LIMIT_PROXY_DATABASES && proxy->host.upstreams[i].open_roles != NULL; i++)
+            open_roles_on_end(proxy->host.upstreams[i].open_roles, session);
 }
 
-static void on_grant(void *point, const struct lapse_grant *grant)
+static void on_scan(void *point)
 {
-    if (lapse_grant_state_is_ended(grant->state))
-        on_grant_gone(point, grant->id);
+    CONTAINER_OF(point, struct proxy, point)->scan_requested_us = clock_boot_us();
 }
 
 /* ---- Databases */
 
-/* The sessions that an earlier proxy left behind have been ended once each watchdog has reached its server. */
-static void look_whether_settled(struct proxy *proxy)
+/* Runs the scans that the guard or an open role needs. */
+static void step_scans(struct proxy *proxy)
+{
+    const int64_t requested_us = proxy->scan_requested_us;
+    bool is_complete = requested_us != 0;
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
+        struct open_roles *open_roles = proxy->host.upstreams[i].open_roles;
+        struct scan *scan = proxy->scans[i];
+        open_roles_release(open_roles, scan_verified_us(scan));
+        if (scan_verified_us(scan) < requested_us || open_roles_need_scan(open_roles))
+            scan_step(scan, &proxy->host, requested_us);
+        is_complete = is_complete && scan_verified_us(scan) >= requested_us;
+    }
+    if (!is_complete)
+        return;
+    proxy->scan_requested_us = 0;
+    log_info("what an earlier process had left behind is dealt with");
+    lapse_guard_scan_complete(proxy->point.guard);
+}
+
+/* Checks the servers' settings once, when each watchdog has reached its server. */
+static void check_when_ready(struct proxy *proxy)
 {
     const char *trouble;
-    bool all = !proxy->settled;
+    bool all = !proxy->has_checked;
     for (uint32_t i = 0; i < proxy->n_watchdogs && all; i++)
         all = watchdog_is_ready(proxy->host.upstreams[i].watchdog, &trouble);
     if (!all)
         return;
-    proxy->settled = true;
-    lapse_guard_scan_complete(proxy->point.guard);
+    proxy->has_checked = true;
     proxy_check_aside(config_of(proxy), proxy->host.upstreams[0].logins);
 }
 
@@ -88,7 +120,7 @@ static void on_watchdog(uv_poll_t *poll, int status, int events)
         (void)uv_poll_stop(poll);
         return;
     }
-    look_whether_settled(proxy);
+    check_when_ready(proxy);
     if (!changed)
         return;
     if (watchdog_is_ready(watchdog, &trouble))
@@ -106,7 +138,14 @@ static void before_poll(uv_prepare_t *prepare)
     struct proxy *proxy = prepare->data;
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
         watchdog_flush(proxy->host.upstreams[i].watchdog);
-    if (proxy->host.draining && (proxy->host.n_sessions == 0 || proxy->watchdog_died))
+    if (!proxy->host.draining)
+        return;
+    if (!session_host_is_drained(&proxy->host))
+        proxy->drain_until_ms = 0;
+    else if (proxy->drain_until_ms == 0)
+        proxy->drain_until_ms = clock_boot_ms() + LOST_DRAIN_MS;
+    if (proxy->host.n_sessions == 0 || proxy->watchdog_died ||
+        (proxy->drain_until_ms != 0 && clock_boot_ms() >= proxy->drain_until_ms))
         uv_stop(prepare->loop);
 }
 
@@ -210,10 +249,13 @@ static void on_tick(struct point *point)
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
     const struct order allow = {.kind = ORDER_ALLOW,
+                                .is_stopping = proxy->host.draining,
                                 .until_ms = clock_boot_ms() + (status.valid_for_ms < 0 ? 0 : status.valid_for_ms)};
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
         watchdog_order(proxy->host.upstreams[i].watchdog, &allow);
     session_host_tick(&proxy->host);
+    if (status.state == LAPSE_GUARD_DECIDING && !proxy->host.draining)
+        step_scans(proxy);
     if (point->put_out)
         stop_listening(proxy);
     if (proxy->watchdog_died && !proxy->host.draining) {
@@ -243,27 +285,28 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
 {
     uint32_t most_ms = config->point.lease_ms * 5 / 6;
     const char *scope[LIMIT_PROXY_DATABASES];
-    /* Beside its servers it can promise that nothing outlives access: its watchdogs die only with the machine. */
-    enum lapse_point_ends ends = LAPSE_POINT_ENDS_ALWAYS;
+    struct server_locations locations = {0};
     for (uint32_t i = 0; i < config->n_databases; i++) {
         scope[i] = config->databases[i].resource;
-        if (!proxy_database_is_beside(&config->databases[i]))
-            ends = LAPSE_POINT_ENDS_SESSIONS;
+        scan_add_locations(&config->databases[i], &locations);
     }
+    server_locations_fit(&locations);
     const struct point_options options = {
         .config = &config->point,
         .accept_new_history = accept_new_history,
         .guard = {.scope = scope,
                   .n_scope = config->n_databases,
                   .address = config->address[0] == '\0' ? NULL : config->address,
-                  .ends = ends,
+                  .locations = locations.items,
+                  .n_locations = locations.n,
+                  /* Not ALWAYS: a statement continues while the proxy and its watchdogs are paused. */
+                  .ends = LAPSE_POINT_ENDS_SESSIONS,
                   .end_sessions_when_stale = true,
                   .session_end_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
-        .callbacks = {.guard = {.on_end_session = session_on_end,
+        .callbacks = {.guard = {.on_end_session = on_end_session,
                                 .on_move_session = on_move_session,
                                 .on_warn_session = session_on_warn,
-                                .on_grant = on_grant,
-                                .on_grant_gone = on_grant_gone},
+                                .on_scan = on_scan},
                       .reload = reload,
                       .renewed = on_renewed,
                       .stop = on_stop,
@@ -271,7 +314,9 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                       .tick_ms = 100,
                       .catalog = add_catalog,
                       .metrics = write_metrics}};
-    return point_begin(&proxy->point, &options, error);
+    lapse_result result = point_begin(&proxy->point, &options, error);
+    server_locations_free(&locations);
+    return result;
 }
 
 static lapse_result serve(struct proxy *proxy, struct lapse_error *error)
@@ -290,7 +335,7 @@ static lapse_result serve(struct proxy *proxy, struct lapse_error *error)
     lapse_result result = listen_for_clients(proxy, error);
     if (lapse_is_ok(result))
         result = point_serve(&proxy->point, error);
-    if (proxy->host.n_sessions > 0) {
+    if (!session_host_is_drained(&proxy->host)) {
         /* As after a crash: all connections close at once, and the next start ends what is left at the server. */
         log_error("the process that ends sessions at the server has died: start the proxy again");
         _exit(EXIT_FAILURE);
@@ -301,6 +346,7 @@ static lapse_result serve(struct proxy *proxy, struct lapse_error *error)
     uv_close((uv_handle_t *)&proxy->before_poll, NULL);
     session_host_close(&proxy->host);
     point_end(&proxy->point);
+    session_host_free(&proxy->host);
     if (proxy->watchdog_died)
         return lapse_fail(error, LAPSE_INTERNAL,
                           "the process that ends sessions at the server has died: start the proxy again");
@@ -318,13 +364,18 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     proxy->file = file;
     proxy->host.settings = mem_calloc(1, sizeof *proxy->host.settings);
     *proxy->host.settings = (struct proxy_settings){.config = *config, .refs = 1};
-    proxy->host.open_roles = open_roles_new();
+    uint8_t id[8];
+    char application[sizeof WATCHDOG_APPLICATION + 2 * sizeof id] = WATCHDOG_APPLICATION;
+    random_bytes(id, sizeof id);
+    slice_to_hex(slice_of(id, sizeof id), application + strlen(WATCHDOG_APPLICATION));
     lapse_result result = lapse_ok();
     /* Before there are threads: each watchdog is a copy of this process. */
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
-        result = watchdog_start(&config->databases[i], &upstreams[i].watchdog, error);
+        result = watchdog_start(&config->databases[i], application, &upstreams[i].watchdog, error);
     for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
         upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS);
+        upstreams[i].open_roles = open_roles_new();
+        proxy->scans[i] = scan_new(config, i, application);
         if (config->databases[i].statements[0] != '\0')
             result = statement_log_open(config->databases[i].statements, &upstreams[i].log, error);
     }
@@ -339,9 +390,10 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
         statement_log_close(upstreams[i].log);
         worker_pool_end(upstreams[i].logins);
         worker_pool_free(upstreams[i].logins);
+        scan_free(proxy->scans[i]);
+        open_roles_free(upstreams[i].open_roles);
     }
     scanners_stop(proxy->scanners, config->n_databases);
-    open_roles_free(proxy->host.open_roles);
     tls_identity_unref(proxy->identity);
     proxy_settings_unref(proxy->host.settings);
     free(proxy);

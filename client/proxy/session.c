@@ -12,6 +12,9 @@
 
 /* When a client has left, its server process has so long to end by itself. */
 #define LEFT_MS 100
+/* Grace period before a lost session becomes an exposure. The watchdog may need another session of the same revocation to
+ * end first. */
+#define LOST_GRACE_MS 600
 
 /* ---- Beginning and end */
 
@@ -153,16 +156,14 @@ void session_news_end(struct session *session)
     if (!session->noted)
         TAILQ_INSERT_TAIL(&host->noted, session, note);
     session->noted = true;
+    if (!host->is_closed)
+        async_notify_send(&host->notify);
     CHECK(pthread_mutex_unlock(&host->lock) == 0);
-    async_notify_send(&host->notify);
 }
 
-void session_on_end(void *point, struct lapse_guard_session *access, const struct lapse_guard_ending *ending)
+void session_on_end(struct lapse_guard_session *access, const struct lapse_guard_ending *ending)
 {
     struct session *session = lapse_guard_session_data(access);
-    (void)point;
-    if (session == NULL)
-        return;
     CHECK(pthread_mutex_lock(&session->host->lock) == 0);
     (void)snprintf(session->news.why, sizeof session->news.why, "%s%s%s", ending->reason,
                    *ending->detail == '\0' ? "" : ": ", ending->detail);
@@ -223,6 +224,7 @@ static void on_notified(struct async_notify *notify)
         }
         if (news.must_end) {
             session->revision = news.revision;
+            session->report_lost_ms = clock_boot_ms() + LOST_GRACE_MS;
             session_end_for(session, news.why);
         }
         if (news.logged_in)
@@ -241,10 +243,48 @@ void session_host_init(struct session_host *host, struct point *point)
     CHECK(async_notify_init(&host->notify, &point->loop, on_notified));
 }
 
+bool session_host_is_drained(const struct session_host *host)
+{
+    const struct session *session;
+    TAILQ_FOREACH (session, &host->sessions, entry)
+        if (session->lost[0] == '\0' || session->client != NULL || session->server != NULL)
+            return false;
+    return true;
+}
+
 void session_host_close(struct session_host *host)
 {
-    CHECK(host->n_sessions == 0);
+    CHECK(session_host_is_drained(host));
+    CHECK(pthread_mutex_lock(&host->lock) == 0);
+    host->is_closed = true;
+    CHECK(pthread_mutex_unlock(&host->lock) == 0);
     async_notify_close(&host->notify, NULL);
+}
+
+void session_host_free(struct session_host *host)
+{
+    struct session *session;
+    while ((session = TAILQ_FIRST(&host->sessions)) != NULL) {
+        session->access = NULL;
+        session->watched = false;
+        session_end_access(session, NULL);
+        session_settle(session);
+    }
+}
+
+bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
+                                struct buf *pids)
+{
+    const struct session *session;
+    TAILQ_FOREACH (session, &host->sessions, entry)
+        if (session->upstream == upstream && session->working && session->login_us <= since_us)
+            return false;
+    CHECK(lapse_is_ok(buf_printf(pids, "{0")));
+    TAILQ_FOREACH (session, &host->sessions, entry)
+        if (session->upstream == upstream && session->watched)
+            CHECK(lapse_is_ok(buf_printf(pids, ",%d", session->backend)));
+    CHECK(lapse_is_ok(buf_append(pids, "}", 2)));
+    return true;
 }
 
 void session_host_tick(struct session_host *host)
@@ -253,7 +293,7 @@ void session_host_tick(struct session_host *host)
     struct session *session;
     TAILQ_FOREACH (session, &host->sessions, entry) {
         if (session->watched)
-            session_give_up_waiting(session);
+            session_check_watched(session);
         if (session->state == SESSION_ENDING && now_ms >= session->end_at_ms)
             session_end_backend(session);
     }

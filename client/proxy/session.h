@@ -31,6 +31,7 @@ struct upstream {
     struct watchdog *watchdog;
     struct statement_log *log; /* NULL: statements aren't written down */
     struct worker_pool *logins;
+    struct open_roles *open_roles;
 };
 
 /* A configuration lives as long as a session that began with it. */
@@ -47,25 +48,33 @@ struct session_host {
     struct session_list sessions;
     uint32_t n_sessions;
     bool draining; /* nobody new is let in */
-    struct open_roles *open_roles;
 
     /* Notes from other threads. */
     pthread_mutex_t lock;
     struct session_list noted;
     struct async_notify notify;
+    bool is_closed; /* `notify` must not be used */
 };
 
 /* Borrows the point, which has begun. */
 void session_host_init(struct session_host *host, struct point *point);
-/* When there are no sessions any more; the rest follows from the loop. */
+/* Returns true if no session is left but lost ones, which have no connection and whose termination is not verified. */
+bool session_host_is_drained(const struct session_host *host);
+/* Call it when the host is drained. Lost sessions keep their guard sessions, so the point leaves with an exposure. */
 void session_host_close(struct session_host *host);
+/* Frees the lost sessions, after the guard was closed. */
+void session_host_free(struct session_host *host);
+/* Appends the process IDs of the sessions at `upstream`, as a PostgreSQL array with a final NUL. Returns false, and appends
+ * nothing, while a login that began before `since_us` is in progress. */
+bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
+                                struct buf *pids);
 
 /* tls_accept_cb and tls_opening_cb of the proxy's listener; `arg` is the host. */
 bool session_accept(void *arg, struct stream *client, const char *address);
 enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *answer);
 
 /* The guard's callbacks. Its sessions without data are of open_roles.h: nothing to end there. */
-void session_on_end(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+void session_on_end(struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
 void session_on_move(struct lapse_guard_session *session, const char *grant);
 void session_on_warn(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
 

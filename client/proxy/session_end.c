@@ -16,9 +16,7 @@
 #include "client/proxy/session_internal.h"
 #include "proto/grant/reasons.h"
 
-/* So long the watchdog may try to end what is lost, before a revocation is told that it failed: it may wait for another
- * session that ends with the same revocation. */
-#define LAST_TRY_MS 600
+#define FAILURE_SIZE (LAPSE_ERROR_MESSAGE_SIZE + 100)
 
 /* From here on nobody is served, and the server's process has to end. Does nothing when the session ends already. */
 void session_finish(struct session *session)
@@ -50,9 +48,8 @@ void session_end_for(struct session *session, const char *why)
     session_end_backend(session);
 }
 
-/* Tells the guard that the session has ended, with a record for the audit: "backend=4711 session=... statements=12
- * sha256=...". `failure`: why the session may go on; NULL: it does not. */
-static void session_end_access(struct session *session, const char *failure)
+/* The record for the audit is "backend=4711 session=... statements=12 sha256=...". */
+void session_end_access(struct session *session, const char *failure)
 {
     char record[513]; /* as much as the guard takes */
     const char *standbys;
@@ -134,6 +131,12 @@ static void on_lost(struct session *session, const char *why)
     stream_close(session->server, NULL);
 }
 
+static void describe_failure(const struct session *session, char failure[FAILURE_SIZE])
+{
+    (void)snprintf(failure, FAILURE_SIZE, "session %s, process %d at the server: %s", session->id, session->backend,
+                   session->lost);
+}
+
 void session_on_word(void *arg, enum watchdog_word word, const char *why)
 {
     struct session *session = arg;
@@ -149,6 +152,13 @@ void session_on_word(void *arg, enum watchdog_word word, const char *why)
         on_unseen(session, why);
     } else if (word == WATCHDOG_LOST) {
         on_lost(session, why);
+    } else if (word == WATCHDOG_ABANDONED) {
+        char failure[FAILURE_SIZE];
+        on_lost(session, why);
+        describe_failure(session, failure);
+        session->watched = false;
+        session_end_access(session, failure);
+        session->state = SESSION_OVER;
     } else {
         session->watched = false;
         log_info("session ended", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
@@ -160,29 +170,23 @@ void session_on_word(void *arg, enum watchdog_word word, const char *why)
     session_settle(session);
 }
 
-/* Tells a revocation that waits why the session may go on. When none waits, the guard keeps the session, so that a
- * later revocation hears of it. */
-static void give_up_lost(struct session *session)
+/* Opens an exposure for a lost session whose access has ended. WATCHDOG_GONE resolves it. */
+static void report_lost(struct session *session)
 {
-    char failure[sizeof session->lost + 100];
-    bool waited_for = session->revision != 0 || session->host->draining;
-    if (session->lost[0] == '\0' || session->server != NULL || session->access == NULL || !waited_for)
+    char failure[FAILURE_SIZE];
+    if (session->lost[0] == '\0' || session->access == NULL || session->is_lost_reported ||
+        session->report_lost_ms == 0 || clock_boot_ms() < session->report_lost_ms)
         return;
-    if (session->give_up_ms == 0)
-        session->give_up_ms = clock_boot_ms() + LAST_TRY_MS;
-    if (clock_boot_ms() < session->give_up_ms)
-        return;
-    (void)snprintf(failure, sizeof failure, "session %s, process %d at the server: %s", session->id, session->backend,
-                   session->lost);
-    session_end_access(session, failure);
-    watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_FORGET, .session = session});
+    describe_failure(session, failure);
+    lapse_guard_session_failed(session->access, failure);
+    session->is_lost_reported = true;
 }
 
-void session_give_up_waiting(struct session *session)
+void session_check_watched(struct session *session)
 {
     const char *trouble;
     if (session->state != SESSION_LOGIN)
-        give_up_lost(session);
+        report_lost(session);
     else if (!watchdog_is_ready(session->upstream->watchdog, &trouble))
         session_refuse(session, "57P03", trouble, "Who operates the proxy finds out more by: lapse proxy --check");
 }

@@ -73,6 +73,7 @@ struct session {
     /* Getting access and logging in: a worker's while `working`. */
     struct agent_job job;
     bool working;
+    int64_t login_us; /* when the login was submitted */
     struct lapse_guard_decision decision;
     int64_t deciding_us; /* so long has it taken */
     PGconn *connection;
@@ -89,7 +90,8 @@ struct session {
     bool halfway;                        /* a longer one is being passed on */
     bool watched;                        /* the watchdog knows it, and will say so when it is gone */
     char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* why it may go on at the server; "": it doesn't */
-    int64_t give_up_ms;                  /* 0: nobody waits for its end */
+    int64_t report_lost_ms;              /* when `lost` is reported to the guard; 0: its access has not ended */
+    bool is_lost_reported;
     struct pg_trace *trace;
     int64_t heard_us; /* what is being traced */
     struct statement_lines *lines;
@@ -133,8 +135,10 @@ void session_end_for(struct session *session, const char *why);
 /* Nobody is served any more, and the server's process has to end: by itself, or by session_end_backend. */
 void session_finish(struct session *session);
 void session_end_backend(struct session *session);
+/* Closes the statement log, and releases the guard session. `failure` abandons it; NULL: the termination is verified. */
+void session_end_access(struct session *session, const char *failure);
 void session_on_server_closed(struct stream *server, const struct lapse_error *why);
-/* Now and then: nobody waits forever for a watchdog that is stuck, or for a session that can't be ended. */
-void session_give_up_waiting(struct session *session);
+/* Reports a lost session to the guard, and refuses a login whose watchdog is stuck. Call it periodically. */
+void session_check_watched(struct session *session);
 
 #endif

@@ -72,7 +72,7 @@ static lapse_result log_in(struct session *session)
     if (!lapse_is_ok(result) || !session->takes_passwords)
         return result;
     write_query(session, session->role->action, &query);
-    result = open_roles_add(session->host->open_roles, session->host->point->guard, &query, session->decision.grant,
+    result = open_roles_add(session->upstream->open_roles, session->host->point->guard, &query, session->decision.grant,
                             session->role->name, &session->fault);
     if (!lapse_is_ok(result)) {
         PQfinish(session->connection);
@@ -180,7 +180,7 @@ static uint32_t count_connections(const struct session *session, uint32_t *own)
     const struct session *other;
     *own = 0;
     TAILQ_FOREACH (other, &session->host->sessions, entry)
-        if (other->state >= SESSION_LOGIN && other->state < SESSION_OVER) {
+        if (other->state >= SESSION_LOGIN && other->state < SESSION_OVER && other->lost[0] == '\0') {
             n++;
             /* Whoever comes with a token that somebody else asked for takes no places from the person themselves. */
             *own += other->upstream == session->upstream && strcmp(other->subject, session->subject) == 0 &&
@@ -226,6 +226,7 @@ static void start_login(struct session *session)
     session->state = SESSION_LOGIN;
     session->job.run = run_login;
     session->working = true;
+    session->login_us = clock_boot_us();
     if (worker_pool_submit(session->upstream->logins, &session->job))
         return;
     session->working = false;

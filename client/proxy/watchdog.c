@@ -27,7 +27,8 @@ struct watchdog {
     struct buf unsent, heard; /* `heard`: the beginning of a word */
 };
 
-lapse_result watchdog_start(const struct proxy_database *database, struct watchdog **out, struct lapse_error *error)
+lapse_result watchdog_start(const struct proxy_database *database, const char *application, struct watchdog **out,
+                            struct lapse_error *error)
 {
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0)
@@ -35,7 +36,7 @@ lapse_result watchdog_start(const struct proxy_database *database, struct watchd
     pid_t pid = fork();
     if (pid == 0) {
         (void)close(pair[0]);
-        watchdog_run(pair[1], database);
+        watchdog_run(pair[1], database, application);
     }
     (void)close(pair[1]);
     if (pid < 0) {
@@ -119,7 +120,7 @@ bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble)
 
 void watchdog_order(struct watchdog *watchdog, const struct order *order)
 {
-    bool comes_again = order->kind != ORDER_TAKE && order->kind != ORDER_LEFT && order->kind != ORDER_FORGET;
+    bool comes_again = order->kind != ORDER_TAKE && order->kind != ORDER_LEFT;
     if (comes_again && watchdog->unsent.len >= UNSENT_MAX / 2)
         return;
     if (lapse_is_ok(buf_append(&watchdog->unsent, order, sizeof *order)))

@@ -19,8 +19,11 @@
 
 struct watchdog;
 
-/* In a process that has one thread. `database` is copied. UNAVAILABLE. */
-lapse_result watchdog_start(const struct proxy_database *database, struct watchdog **watchdog,
+/* A watchdog's application_name is this prefix and an ID of its proxy. */
+#define WATCHDOG_APPLICATION "lapse proxy: watchdog "
+
+/* In a process that has one thread. The arguments are copied. UNAVAILABLE. */
+lapse_result watchdog_start(const struct proxy_database *database, const char *application, struct watchdog **watchdog,
                             struct lapse_error *error) LAPSE_MUST_USE;
 /* Its proxy's process ends: so do the backends that are left, and the watchdog. Accepts NULL. */
 void watchdog_stop(struct watchdog *watchdog);
@@ -29,10 +32,11 @@ void watchdog_stop(struct watchdog *watchdog);
 enum watchdog_word {
     WATCHDOG_READY,
     WATCHDOG_TROUBLE,
-    WATCHDOG_SEEN,   /* the backend is there */
-    WATCHDOG_UNSEEN, /* it isn't, and `why` says what that means; the watchdog knows nothing of it any more */
-    WATCHDOG_LOST,   /* it can't be ended now, or has left something behind: `why`. It is tried again */
-    WATCHDOG_GONE    /* nothing of it is left; the watchdog has forgotten it */
+    WATCHDOG_SEEN,      /* the backend is there */
+    WATCHDOG_UNSEEN,    /* it isn't, and `why` says what that means; the watchdog knows nothing of it any more */
+    WATCHDOG_LOST,      /* it can't be ended now, or has left something behind: `why`. It is tried again */
+    WATCHDOG_ABANDONED, /* its server was replaced and is unreachable: `why`. The watchdog has forgotten it */
+    WATCHDOG_GONE       /* nothing of it is left; the watchdog has forgotten it */
 };
 typedef void (*watchdog_word_cb)(void *session, enum watchdog_word word, const char *why);
 
@@ -41,8 +45,8 @@ int watchdog_fd(const struct watchdog *watchdog);
 /* Reads what it has said, and calls `each` for what is about a session. `*changed`: whether it is ready, or why not, is
  * not what it was. False: it has died. */
 bool watchdog_listen(struct watchdog *watchdog, watchdog_word_cb each, bool *changed);
-/* It can end sessions at the server now; else `*trouble` says why not, also when it has said nothing for too long. What
- * an earlier proxy left behind is ended. When it is ready `*trouble` names the standbys that it doesn't look after, if
+/* It can end sessions at the server now; else `*trouble` says why not, also when it has said nothing for too long.
+ * When it is ready `*trouble` names the standbys that it doesn't look after, if
  * any. */
 bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble);
 
@@ -50,7 +54,6 @@ enum order_kind {
     ORDER_TAKE,     /* look after a new session. SEEN or UNSEEN follows; from SEEN on, until GONE, it can be ended */
     ORDER_END,      /* end its server process. Its connection closes then, which proves nothing yet */
     ORDER_LEFT,     /* its connection has closed: end whatever is left of it. GONE follows, maybe after LOST */
-    ORDER_FORGET,   /* nobody waits for its end any more: GONE follows at once. The watchdog goes on trying */
     ORDER_CANCEL,   /* end only the statement that is under way */
     ORDER_PREPARED, /* it has prepared a transaction, which would outlive it */
     ORDER_ALLOW     /* the proxy may let people work until `until_ms` */
@@ -58,8 +61,9 @@ enum order_kind {
 #define WATCHDOG_ID_SIZE 17
 struct order {
     enum order_kind kind;
-    int pid;       /* TAKE: its server process */
-    void *session; /* by which the caller knows it; all but ALLOW */
+    bool is_stopping; /* ALLOW: the proxy exits soon */
+    int pid;          /* TAKE: its server process */
+    void *session;    /* by which the caller knows it; all but ALLOW */
     union {
         char id[WATCHDOG_ID_SIZE]; /* TAKE: chosen at random for this session, and the end of its application_name */
         int64_t until_ms;          /* ALLOW: on the clock of clock_boot_ms */

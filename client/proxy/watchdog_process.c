@@ -23,8 +23,8 @@
 #define SOON_MS 20
 /* A server that was started again is back after this time, or one of several is found again. */
 #define LOST_MS 5000
-/* A server that has not come back after this time isn't looked for any more: nobody waits for its sessions by then. */
-#define FORGOTTEN_MS (600 * 1000)
+/* The sessions of a server that was replaced, and has been unreachable for this long, are abandoned. */
+#define ABANDON_MS (600 * 1000)
 /* Between looks for standbys. */
 #define STANDBYS_MS 10000
 /* When the proxy has gone: so long it goes on ending what the proxy has left. */
@@ -39,7 +39,7 @@
 enum wish { WISH_SEE = 1, WISH_END = 2, WISH_LEFT = 4, WISH_CANCEL = 8, WISH_DROP = 16 };
 
 struct backend {
-    void *session; /* NULL: the proxy has given up waiting for its end */
+    void *session;
     int pid;       /* 0: it is gone; what it has prepared may be left */
     unsigned role; /* the server's number of it */
     int place;
@@ -61,9 +61,8 @@ struct keeper {
     size_t n_bytes; /* of them that have arrived */
     struct buf unsaid;
     int64_t allowed_until_ms, again_ms, report_ms, look_again_ms;
-    bool settled;  /* what an earlier proxy has left behind is ended */
-    bool searches; /* for a server that is lost */
-    struct leftovers leftovers;
+    bool is_stopping;   /* the proxy exits soon */
+    bool searches;      /* for a server that is lost */
     char standbys[160]; /* that nobody has named */
     int64_t standbys_ms;
     char said[LAPSE_ERROR_MESSAGE_SIZE];
@@ -118,8 +117,7 @@ static void sweep(struct keeper *keeper)
 static void drop(struct keeper *keeper, struct backend *backend, enum watchdog_word last, const char *why)
 {
     backend->wishes = WISH_DROP;
-    if (backend->session != NULL)
-        say(keeper, last, backend->session, why);
+    say(keeper, last, backend->session, why);
 }
 
 static void tell_lost(struct keeper *keeper, struct backend *backend, const char *why)
@@ -259,7 +257,7 @@ static bool leaves_nothing(struct keeper *keeper, struct backend *backend)
     const struct left_transactions transactions = {
         .role = backend->role, .since = backend->since, .may_be_others = may_be_others(keeper, backend)};
     struct lapse_error error;
-    if (leftovers_roll_back(&keeper->leftovers, place_of(keeper, backend), &transactions, &error))
+    if (leftovers_roll_back(keeper->database, place_of(keeper, backend), &transactions, &error))
         return true;
     tell_lost(keeper, backend, error.message);
     return false;
@@ -305,6 +303,7 @@ static void end_at(struct keeper *keeper, int at)
  * elsewhere they count as open. */
 static void end_lost(struct keeper *keeper)
 {
+    static const char replaced[] = "its server can't be reached: the address leads to another one by now";
     bool elsewhere = keeper->places.items[keeper->places.current].connection != NULL;
     for (uint32_t i = 0; i < keeper->n; i++) {
         struct backend *backend = &keeper->backends[i];
@@ -313,12 +312,12 @@ static void end_lost(struct keeper *keeper)
             continue;
         if ((backend->wishes & WISH_LEFT) != 0 && backend->in_table && !place->prepares && !is_in_table(backend->pid))
             drop(keeper, backend, WATCHDOG_GONE, "");
-        else if (backend->session == NULL && clock_boot_ms() >= place->lost_ms + FORGOTTEN_MS)
-            drop(keeper, backend, WATCHDOG_GONE, "");
+        /* A successor would scan the new server, so only an operator can resolve this session. */
+        else if (elsewhere && (backend->wishes & WISH_LEFT) != 0 &&
+                 (keeper->is_stopping || clock_boot_ms() >= place->lost_ms + ABANDON_MS))
+            drop(keeper, backend, WATCHDOG_ABANDONED, replaced);
         else if (clock_boot_ms() >= place->lost_ms + LOST_MS)
-            tell_lost(keeper, backend,
-                      elsewhere ? "its server can't be reached: the address leads to another one by now"
-                                : "its server can't be reached");
+            tell_lost(keeper, backend, elsewhere ? replaced : "its server can't be reached");
     }
 }
 
@@ -385,17 +384,14 @@ static void look_for_standbys(struct keeper *keeper, struct place *place)
 
 static void connect_to_server(struct keeper *keeper)
 {
-    struct lapse_error error = {.message = "what an earlier proxy has left is being ended"};
-    bool connected = lapse_is_ok(places_connect(&keeper->places, &error));
+    struct lapse_error error;
+    bool ready = lapse_is_ok(places_connect(&keeper->places, &error));
     struct place *place = &keeper->places.items[keeper->places.current];
     keeper->searches = places_tend(&keeper->places);
     places_give_way(&keeper->places);
     forget_numbers(keeper);
-    if (connected && !keeper->settled)
-        keeper->settled = leftovers_settle(&keeper->leftovers, place, &error);
-    if (connected && keeper->settled)
+    if (ready)
         look_for_standbys(keeper, place);
-    bool ready = connected && keeper->settled;
     const char *now = ready ? keeper->standbys : error.message;
     if ((strcmp(now, keeper->said) == 0 && clock_boot_ms() < keeper->report_ms) || keeper->unsaid.len > BATCH)
         return;
@@ -409,13 +405,13 @@ static void connect_to_server(struct keeper *keeper)
 /* Returns what there is to do at the server then. */
 static unsigned carry_out(struct keeper *keeper, const struct order *order)
 {
-    static const unsigned wishes[] = {
-        [ORDER_TAKE] = WISH_SEE,      [ORDER_END] = WISH_END, [ORDER_LEFT] = WISH_LEFT, [ORDER_FORGET] = WISH_LEFT,
-        [ORDER_CANCEL] = WISH_CANCEL, [ORDER_PREPARED] = 0,   [ORDER_ALLOW] = 0};
+    static const unsigned wishes[] = {[ORDER_TAKE] = WISH_SEE,      [ORDER_END] = WISH_END, [ORDER_LEFT] = WISH_LEFT,
+                                      [ORDER_CANCEL] = WISH_CANCEL, [ORDER_PREPARED] = 0,   [ORDER_ALLOW] = 0};
     struct backend *backend =
         order->kind == ORDER_ALLOW || order->kind == ORDER_TAKE ? NULL : find(keeper, order->session);
     if (order->kind == ORDER_ALLOW) {
         keeper->allowed_until_ms = order->until_ms;
+        keeper->is_stopping = order->is_stopping;
     } else if (order->kind == ORDER_TAKE) {
         ARRAY_GROW(keeper->backends, keeper->n, keeper->capacity);
         backend = &keeper->backends[keeper->n++];
@@ -423,13 +419,6 @@ static unsigned carry_out(struct keeper *keeper, const struct order *order)
         memcpy(backend->id, order->id, sizeof backend->id);
     } else if (backend == NULL) {
         return 0;
-    } else if (order->kind == ORDER_FORGET) {
-        /* What can't be ended now may be later: a server comes back, or the other sessions that had prepared
-         * transactions end. */
-        say(keeper, WATCHDOG_GONE, backend->session, "");
-        backend->session = NULL;
-        backend->told_lost = true;
-        backend->wishes |= backend->place == NOWHERE ? WISH_DROP : WISH_LEFT;
     } else {
         backend->wishes |= wishes[order->kind];
     }
@@ -463,7 +452,7 @@ static void wait_for_orders(const struct keeper *keeper, bool proxy_is_there)
     if (server != NULL)
         files[1].fd = PQsocket(server); /* it says when it shuts down: places_connect listens */
     int64_t now_ms = clock_boot_ms(), wait_ms = AGAIN_MS;
-    if (keeper->searches || (!keeper->settled && server != NULL))
+    if (keeper->searches)
         wait_ms = SOON_MS;
     int64_t lease_ms = keeper->allowed_until_ms - now_ms + 1;
     if (keeper->n > 0 && lease_ms > 0 && lease_ms < wait_ms)
@@ -471,14 +460,6 @@ static void wait_for_orders(const struct keeper *keeper, bool proxy_is_there)
     if (keeper->n > 0 && keeper->again_ms - now_ms < wait_ms)
         wait_ms = keeper->again_ms - now_ms;
     (void)poll(files, ARRAY_LEN(files), wait_ms < 1 ? 1 : (int)wait_ms);
-}
-
-static bool is_needed(const struct keeper *keeper)
-{
-    for (uint32_t i = 0; i < keeper->n; i++)
-        if (keeper->backends[i].session != NULL)
-            return true;
-    return false; /* what is forgotten the next proxy's watchdog ends when it begins */
 }
 
 static void be_alone(int fd)
@@ -492,17 +473,17 @@ static void be_alone(int fd)
     (void)prctl(PR_SET_NAME, "lapse-watchdog");
 }
 
-_Noreturn void watchdog_run(int fd, const struct proxy_database *database)
+_Noreturn void watchdog_run(int fd, const struct proxy_database *database, const char *application)
 {
     static struct keeper keeper;
     bool proxy_is_there = true;
     int64_t alone_until_ms = 0;
     keeper.fd = fd;
     keeper.database = keeper.places.database = database;
-    leftovers_init(&keeper.leftovers, database);
+    keeper.places.application = application;
     buf_init(&keeper.unsaid, UNSAID_MAX);
     be_alone(fd);
-    while (proxy_is_there || (is_needed(&keeper) && clock_boot_ms() < alone_until_ms)) {
+    while (proxy_is_there || (keeper.n > 0 && clock_boot_ms() < alone_until_ms)) {
         unsigned wishes = 0;
         connect_to_server(&keeper);
         flush(&keeper);

@@ -15,6 +15,6 @@ struct word {
 };
 
 /* The watchdog's own process. */
-_Noreturn void watchdog_run(int fd, const struct proxy_database *database);
+_Noreturn void watchdog_run(int fd, const struct proxy_database *database, const char *application);
 
 #endif

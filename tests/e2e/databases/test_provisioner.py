@@ -23,11 +23,15 @@ from postgres import TRUST, Postgres, Standby, private_directory, programs, unpr
 from provisioner import Provisioner
 from proxies import fetch
 
-CONFLICT = 5
+CONFLICT, ABSENT = 5, 7
 ACCOUNTS = """
 CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write;
 CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN; GRANT CONNECT ON DATABASE orders TO app;
 """
+
+
+def wait_enforced(cluster, grant):
+    eventually("no exposure matches the revocation", lambda: cluster.lapse("operator", "barrier", grant.id, code=None).returncode == 0, pause_s=0.2)
 
 
 def starts_its_own(test):
@@ -220,6 +224,70 @@ role.write = orders_write
             self.assertEqual(session.ask("SELECT 1"), "1")
             self.server.sql("ALTER ROLE dev1 NOSUPERUSER")
             session.wait_ended()  # it is tried again
+        wait_enforced(self.cluster, grant)
+
+    def test_G5_a_failed_termination_is_resolved_when_the_server_is_back(self):
+        grant = self.grant()
+        self.server.stop()
+        self.revoke(grant, code=CONFLICT)
+        self.server.start()
+        wait_enforced(self.cluster, grant)
+        self.assertFalse(self.has_role("dev1", "orders_read"))
+
+    @starts_its_own
+    def test_G5_only_a_successor_with_the_same_resource_server_and_role_resolves_an_absence(self):
+        other = self.enterContext(Postgres())
+        other.sql("CREATE DATABASE orders")
+        other.sql(ACCOUNTS + documents.block("docs/databases.md", "CREATE ROLE lapse_provisioner"))
+        self.provisioner = self.start_provisioner("moved").wait_settled()
+        grant, original = self.grant(), self.provisioner.path.read_text()
+
+        def restart(text):
+            self.provisioner.stop()
+            self.provisioner.path.write_text(text)
+            scans = self.provisioner.log().count("is dealt with")
+            self.provisioner.start().wait_settled(scans + 1)
+
+        for old, new in [(self.resource, "db/prod/stock"), ("role.read = orders_read", ""),
+                         (self.server.conninfo("lapse_provisioner", "orders"), other.conninfo("lapse_provisioner", "orders"))]:
+            with self.subTest(changed=old):
+                restart(original.replace(old, new))
+                self.revoke(grant, code=ABSENT)
+                self.assertTrue(self.gets_in("dev1"))
+        restart(original)
+        wait_enforced(self.cluster, grant)
+        self.assertFalse(self.gets_in("dev1"))
+
+    @starts_its_own
+    def test_G5_a_second_grant_of_the_role_is_an_exposure_across_a_restart_until_it_is_removed(self):
+        self.provisioner = self.start_provisioner("regranted")
+        grant = self.grant()
+        self.server.sql("CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1")
+        self.revoke(grant, code=CONFLICT)
+        self.provisioner.stop()
+        self.provisioner.start()
+        eventually("the successor has found it", lambda: self.provisioner.log().count("is still usable") == 2)
+        with self.server.session("dev1", "orders") as session:
+            session.ask("SET ROLE orders_read")
+            self.cluster.lapse("operator", "barrier", grant.id, code=CONFLICT)
+            self.server.sql("DROP ROLE deputy")
+            wait_enforced(self.cluster, grant)
+            self.assertEqual(self.server.backends("dev1"), [])
+
+    @starts_its_own
+    def test_G5_a_locked_provisioner_removes_its_roles_and_a_replaced_one_keeps_them(self):
+        replaced = self.start_provisioner("locked")
+        self.addCleanup(replaced.stop)
+        self.grant()
+        with self.server.session("dev1", "orders") as session:
+            self.provisioner = self.start_provisioner("locked")
+            eventually("the replaced process has exited", lambda: replaced.process.poll() is not None)
+            self.provisioner.wait_settled(2)
+            self.assertEqual(session.ask("SELECT 1"), "1")
+            self.cluster.lapse("operator", "lock", "point", "locked", "--reason", "key lost", code=None)
+            eventually("the locked process has exited", lambda: self.provisioner.process.poll() is not None)
+            self.assertEqual((self.has_role("dev1", "orders_read"), self.server.backends("dev1")), (False, []))
+        self.assertEqual(self.provisioner.process.returncode, CONFLICT)
 
     def conflict(self, grant, reason):
         """It is denied, and the revocation says why that isn't all."""
@@ -297,8 +365,10 @@ role.write = orders_write
         self.server.sql("ALTER ROLE orders_read LOGIN")
         self.addCleanup(self.server.sql, "ALTER ROLE orders_read NOLOGIN")
         self.assertIn("whoever had the role orders_read may log in as it: ALTER ROLE orders_read NOLOGIN", self.provisioner.check()[0])
-        self.conflict(self.grant(), "may log in as it")
+        grant = self.grant()
+        self.conflict(grant, "may log in as it")
         self.server.sql("ALTER ROLE orders_read VALID UNTIL '1970-01-01'")  # then no password is worth anything
+        wait_enforced(self.cluster, grant)
         self.assertEqual(self.provisioner.check()[1], 0)
 
     def test_a_prepared_transaction_is_named(self):
@@ -307,6 +377,7 @@ role.write = orders_write
             session.ask("SET ROLE orders_write; BEGIN; SELECT pg_advisory_xact_lock(1); PREPARE TRANSACTION 'order 4711'")
         self.conflict(grant, "the prepared transaction 'order 4711'")
         self.server.sql("ROLLBACK PREPARED 'order 4711'", "orders")
+        wait_enforced(self.cluster, grant)
 
     @starts_its_own
     def test_access_that_goes_on_without_a_connection_is_named(self):
@@ -332,6 +403,7 @@ role.write = orders_write
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertIn(reason, self.revoke(grant, code=CONFLICT).stderr)
                 self.server.sql(undo, "orders")
+                wait_enforced(self.cluster, grant)
         self.server.sql("DROP SCHEMA dev1 CASCADE; REVOKE CONNECT ON DATABASE orders FROM dev1", "orders")
 
     def test_an_application_s_account_is_left_alone_whoever_asks_for_it(self):
@@ -501,6 +573,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertIn(reason, self.revoke(grant, CONFLICT))
                 self.server.sql(undo)
+                wait_enforced(self.cluster, grant)
         self.server.sql("DROP DATABASE scratch; REVOKE ALL ON scratch.* FROM dev1")
 
     def test_what_runs_at_each_login_locks_nobody_out(self):
@@ -536,6 +609,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.server.query("dev1", "XA START 'order 4711'; INSERT INTO orders.lines VALUES (1); XA END 'order 4711'; XA PREPARE 'order 4711'")
         self.assertIn("the prepared transaction 'order 4711' may be theirs", self.revoke(grant, CONFLICT))
         self.server.sql("XA ROLLBACK 'order 4711'")
+        wait_enforced(self.cluster, grant)
         reader = subprocess.Popen(["mariadb-binlog", "--no-defaults", "--read-from-remote-server", "--stop-never", f"--socket={self.server.socket}", "--user=copier", "binlog.000001"],
                                   stdout=subprocess.DEVNULL)
         self.addCleanup(reader.wait)

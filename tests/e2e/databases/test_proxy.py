@@ -108,6 +108,9 @@ class ProxyCase(unittest.TestCase):
         done = self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=None)
         return done.returncode == 0, done.stdout + done.stderr
 
+    def wait_enforced(self, grant):
+        eventually("no exposure matches the revocation", lambda: self.cluster.lapse("operator", "barrier", grant, code=None).returncode == 0, pause_s=0.2)
+
     def session(self, user="read", **more):
         """A psql that stays; the proxy may be a moment behind the cluster."""
         eventually("it is let in", lambda: self.proxy.psql(user, "select 1", **more).returncode == 0)
@@ -175,7 +178,8 @@ class ProxyTest(ProxyCase):
                     self.proxy.stop(signal.SIGKILL)
                     self.ended(session)
                     self.proxy.start()
-                    self.revoke(grant)
+                    self.revoked(grant)
+                    self.wait_enforced(grant)
                 else:
                     self.revoke(grant)
                     self.assertNotIn(session.pid, self.backends())
@@ -188,10 +192,11 @@ class ProxyTest(ProxyCase):
         eventually("it is at work", lambda: self.server.sql(f"select state from pg_stat_activity where pid = {session.pid}") == "active")
         self.proxy.send(signal.SIGSTOP)
         try:
-            self.revoke(grant)
-            self.assertNotIn(session.pid, self.backends())
+            self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)  # the watchdog might be paused, too
+            self.ended(session)
         finally:
             self.proxy.send(signal.SIGCONT)
+        self.wait_enforced(grant)
         self.assertEqual(self.server.sql("select count(*) from orders where state <> 'new'"), "0")
 
     def test_nobody_is_let_in_while_the_watchdog_stands_still(self):
@@ -231,7 +236,7 @@ class ProxyTest(ProxyCase):
         eventually("some are in", some_are_in)
         enforced, said = self.revoked(grant)
         if not enforced:  # a busy server may need more than the proxy's two seconds; then nobody was told that access has ended
-            self.assertIn("a session was not ended in time", said)
+            self.assertIn("the session was not terminated in time", said)
             eventually("the server has ended them", lambda: not self.backends())
         self.assertEqual(self.backends(), [])
         for client in storm:
@@ -347,6 +352,12 @@ class ProxyTest(ProxyCase):
         self.addCleanup(self.proxy.write, "proxy", {})
         self.proxy.write("proxy", {"password-file": passwords})
         eventually("the way in is named", lambda: "let in as orders_read by a password, which whoever works as it can change" in self.check().stdout)
+        self.server.set_hba(TRUST)
+        self.server.reload()
+        with self.server.session("orders_read"):
+            self.server.sql("alter role orders_read valid until '1970-01-01'")
+            self.wait_enforced(further)
+            self.assertEqual(self.backends(), [])
 
     def test_what_a_role_can_leave_behind_and_who_can_become_it_is_named(self):
         self.server.sql("grant orders_write to other; grant create on schema public to orders_read; grant all on orders to orders_write")

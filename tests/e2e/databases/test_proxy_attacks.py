@@ -203,7 +203,7 @@ class AttackTest(ProxyCase):
             self.assertEqual(builder.ask("create index concurrently on indexed (n); drop table indexed"), "")
         self.assertEqual(session.ask("select 1"), "1")
         eventually("the watchdog keeps its locks, and holds no vacuum back", lambda: self.server.sql(
-            "select bool_and(backend_xmin is null) from pg_stat_activity where application_name = 'lapse proxy: watchdog' and state = 'idle in transaction'") == "t")
+            "select bool_and(backend_xmin is null) from pg_stat_activity where application_name like 'lapse proxy: watchdog %' and state = 'idle in transaction'") == "t")
 
     def test_G5_a_role_of_after_a_reload_is_ended_too(self):
         self.server.sql("create role \"orders-Report\" login valid until '1970-01-01'")

@@ -180,9 +180,28 @@ balance roundrobin
         os.kill(watchdog, signal.SIGKILL)
         self.assertTrue(self.at_work(self.server))
         self.proxy.start()
-        eventually("it has reached the server", lambda: self.proxy.log().count("sessions can be ended at the server") > 1)
-        enforced, told = self.revoked(grant)
-        self.assertTrue(enforced, told)
+        self.revoked(grant)
+        self.wait_enforced(grant)
+        self.assertFalse(self.at_work(self.server))
+
+    def test_G5_the_statement_of_a_frozen_proxy_is_an_exposure_until_a_scan_finds_it_gone(self):
+        self.lead(self.server.socket)
+        frozen, grant = self.by_address("frozen"), self.grant("write")
+        self.work(frozen)
+        pids = [frozen.process.pid, int(pathlib.Path(f"/proc/{frozen.process.pid}/task/{frozen.process.pid}/children").read_text())]
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        try:
+            successor = self.by_address("successor")
+            self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)
+            eventually("the scan waits", lambda: "backends of another proxy are still running" in successor.log())
+            self.cluster.lapse("operator", "barrier", grant, code=7)
+            self.assertTrue(self.at_work(self.server))
+        finally:
+            for pid in reversed(pids):
+                os.kill(pid, signal.SIGKILL)
+        self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where usename = 'orders_write'")
+        self.wait_enforced(grant)
         self.assertFalse(self.at_work(self.server))
 
     # --- prepared transactions outlive their session, with their locks
@@ -237,6 +256,7 @@ balance roundrobin
         self.assertFalse(enforced, told)
         self.assertIn("'his' of chief in the database postgres", told)
         self.server.sql("rollback prepared 'his'")
+        self.wait_enforced(grant)
 
     def test_it_may_be_another_session_s_and_then_it_is_named(self):
         grant = self.grant("write")
@@ -314,13 +334,18 @@ balance roundrobin
         successor, proxy, grant = self.successor(), self.by_address("lost"), self.grant("write")
         old = self.work(proxy)
         self.lead(successor.socket)
-        self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'lapse proxy: watchdog'")
+        self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
         eventually("the person is cut off", lambda: "a session may go on at the server" in proxy.log() or not self.at_work(self.server))
         self.assertTrue(self.at_work(self.server), proxy.log())
         enforced, told = self.revoked(grant)
         self.assertFalse(enforced)
         self.assertIn("the address leads to another one by now", told)
         self.assertTrue(self.at_work(self.server))
+        scans = proxy.log().count("is dealt with")
+        proxy.stop(signal.SIGINT)
+        proxy.start()
+        eventually("the successor has scanned the new server", lambda: proxy.log().count("is dealt with") > scans)
+        self.assertFalse(self.revoked(grant)[0])
         self.server.sql(f"select pg_terminate_backend({old.pid}, 60000)")
 
     def serve_tls(self, server):
@@ -350,7 +375,7 @@ balance roundrobin
         standby.promote()
         self.set_read_only("on")
         self.addCleanup(self.set_read_only, "off")
-        self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'lapse proxy: watchdog'")
+        self.server.sql("select pg_terminate_backend(pid) from pg_stat_activity where application_name like 'lapse proxy: watchdog %'")
         eventually("new ones are at the other", lambda: proxy.psql("write", "show port").stdout.strip() == str(standby.port))
         self.assertEqual(old.ask("show port"), str(self.server.port))
         enforced, told = self.revoked(grant)
