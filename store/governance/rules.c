@@ -299,8 +299,10 @@ lapse_result transitions_permit_to_know(const struct store *store, const struct 
     return permit(store, transition, who, command, slot, error);
 }
 
-static const char *advice(enum grant_state state)
+static const char *advice(int command, enum grant_state state)
 {
+    if (command == COMMAND_REVOKE && grant_state_is_ended(state))
+        return "`lapse exposures --grant ID` lists its sessions that may still be open";
     switch (state) {
     case GRANT_PENDING:
         return "it waits for an approver to decide, or CANCEL it";
@@ -323,13 +325,13 @@ lapse_result transitions_wrong_state(const struct store *store, int command, uin
     if (seen == (enum grant_state)record->state)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s is %s since revision %llu; %s",
                           command_name(command), id, grant_state_name(seen),
-                          (unsigned long long)u48_get(record->revision), advice(seen));
+                          (unsigned long long)u48_get(record->revision), advice(command, seen));
     const char *why = seen == GRANT_EXPIRED                ? "is past its deadline"
                       : seen == GRANT_LAPSED               ? "was not decided in time"
                       : bulk_revocations_take(store, slot) ? "was revoked with others"
                                                            : "has lost its parent";
-    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); request a new one",
-                      command_name(command), id, why, grant_state_name(seen));
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "can't %s: grant %s %s (%s); %s", command_name(command), id,
+                      why, grant_state_name(seen), advice(command, seen));
 }
 
 enum grant_state own_state_at(const struct store *store, uint32_t slot, int64_t now_ms)

@@ -668,6 +668,14 @@ Test(store_exposures, E7_success_is_final_and_any_other_outcome_is_evaluated_aga
     points_finish(store);
 }
 
+Test(store_exposures, E7_a_second_revocation_fails_and_refers_to_the_exposures)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    run(store, revocation(1));
+    expect_refused(store, revocation(1), LAPSE_FAILED_PRECONDITION, "lapse exposures --grant");
+    points_finish(store);
+}
+
 /* Returns a command that covers grant 1 of new_store() if `matches`, and otherwise grant 2. */
 static struct command selecting(int kind, bool matches)
 {
