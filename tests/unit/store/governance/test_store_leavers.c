@@ -373,6 +373,26 @@ Test(store_leavers, more_are_disabled_than_there_can_be_locks)
     store_free(store);
 }
 
+Test(store_leavers, a_confirmed_hold_covers_only_the_people_whom_it_disables)
+{
+    static const char *const subjects[] = {"user:p1", "user:p3"};
+    for (size_t i = 0; i < ARRAY_LEN(subjects); i++) {
+        struct store *store = store_with_sender();
+        set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
+        register_proxy(store);
+        disable_many(store, 1, 3);
+        activate(store, 1, "user:req1", "user:req1");
+        struct unverified_session session = fixture_unverified(1, 1);
+        session.presenter = slice_str(subjects[i]);
+        fixture_must(store, fixture_report(7, (struct exposure_report){.version = 2}, &session, 1), T0);
+        const uint64_t id = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
+        pass(store, 1);
+        fixture_must(store, fixture_receipt(id, 7, RECEIPT_ENFORCED, T0), T0);
+        expect_eq(points_barrier(store, id).outcome, i == 0 ? OUTCOME_ENFORCED : OUTCOME_FAILED, "%s", subjects[i]);
+        points_finish(store);
+    }
+}
+
 Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)
 {
     struct store *store = store_with_sender();

@@ -326,6 +326,30 @@ Test(movers, a_confirmation_ends_what_is_still_lost_under_one_barrier)
     expect_eq(fixture_state(store, 4), GRANT_ACTIVE);
 }
 
+static void confirm_with_unverified_session(uint64_t grant, enum outcome expected)
+{
+    struct barrier barrier;
+    begin(4, DBA, "db/x");
+    does(fixture_register("edge-1", 1, "db/*"));
+    does(give_roles("user:p*", 0));
+    does(give_roles("user:p3", ROLE_REQUESTER));
+    const struct unverified_session session = fixture_unverified(1, grant);
+    does(fixture_report(1, (struct exposure_report){.version = 2}, &session, 1));
+    const uint64_t id = does(company_named(COMMAND_CONFIRM_HOLD, "roles")).revision;
+    does(fixture_receipt(id, 1, RECEIPT_ENFORCED, now_ms));
+    expect(store_barrier_get(store, id, &barrier) && barrier.outcome == expected);
+}
+
+Test(movers, a_confirmation_fails_for_an_unverified_session_of_a_grant_that_it_revokes)
+{
+    confirm_with_unverified_session(1, OUTCOME_FAILED);
+}
+
+Test(movers, a_confirmation_ignores_an_unverified_session_of_another_grant)
+{
+    confirm_with_unverified_session(4, OUTCOME_ENFORCED);
+}
+
 Test(movers, a_dismissal_spares_this_loss_and_not_the_next)
 {
     begin(4, DBA, "db/x");
