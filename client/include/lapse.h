@@ -1120,7 +1120,8 @@ typedef void (*lapse_list_exposures_cb)(void *arg, const struct lapse_exposure_l
                                         const struct lapse_error *error);
 
 /* Lists the open exposures with a linearizable read. Requires the role operator or auditor (PERMISSION_DENIED). An
- * enforcer may select by resource, and receives only the exposures of its own principal. */
+ * enforcer may select by resource, and receives only the exposures of its own principal. Other callers may select a
+ * grant that they can see, and receive at most 100 summaries. */
 lapse_result lapse_list_exposures(struct lapse_client *client, const struct lapse_list_exposures_args *args,
                                   uint32_t timeout_ms, struct lapse_exposure_list *result,
                                   struct lapse_error *error) LAPSE_MUST_USE;

@@ -79,15 +79,28 @@ void core_points_list(struct core_call *call)
 
 /* --- exposures ---------------------------------------------------------------------------------------------------- */
 
+/* Returns true if the response can hold another summary. */
+static bool add_summary_to(struct core_page *page, uint32_t field, const struct exposure *exposure)
+{
+    struct wire_writer writer = wire_writer(&page->call->response);
+    exposure_put_summary(&writer, field, exposure);
+    page->result = proto_written(&writer);
+    return ++page->n < LIMIT_BARRIER_EXPOSURES && lapse_is_ok(page->result) &&
+           page->call->response.len < LIMIT_PAGE_BYTES;
+}
+
 struct exposure_page {
     struct core_page page;
     struct slice cursor;    /* of the last exposure, if the page is full */
     struct slice principal; /* lists only the exposures of this principal; empty: all */
+    bool is_restricted;     /* the caller may see only the grant in the selector */
 };
 
 static bool add_exposure(void *arg, const struct exposure *exposure, struct slice cursor)
 {
     struct exposure_page *list = arg;
+    if (list->is_restricted)
+        return add_summary_to(&list->page, ANSWER_LIST_EXPOSURES_RESPONSE_EXPOSURES, exposure);
     if (list->principal.len > 0 && !slice_equal(list->principal, exposure->principal))
         return true;
     list->page.result =
@@ -103,13 +116,18 @@ void core_exposures_list(struct core_call *call)
     const bool sees_all = (call->roles & (ROLE_OPERATOR | ROLE_AUDITOR)) != 0;
     /* A selector for a grant or a person would reveal their relations to an enforcer. */
     const bool sees_own = (call->roles & ROLE_ENFORCER) != 0 && call->scan.filter.resource.len > 0;
-    if (!sees_all && !sees_own) {
+    /* The evidence of a grant needs its exposures. Its reader gets the summaries that GetBarrier also returns. */
+    struct grant grant;
+    const bool sees_grant = !sees_all && (call->roles & ROLE_ENFORCER) == 0 &&
+                            store_get(core_call_store(call), call->grant, &grant) && core_call_may_see(call, &grant);
+    if (!sees_all && !sees_own && !sees_grant) {
         core_call_refuse(call, LAPSE_PERMISSION_DENIED, "only operators and auditors may list exposures");
         return;
     }
     const struct exposure_selector selector = {call->grant, call->scan.filter.person, call->scan.filter.resource,
                                                call->scan.point};
-    struct exposure_page list = {.page.call = call, .principal = slice_str(sees_all ? "" : call->principal)};
+    struct exposure_page list = {
+        .page.call = call, .principal = slice_str(sees_all ? "" : call->principal), .is_restricted = sees_grant};
     list.page.result = PROTO_ENCODE(&call->response, list_exposures_response, PROTO_POINT(position));
     if (lapse_is_ok(list.page.result))
         store_exposure_list(core_call_store(call), &selector, call->scan.after, add_exposure, &list);
@@ -230,12 +248,7 @@ static void add_waiting(struct receipts *receipts, const struct barrier *barrier
 static bool add_summary(void *arg, const struct exposure *exposure, struct slice cursor)
 {
     (void)cursor;
-    struct core_page *page = arg;
-    struct wire_writer writer = wire_writer(&page->call->response);
-    exposure_put_summary(&writer, ANSWER_GET_BARRIER_RESPONSE_EXPOSURES, exposure);
-    page->result = proto_written(&writer);
-    return ++page->n < LIMIT_BARRIER_EXPOSURES && lapse_is_ok(page->result) &&
-           page->call->response.len < LIMIT_PAGE_BYTES;
+    return add_summary_to(arg, ANSWER_GET_BARRIER_RESPONSE_EXPOSURES, exposure);
 }
 
 static lapse_result encode_barrier(struct core_call *call, const struct barrier *barrier)
