@@ -157,7 +157,7 @@ audit_lib = static_library('lapse-audit',
     'reports/unused.c', 'reports/unused_print.c', 'reports/use_gaps.c', 'reports/use_sum.c',
     'reports/audit_evidence_text.c', 'reports/task_story.c', 'reports/task_story_print.c',
     'reports/html_page.c', 'reports/html_plot.c', 'reports/record_range.c', 'reports/report_document.c', 'reports/report_doors.c', 'reports/report_gather.c', 'reports/report_grants.c',
-    'reports/report_html.c', 'reports/report_standing.c', 'reports/report_text.c', 'reports/calls.c', 'reports/session_end.c', 'reports/undo.c', 'reports/who.c', 'reports/who_print.c'),
+    'reports/report_html.c', 'reports/report_standing.c', 'reports/report_text.c', 'reports/calls.c', 'reports/exposure_trail.c', 'reports/session_end.c', 'reports/undo.c', 'reports/who.c', 'reports/who_print.c'),
   implicit_include_directories: false, dependencies: audit_deps)
 audit_dep = declare_dependency(link_with: audit_lib, dependencies: audit_deps)
 
@@ -170,7 +170,7 @@ console_page_table = custom_target('console pages',
 cli_sources = [
   files(
   'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/exposures.c', 'cli/flags.c', 'cli/help.c', 'cli/lists.c', 'cli/man.c', 'cli/offers.c',
-  'cli/nobody.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
+  'cli/nobody.c', 'cli/outcome.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
   'cli/profile.c', 'cli/run.c'),
   files(
   'cli/commands/cmd_mcp.c', 'cli/commands/cmd_scim.c',

@@ -48,6 +48,8 @@
     {.name = "break-glass", .kind = CLI_SWITCH, .help = "use a break-glass rule, for an emergency that is reviewed afterwards"}
 #define YES_FLAG \
     {.name = "yes", .kind = CLI_SWITCH, .help = "accept a name that nobody and nothing here has yet"}
+#define WAIT_FLAG \
+    {.name = "wait", .kind = CLI_SWITCH, .help = "if exposures match, wait up to --timeout until they are resolved"}
 #define UNTIL_FLAG \
     {.name = "until", .value = "LEVEL", .kind = CLI_CHOICE, .choices = "committed received enforced", .fallback = "enforced", \
      .help = "what to wait for: the commit; until every enforcement point denies; until every session has ended, too"}

@@ -153,9 +153,9 @@ const struct cli_exit_text cli_exit_texts[] = {
     {CLI_DENIED, "a check says no; the awaited grant was denied; you may not do this"},
     {CLI_NOT_FOUND, "no such grant or file"},
     {CLI_UNAVAILABLE, "no answer in time: the change may or may not have happened. Look, or repeat the command with the same --request-id"},
-    {CLI_CONFLICT, "the grant or another object is not in the state that the command needs"},
+    {CLI_CONFLICT, "an enforcement point failed to terminate a session, or an object is not in the state that the command needs"},
     {CLI_NOBODY, "the command affects nobody and nothing: a mistyped name, or nothing matched"},
-    {CLI_NOT_ENDED, "access has ended, but connections that were already open may go on at the named enforcement points"},
+    {CLI_NOT_ENDED, "new access is denied, but existing sessions may be open at an enforcement point that is absent, can only request cancellation, or only answers checks"},
     {CLI_DIFFERS, "lapse diff --exit-code: the cluster is not as the files say"},
     {CLI_USAGE, "the command was used wrongly"},
     {0, NULL}};

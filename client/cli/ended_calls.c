@@ -10,6 +10,7 @@
 #include "base/minmax.h"
 #include "client/auditor/audit_event.h"
 #include "client/cli/lists.h"
+#include "client/cli/outcome.h"
 #include "client/records/record_source.h"
 #include "client/reports/calls.h"
 
@@ -175,7 +176,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     if (!lapse_is_ok(lapse_get_barrier(cli->client, which, cli->timeout_ms, &view, &error)))
         return always ? cli_fail(&error) : CLI_ERROR;
     json_t *calls = json_array(), *revoked = json_object(), *call;
-    const bool done = view.barrier.done, goes_on = view.barrier.not_ended + view.barrier.failed > 0;
+    const int code = outcome_exit_code(&view.barrier, CLI_CONFLICT);
     const bool read = lapse_is_ok(wait_until_told(cli, &view, &open, &error)) &&
                       lapse_is_ok(read_all_calls(&(struct reading){cli, &view.barrier, calls, revoked}, &error));
     json_decref(revoked);
@@ -196,7 +197,7 @@ int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *
     if (!read)
         return always ? cli_fail(&error) : CLI_ERROR;
     /* Calls that were cancelled before it, or whose gateway is gone, have no record that names it. */
-    if (always && (!done || open > 0 || (goes_on && sum.asked == 0)))
+    if (always && (code == CLI_CONFLICT || open > 0 || (code != CLI_OK && sum.asked == 0)))
         fprintf(stderr, "lapse: this may not be all: see `lapse barrier` and `lapse sessions`\n");
-    return !done ? CLI_CONFLICT : goes_on || sum.asked > 0 ? CLI_NOT_ENDED : CLI_OK;
+    return code;
 }

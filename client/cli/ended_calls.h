@@ -8,8 +8,8 @@
 /* GRANT-ID or REVISION, as `lapse barrier` takes them. Borrows `text`. */
 struct lapse_get_barrier_args cli_barrier_named(const char *text);
 
-/* Prints them as --output asks; `always` false: nothing at all if there is none. Returns an exit code: CLI_NOT_ENDED if
- * one may go on. */
+/* Prints them as --output asks; `always` false: nothing at all if there is none. Returns the exit code of the
+ * barrier's outcome. */
 int cli_print_ended_calls(struct cli *cli, const struct lapse_get_barrier_args *which, bool always);
 
 #endif

@@ -114,7 +114,7 @@ int cli_fail(const struct lapse_error *error)
     (void)snprintf(ending, sizeof ending, " (%s%s%s)", lapse_code_name(error->code), is_of_call ? ", request id " : "",
                    is_of_call ? last_call.request_id : "");
     say(error->code, error->message, ending);
-    /* the nodes' prefix for: all points deny, but open sessions may go on */
+    /* An error has no barrier, so the API encodes the outcome as a prefix. `lapse sessions end` has only this form. */
     bool is_not_ended = error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0;
     if (is_of_call && !is_for_console() && cli_output(last_call.cli) != CLI_JSON)
         advise(last_call.cli, error, is_not_ended);

@@ -318,15 +318,18 @@ void output_mutation(struct cli *cli, const struct lapse_mutation *done, const c
         output_grant(cli->out, &done->grant, done->time_ms);
 }
 
-static const char *standing(const struct lapse_barrier *barrier)
+const char *output_outcome(enum lapse_outcome outcome)
 {
-    if (barrier->untracked)
-        return "not followed: too many revocations are open";
-    if (!barrier->done)
-        return "PENDING";
-    if (barrier->failed > 0)
-        return "FAILED";
-    return barrier->not_ended > 0 ? "NOT ENDED: what was open before may go on" : "ENFORCED";
+    static const char *const names[] = {[LAPSE_OUTCOME_PENDING] = "PENDING",
+                                        [LAPSE_OUTCOME_ENFORCED] = "ENFORCED",
+                                        [LAPSE_OUTCOME_NOT_ENDED] = "NOT ENDED",
+                                        [LAPSE_OUTCOME_FAILED] = "FAILED"};
+    return (size_t)outcome < ARRAY_LEN(names) ? names[outcome] : "UNKNOWN";
+}
+
+bool output_has_exposures(const struct lapse_barrier *barrier)
+{
+    return barrier->first_outcome > LAPSE_OUTCOME_ENFORCED;
 }
 
 const char *output_reason(const char *verdict, const struct lapse_grant *nearest)
@@ -345,14 +348,20 @@ void output_advice(FILE *out, const char *code, const struct reason_case *about)
 
 void output_barrier(FILE *out, const struct lapse_barrier *barrier)
 {
-    fprintf(out, "revocation %" PRIu64 "  %s\n", barrier->id, standing(barrier));
+    fprintf(out, "revocation %" PRIu64 "  %s\n", barrier->id,
+            barrier->untracked ? "not followed: too many revocations are open" : output_outcome(barrier->outcome));
+    if (output_has_exposures(barrier) && barrier->first_outcome != barrier->outcome)
+        fprintf(out, "  first outcome   %s\n", output_outcome(barrier->first_outcome));
+    if (barrier->exposures > 0)
+        fprintf(out, "  exposures       %" PRIu32 " open\n", barrier->exposures);
     if (*barrier->grant_id != '\0')
         fprintf(out, "  grant           %s\n", barrier->grant_id);
     fprintf(out, "  grants ended    %" PRIu64 "\n", barrier->grants);
     fprintf(out,
-            "  points          %" PRIu32 ": %" PRIu32 " enforced, %" PRIu32 " only deny, %" PRIu32 " failed, %" PRIu32
+            "  points          %" PRIu32 ": %" PRIu32 " %s, %" PRIu32 " only deny, %" PRIu32 " failed, %" PRIu32
             " lapsed, %" PRIu32 " left\n",
-            barrier->points, barrier->enforced, barrier->received, barrier->failed, barrier->lapsed, barrier->left);
+            barrier->points, barrier->enforced, barrier->outcome == LAPSE_OUTCOME_ENFORCED ? "enforced" : "confirmed",
+            barrier->received, barrier->failed, barrier->lapsed, barrier->left);
     if (barrier->done && barrier->done_ms >= barrier->time_ms)
         fprintf(out, "  done after      %" PRId64 " ms\n", barrier->done_ms - barrier->time_ms);
 }
@@ -367,7 +376,7 @@ int output_change(struct cli *cli, const char *name, const char *what, struct la
         output_text(cli->out, name);
         fprintf(cli->out, " %s, at revision %" PRIu64 "%s\n", what, done->revision,
                 done->repeated_call ? " (by an earlier call with this request-id)" : "");
-        if (done->barrier.points > 0)
+        if (done->barrier.points > 0 || output_has_exposures(&done->barrier))
             output_barrier(cli->out, &done->barrier);
     }
     lapse_change_free(done);

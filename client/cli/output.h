@@ -41,7 +41,11 @@ void output_mutation(struct cli *cli, const struct lapse_mutation *done, const c
 /* Prints the result of another change: "NAME WHAT, at revision 32", with `what` as "is locked", and the barrier if
  * there is one. Releases `done`; returns CLI_OK. */
 int output_change(struct cli *cli, const char *name, const char *what, struct lapse_change *done);
-/* Prints how many enforcement points have confirmed a revocation. */
+/* Returns "ENFORCED", "NOT ENDED", "FAILED" or "PENDING". */
+const char *output_outcome(enum lapse_outcome outcome);
+/* Returns true if the barrier completed without success. Such a barrier is worth printing even if it has no points. */
+bool output_has_exposures(const struct lapse_barrier *barrier);
+/* Prints a revocation's outcome, and how many enforcement points have confirmed it. */
 void output_barrier(FILE *out, const struct lapse_barrier *barrier);
 /* `barrier`: of the revocation that has ended the task. */
 void output_task_ended(FILE *out, const char *id, const struct lapse_barrier *barrier);

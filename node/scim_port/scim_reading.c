@@ -295,7 +295,7 @@ static void add_receipt(void *arg, const struct receipt *receipt, struct slice p
 static const char *access_by(const struct barrier *barrier)
 {
     return barrier->untracked                      ? "unknown"
-           : !barrier->done                        ? "pending"
+           : barrier->outcome == OUTCOME_PENDING   ? "pending"
            : barrier->outcome == OUTCOME_FAILED    ? "failed"
            : barrier->outcome == OUTCOME_NOT_ENDED ? "not ended"
            : barrier->lapsed > 0                   ? "waited out"

@@ -10,11 +10,11 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/clock.h"
 #include "client/cli/changes.h"
 #include "client/cli/command.h"
 #include "client/cli/issuers.h"
 #include "client/cli/nobody.h"
+#include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/cli/policies.h"
 #include "client/lib/schema.h"
@@ -27,7 +27,6 @@
 #define EXPORT_ENTRIES 500u
 #define EXPORT_BYTES (LIMIT_YAML_FILE / 2)
 #define GRANTS_SHOWN 20u
-#define LOOK_MS 50
 
 static const char *const kinds[] = {[ITEM_DOMAIN] = "domain",
                                     [ITEM_ISSUER] = "issuer",
@@ -346,40 +345,21 @@ static void take_barriers(void *arg, const struct lapse_audit_record *record)
     codec_release(&schema_event, &event);
 }
 
-/* Waits until the points have confirmed the end of the grants that the set at `revision` has revoked. False: they
- * haven't, or it isn't known; that has been printed. */
-static bool await_barriers(struct cli *cli, uint64_t revision)
+/* Waits for the revocations that the change set at `revision` has started. Returns an exit code. */
+static int await_barriers(struct cli *cli, uint64_t revision)
 {
     static const struct lapse_audit_callbacks callbacks = {take_barriers, NULL};
     const struct lapse_audit_tail_args args = {.from_revision = revision, .to_revision = revision};
-    const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
     struct barriers barriers = {.n = 0};
     struct lapse_error error;
-    bool all = true;
-    lapse_result result = lapse_audit_tail(cli->client, &args, cli->timeout_ms, &callbacks, &barriers, &error);
-    for (uint32_t i = 0; i < barriers.n && lapse_is_ok(result);) {
-        struct lapse_barrier_view view;
-        const struct lapse_get_barrier_args asked = {.barrier = barriers.ids[i]};
-        if (!lapse_is_ok(result = lapse_get_barrier(cli->client, &asked, cli->timeout_ms, &view, &error)))
-            break;
-        const struct lapse_barrier *barrier = &view.barrier;
-        const bool ended = barrier->done && !barrier->untracked && barrier->failed + barrier->not_ended == 0;
-        if (barrier->done || clock_boot_ms() >= until_ms) {
-            if (barrier->grants > 0 && cli_output(cli) == CLI_TABLE)
-                output_barrier(cli->out, barrier);
-            if (!ended)
-                fprintf(stderr, "lapse: applied, but what was open may go on: see `lapse barrier %" PRIu64 "`\n",
-                        asked.barrier);
-            all = all && ended;
-            i++;
-        } else {
-            (void)usleep(LOOK_MS * 1000);
-        }
-        lapse_barrier_view_free(&view);
-    }
-    if (!lapse_is_ok(result))
+    int code = CLI_OK;
+    if (!lapse_is_ok(lapse_audit_tail(cli->client, &args, cli->timeout_ms, &callbacks, &barriers, &error))) {
         fprintf(stderr, "lapse: applied, but it is not known whether access has ended: %s\n", error.message);
-    return all && lapse_is_ok(result);
+        return CLI_UNAVAILABLE;
+    }
+    for (uint32_t i = 0; i < barriers.n; i++)
+        code = outcome_worst(code, outcome_of_barrier(cli, barriers.ids[i]));
+    return code;
 }
 
 static int send_changes(struct cli *cli, const struct changes *changes, uint64_t *revision)
@@ -387,7 +367,8 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
     const struct lapse_apply_changes_args args = {
         .changes = {.reason = cli_text(cli, "reason"), .source = cli_text(cli, "source")}};
     struct lapse_error error;
-    bool ended = true, may_take = false;
+    bool may_take = false;
+    int outcome = CLI_OK;
     for (uint32_t from = 0, n; from < changes->n_sent; from += n) {
         bool has_policy = false;
         n = changes_fit(changes, from);
@@ -407,12 +388,13 @@ static int send_changes(struct cli *cli, const struct changes *changes, uint64_t
             has_policy = has_policy || change->item.policy.len > 0;
             may_take = may_take || (change->was != NULL && change->item.kind >= ITEM_POLICY);
         }
-        ended = (!has_policy || await_barriers(cli, *revision)) && ended;
+        if (has_policy)
+            outcome = outcome_worst(outcome, await_barriers(cli, *revision));
     }
     (void)tell_unmatched(cli, changes, true, &error).code; /* only notes */
     if (may_take && cli_output(cli) == CLI_TABLE)
         fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
-    return ended ? CLI_OK : CLI_NOT_ENDED;
+    return outcome;
 }
 
 /* ---- Both */
@@ -500,6 +482,7 @@ const struct cli_command command_diff = {
     diff_flags, diff_examples, cmd_diff_or_apply, true};
 
 static const struct cli_flag apply_flags[] = {
+    WAIT_FLAG,
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why, for the record"},
     {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "where the files are kept, for the record: a repository and commit"},
     {.name = "expect", .value = "ID", .kind = CLI_TEXT, .help = "refuse unless the differences are still those for which `lapse diff` printed this id"},
@@ -508,6 +491,6 @@ EXAMPLES(apply_examples) = {
     {"from a pipeline", "lapse apply access --reason \"merge request 42\" --source access@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_apply = {
     "apply", "DIR|FILE...", 1, CLI_OPERANDS_MAX, "make roles, eligibility, policies, issuers and domains as files say",
-    "All changes take effect together, or none does; each follows the rules of its own command. It is refused with exit code 5 when somebody has changed the same meanwhile. Repeating it changes nothing. What is in no file stays, unless you add --prune. `lapse export` writes the first files. Needs the role operator.",
+    "All changes take effect together, or none does; each follows the rules of its own command. It is refused with exit code 5 when somebody has changed the same meanwhile. Repeating it changes nothing. What is in no file stays, unless you add --prune. `lapse export` writes the first files. If a policy revokes grants, the command waits for that, and has the exit codes of revoke. Needs the role operator.",
     apply_flags, apply_examples, cmd_diff_or_apply, true};
 /* clang-format on */

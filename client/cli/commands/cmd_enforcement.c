@@ -10,6 +10,7 @@
 #include "client/cli/flags.h"
 #include "client/cli/nobody.h"
 #include "client/cli/lists.h"
+#include "client/cli/outcome.h"
 #include "client/text/value.h"
 
 /* ---- barriers and receipts */
@@ -27,7 +28,7 @@ static void print_receipts(FILE *out, const struct lapse_receipt *receipts, size
             value_format_time(receipts[i].time_ms, now_ms, when, sizeof when);
         snprintf(note, sizeof note, "%s", receipts[i].reason);
         if (receipts[i].not_ended && *note == '\0')
-            snprintf(note, sizeof note, "what it had let in may go on");
+            snprintf(note, sizeof note, "existing sessions may be open");
         if (receipts[i].level == LAPSE_RECEIPT_LAPSED && *note == '\0')
             snprintf(note, sizeof note, "it did not answer, and was waited out");
         if (receipts[i].level == LAPSE_RECEIPT_WAITING && receipts[i].left_ms > 0)
@@ -82,6 +83,8 @@ static int cmd_barrier(struct cli *cli)
         return cli_fail(&error);
     if (!lapse_is_ok(lapse_get_barrier(cli->client, &args, cli->timeout_ms, &view, &error)))
         return cli_fail(&error);
+    if (cli_given(cli, "wait"))
+        outcome_poll(cli, &view);
     if (cli_output(cli) == CLI_JSON) {
         output_json_message(cli->out, &schema_barrier_view, &view);
     } else {
@@ -90,10 +93,9 @@ static int cmd_barrier(struct cli *cli)
         print_receipts(cli->out, view.receipts, view.n_receipts, view.barrier.done_ms);
         if (view.omitted > 0)
             fprintf(cli->out, "and %" PRIu32 " more\n", view.omitted);
+        outcome_print_exposures(cli, &view);
     }
-    int code = !view.barrier.done || view.barrier.failed > 0 ? CLI_CONFLICT
-               : view.barrier.not_ended > 0                  ? CLI_NOT_ENDED
-                                                             : CLI_OK;
+    const int code = outcome_exit_code(&view.barrier, CLI_CONFLICT);
     lapse_barrier_view_free(&view);
     return code;
 }
@@ -106,6 +108,8 @@ struct following {
     bool shows;   /* print each step on standard error */
     bool matches; /* grants are selected by a filter, which may match none */
     bool nothing; /* and it was */
+    bool defers;  /* a last message with exposures is printed after outcome_await */
+    struct lapse_revoke_progress deferred;
 };
 
 static void show_step(const struct lapse_revoke_progress *progress)
@@ -130,11 +134,10 @@ static void show_step(const struct lapse_revoke_progress *progress)
     }
 }
 
-static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
+static void print_progress(struct following *following, const struct lapse_revoke_progress *progress)
 {
-    struct following *following = arg;
     const struct lapse_barrier *barrier = &progress->barrier;
-    following->nothing = following->matches && barrier->done && !barrier->untracked && barrier->grants == 0;
+    following->nothing = following->matches && barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->grants == 0;
     if (cli_output(following->cli) == CLI_JSON && (progress->last || following->shows))
         output_json_answer(following->cli->out, &schema_revoke_progress, progress, following->request_id);
     else if (following->shows && !progress->last)
@@ -149,21 +152,55 @@ static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
     fflush(following->cli->out);
 }
 
+static void on_progress(void *arg, const struct lapse_revoke_progress *progress)
+{
+    struct following *following = arg;
+    if (!following->defers || !progress->last || !output_has_exposures(&progress->barrier)) {
+        print_progress(following, progress);
+        return;
+    }
+    following->deferred = *progress;
+    following->deferred.barrier.grant_id = "";
+    following->deferred.n_receipts = 0;
+}
+
+static int finish_deferred(struct following *following, struct outcome *outcome)
+{
+    struct lapse_revoke_progress *progress = &following->deferred;
+    const struct lapse_barrier_view *view = &outcome->view;
+    outcome_await(outcome, &progress->barrier);
+    if (view->barrier.id != 0)
+        progress->barrier = view->barrier;
+    /* A view lists the receipts that are not ENFORCED first. */
+    progress->receipts = view->receipts;
+    while (progress->n_receipts < view->n_receipts &&
+           view->receipts[progress->n_receipts].level != LAPSE_RECEIPT_ENFORCED)
+        progress->n_receipts++;
+    print_progress(following, progress);
+    return outcome_finish(outcome, &progress->barrier);
+}
+
 static int follow(struct cli *cli, struct lapse_follow_args *args)
 {
-    char id[LAPSE_REQUEST_ID_SIZE];
-    bool matches = args->revoke.grant_id == NULL;
-    const char **request_id = matches ? &args->revoke_matching.request_id : &args->revoke.request_id;
-    if (*request_id == NULL) { /* set here: the first message comes before the call has ended */
-        lapse_request_id_make(id);
-        *request_id = id;
-    }
-    struct following following = {
-        .cli = cli, .request_id = *request_id, .shows = cli_given(cli, "progress"), .matches = matches};
+    struct outcome outcome;
+    const bool matches = args->revoke.grant_id == NULL;
+    int code = outcome_begin(&outcome, cli, matches ? &args->revoke_matching.request_id : &args->revoke.request_id);
+    if (code != CLI_OK)
+        return code;
+    outcome.grant_id = args->revoke.grant_id;
+    struct following following = {.cli = cli,
+                                  .request_id = outcome.request_id,
+                                  .shows = cli_given(cli, "progress"),
+                                  .matches = matches,
+                                  .defers = outcome.is_required};
     struct lapse_error error;
     lapse_result result = lapse_revoke_and_follow(cli->client, args, cli->timeout_ms, on_progress, &following, &error);
-    if (!lapse_is_ok(result))
+    if (!lapse_is_ok(result) && !following.deferred.last)
         return cli_fail(&error);
+    if (!lapse_is_ok(result))
+        outcome.failure = error;
+    if (following.deferred.last && (code = finish_deferred(&following, &outcome)) != CLI_OK)
+        return code;
     if (following.nothing) {
         /* The filter may have a mistyped name. */
         fputs("lapse: no live grant or request matches: nothing was revoked\n", stderr);
@@ -196,32 +233,35 @@ static int cmd_revoke(struct cli *cli)
                                                                            .reason = cli_text(cli, "reason"),
                                                                            .wait = cli_wait(cli)}});
     }
-    const struct lapse_end_args args = {.request_id = cli_text(cli, "request-id"),
-                                        .grant_id = cli->operands[0],
-                                        .reason = cli_text(cli, "reason"),
-                                        .wait = cli_wait(cli)};
+    struct lapse_end_args args = {.request_id = cli_text(cli, "request-id"),
+                                  .grant_id = cli->operands[0],
+                                  .reason = cli_text(cli, "reason"),
+                                  .wait = cli_wait(cli)};
     struct lapse_mutation done;
     struct lapse_error error;
     if (cli_given(cli, "progress"))
         return follow(cli, &(struct lapse_follow_args){.revoke = args});
-    if (!lapse_is_ok(lapse_revoke(cli->client, &args, cli->timeout_ms, &done, &error))) {
-        const struct lapse_get_barrier_args which = {.grant_id = args.grant_id};
-        struct lapse_barrier_view view;
-        int code = cli_fail(&error);
-        if (code != CLI_NOT_ENDED || cli_output(cli) != CLI_TABLE ||
-            !lapse_is_ok(lapse_get_barrier(cli->client, &which, cli->timeout_ms, &view, &error)))
-            return code;
-        if (*view.barrier.grant_id == '\0') /* it is about many grants: those of a task */
-            output_task_ended(cli->out, args.grant_id, &view.barrier);
-        lapse_barrier_view_free(&view);
-        (void)cli_print_ended_calls(cli, &which, false);
+    struct outcome outcome;
+    int code = outcome_begin(&outcome, cli, &args.request_id);
+    if (code != CLI_OK)
         return code;
-    }
-    output_mutation(cli, &done, cli_request_id());
-    if (cli_output(cli) == CLI_TABLE && done.barrier.points > 0)
+    outcome.grant_id = args.grant_id;
+    lapse_result result;
+    do
+        result = lapse_revoke(cli->client, &args, cli->timeout_ms, &done, &error);
+    while (outcome_retries(&outcome, result, &error, &args.wait));
+    if (!lapse_is_ok(result))
+        return cli_fail(&error);
+    outcome_await(&outcome, &done.barrier);
+    done.repeated_call = done.repeated_call && outcome.failure.code == LAPSE_OK;
+    output_mutation(cli, &done, outcome.request_id);
+    if (cli_output(cli) == CLI_TABLE && (done.barrier.points > 0 || output_has_exposures(&done.barrier)))
         output_barrier(cli->out, &done.barrier);
+    code = outcome_finish(&outcome, &done.barrier);
+    if (code == CLI_NOT_ENDED && cli_output(cli) == CLI_TABLE)
+        (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = args.grant_id}, false);
     lapse_mutation_free(&done);
-    return CLI_OK;
+    return code;
 }
 
 /* ---- points */
@@ -256,7 +296,7 @@ static int cmd_points(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag revoke_flags[] = {
-    REASON_FLAG, UNTIL_FLAG,
+    REASON_FLAG, UNTIL_FLAG, WAIT_FLAG,
     {.name = "progress", .kind = CLI_SWITCH, .help = "show which enforcement points have confirmed, and which have not yet"},
     REQUEST_ID_FLAG, FILTER_FLAGS, END};
 EXAMPLES(revoke_examples) = {
@@ -267,18 +307,20 @@ EXAMPLES(revoke_examples) = {
     {"all grants below db/prod for one ticket", "lapse revoke --resource 'db/prod/*' --ticket INC-1 --reason \"incident closed\"", OPERATOR, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_revoke = {
     "revoke", "[" GRANT_ID "]", 0, 1, "end a grant, a task, or all grants that match, everywhere",
-    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The first grant of a task has the task's id: then all grants of the agent and its helpers end, and nothing more is requested in the task. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nWithout GRANT-ID it ends, in one step, all live grants and requests that match every flag that is given; at least one beside --state is needed. Later grants are not affected. That needs the role operator, and the exit code is 6 when nothing matches.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point could not end a session. It is 7 when all access is denied, but connections that were already open may go on at the named points, which can't end them or went away before ending them. So it is with a call to an MCP server that was only asked to stop; `lapse sessions --ended-by` has the verdict of each call.",
+    "For operators, the grant's approvers and its requester. Grants that extend it, or that it extends, end too. The first grant of a task has the task's id: then all grants of the agent and its helpers end, and nothing more is requested in the task. The command returns when every enforcement point in scope denies the grant and has ended its sessions, or its lease has provably run out.\n\nWithout GRANT-ID it ends, in one step, all live grants and requests that match every flag that is given; at least one beside --state is needed. Later grants are not affected. That needs the role operator, and the exit code is 6 when nothing matches.\n\nThe exit code is 4 when this took longer than --timeout. If the message says PENDING, the grant is revoked but the named points have not confirmed yet, and the cluster keeps trying; any other message means that no node answered, and the grant may not be revoked. For ten minutes the same command with the same --request-id asks again; after that use `lapse barrier`. The exit code is 5 when a point failed to terminate a session. It is 7 when new access is denied, but existing sessions may be open at a point that is absent, can only request cancellation, or only answers checks. In both cases the command prints the matching exposures (see `lapse exposures`); with --wait it first waits for their resolution. If the only exposures belong to points that have restarted, the command waits up to 2 seconds for their scans. `lapse sessions --ended-by` has the verdict of each call to an MCP server.",
     revoke_flags, revoke_examples, cmd_revoke, true};
 
+static const struct cli_flag barrier_flags[] = {
+    {.name = "wait", .kind = CLI_SWITCH, .help = "wait up to --timeout until all points have confirmed and the matching exposures are resolved"}, END};
 EXAMPLES(barrier_examples) = {
     {"which enforcement point stopped honouring a grant, and when", "lapse barrier $GRANT", OPERATOR, "REVOKED", 0},
     {"whether a leaver's sessions have ended; here nobody has left", "lapse barrier user:dev1", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_barrier = {
-    "barrier", "GRANT-ID|REVISION|PRINCIPAL", 1, 1, "show how far a revocation has reached, with every enforcement point's receipt", "Give a grant for its newest revocation, the revision that revoke printed, or a person whom an identity provider has disabled (for operators and auditors). The exit code is 0 when the revocation is enforced everywhere, 5 when it is still under way or failed somewhere, and 7 when all points deny but some connections may still be open.",
-    NULL, barrier_examples, cmd_barrier, true, .reads = true};
+    "barrier", "GRANT-ID|REVISION|PRINCIPAL", 1, 1, "show how far a revocation has reached, with every enforcement point's receipt", "Give a grant for its newest revocation, the revision that revoke printed, or a person whom an identity provider has disabled (for operators and auditors). The exit code is 0 when the outcome is ENFORCED, 5 when it is PENDING or FAILED, and 7 when it is NOT ENDED. The outcome changes to ENFORCED when all matching exposures are resolved; the command then shows any attestation on which that depends.",
+    barrier_flags, barrier_examples, cmd_barrier, true, .reads = true};
 
 EXAMPLES(points_examples) = {
     {"the enforcement points and what they guard", "lapse points", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_points = {
-    "points", "", 0, 0, "list the enforcement points that are registered", "Needs the role operator or auditor.", NULL, points_examples, cmd_points, true, .reads = true};
+    "points", "", 0, 0, "list the enforcement points that are registered", "An absent point is listed with the state gone for as long as it has an exposure. Requires the role operator or auditor.", NULL, points_examples, cmd_points, true, .reads = true};
 /* clang-format on */

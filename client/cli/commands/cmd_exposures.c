@@ -177,7 +177,7 @@ EXAMPLES(exposures_examples) = {
     {"the exposures that concern one person", "lapse exposures --subject user:dev1 --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_exposures = {
     "exposures", "", 0, 0, "list access that may still be open although no grant allows it",
-    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command that ends access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its cause, and the action that resolves it. Requires the role operator or auditor.\n\n"
+    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command that ends access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its cause, and the action that resolves it. Requires the role operator or auditor, except with --grant for a grant that you may see.\n\n"
     "The kind SESSION means that the enforcement point could not verify a termination, and CANCEL_REQUESTED that it could only request one. TRUNCATED means that the point has too many such sessions to report. UNCONFIRMED means that it did not confirm a revocation within its lease. ABSENT means that the point has stopped or lost its lease, and its work may continue. RESTORE and MERGED result from a restore and from the limit on the number of exposures; only an attestation resolves these two.",
     exposures_flags, exposures_examples, cmd_exposures, true};
 

@@ -5,6 +5,7 @@
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/nobody.h"
+#include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/schema.h"
 #include "client/text/value.h"
@@ -109,16 +110,24 @@ static int cmd_set(struct cli *cli)
 
 static int cmd_confirm(struct cli *cli)
 {
-    const struct lapse_confirm_hold_args args = {.request_id = cli_text(cli, "request-id"),
-                                                 .name = cli->operands[0],
-                                                 .reason = cli_text(cli, "reason"),
-                                                 .people = (uint32_t)cli_number(cli, "people"),
-                                                 .wait = cli_wait(cli)};
+    struct lapse_confirm_hold_args args = {.request_id = cli_text(cli, "request-id"),
+                                           .name = cli->operands[0],
+                                           .reason = cli_text(cli, "reason"),
+                                           .people = (uint32_t)cli_number(cli, "people"),
+                                           .wait = cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
-    if (!lapse_is_ok(lapse_confirm_hold(cli->client, &args, cli->timeout_ms, &done, &error)))
+    struct outcome outcome;
+    const int code = outcome_begin(&outcome, cli, &args.request_id);
+    if (code != CLI_OK)
+        return code;
+    lapse_result result;
+    do
+        result = lapse_confirm_hold(cli->client, &args, cli->timeout_ms, &done, &error);
+    while (outcome_retries(&outcome, result, &error, &args.wait));
+    if (!lapse_is_ok(result))
         return cli_fail(&error);
-    return output_change(cli, cli->operands[0], "is confirmed", &done);
+    return outcome_report_change(&outcome, cli->operands[0], "is confirmed", &done);
 }
 
 static int cmd_dismiss(struct cli *cli)
@@ -158,7 +167,7 @@ const struct cli_command command_lifecycle_set = {
 
 static const struct cli_flag confirm_flags[] = {
     {.name = "people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "how many you have seen in it; refused if there are more by now"},
-    REASON_FLAG, UNTIL_FLAG, REQUEST_ID_FLAG, END};
+    REASON_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(confirm_examples) = {
     {"the team was really dissolved; here there is no such hold", "lapse lifecycle confirm group:dba --people 12 --reason \"team dissolved\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
 const struct cli_command command_lifecycle_confirm = {

@@ -6,6 +6,7 @@
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/nobody.h"
+#include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/include/lapse_governance.h"
 #include "client/lib/schema.h"
@@ -19,8 +20,8 @@ static int cmd_lock(struct cli *cli)
                                                                       : LAPSE_LOCK_POINT;
     if (kind == LAPSE_LOCK_POINT && strcmp(what, "point") != 0)
         return cli_usage_error(cli, "\"%s\" is not one of: subject resource point", what);
-    if (kind == LAPSE_LOCK_POINT && cli_given(cli, "until"))
-        return cli_usage_error(cli, "a point that is locked confirms nothing: leave out --until");
+    if (kind == LAPSE_LOCK_POINT && (cli_given(cli, "until") || cli_given(cli, "wait")))
+        return cli_usage_error(cli, "a point that is locked confirms nothing: leave out --until and --wait");
     char target[CLI_TARGET_SIZE];
     struct lapse_lock_args args = {
         .request_id = cli_text(cli, "request-id"),
@@ -32,12 +33,19 @@ static int cmd_lock(struct cli *cli)
         .wait = kind == LAPSE_LOCK_POINT ? LAPSE_WAIT_COMMITTED : cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
-    int code = nobody_check(cli, kind, cli->operands[1], target);
+    struct outcome outcome;
+    int code = outcome_begin(&outcome, cli, &args.request_id);
+    if (code == CLI_OK)
+        code = nobody_check(cli, kind, cli->operands[1], target);
     if (code != CLI_OK)
         return code;
-    if (!lapse_is_ok(lapse_lock(cli->client, &args, cli->timeout_ms, &done, &error)))
+    lapse_result result;
+    do
+        result = lapse_lock(cli->client, &args, cli->timeout_ms, &done, &error);
+    while (outcome_retries(&outcome, result, &error, &args.wait));
+    if (!lapse_is_ok(result))
         return cli_fail(&error);
-    return output_change(cli, target, "is locked", &done);
+    return outcome_report_change(&outcome, target, "is locked", &done);
 }
 
 static int cmd_unlock(struct cli *cli)
@@ -78,7 +86,7 @@ static int cmd_locks(struct cli *cli)
 static const struct cli_flag lock_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why; shown to whoever is refused"},
     {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "how long it lasts; otherwise until it is lifted"},
-    YES_FLAG, UNTIL_FLAG, REQUEST_ID_FLAG, END};
+    YES_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(lock_examples) = {
     {"at once and everywhere, while you investigate", "lapse lock subject user:dev2 --reason \"laptop stolen\"", OPERATOR, NULL, 0},
     {"for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --for 1h --until committed", OPERATOR, NULL, 0},

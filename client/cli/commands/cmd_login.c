@@ -13,6 +13,7 @@
 #include "client/cli/flags.h"
 #include "client/cli/lists.h"
 #include "client/cli/nobody.h"
+#include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/include/lapse_login.h"
 #include "client/lib/schema.h"
@@ -234,6 +235,7 @@ static int cmd_login(struct cli *cli)
 struct ending {
     struct cli *cli;
     unsigned n;
+    uint64_t *barriers; /* one for each of the `n` logins */
 };
 
 static lapse_result end_login(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
@@ -249,8 +251,9 @@ static lapse_result end_login(void *arg, const void *item, int64_t now_ms, struc
         return lapse_ok();
     lapse_result result = lapse_log_out(cli->client, &args, cli->timeout_ms, &done, error);
     if (lapse_is_ok(result)) {
+        ending->barriers = mem_realloc(ending->barriers, (ending->n + 1) * sizeof *ending->barriers);
+        ending->barriers[ending->n++] = done.barrier.id;
         lapse_change_free(&done);
-        ending->n++;
     }
     return result.code == LAPSE_NOT_FOUND ? lapse_ok() : result; /* it has just ended */
 }
@@ -263,13 +266,20 @@ static int log_out_issuer(struct cli *cli)
     struct lapse_error error;
     if (cli->n_operands > 0)
         return cli_usage_error(cli, "give a principal or --issuer, not both");
-    if (!lapse_is_ok(cli_list_each(cli, &cli_logins, &args, end_login, &ending, &error)))
+    if (!lapse_is_ok(cli_list_each(cli, &cli_logins, &args, end_login, &ending, &error))) {
+        free(ending.barriers);
         return cli_fail(&error);
+    }
     if (cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:s, s:i}", "issuer", cli_text(cli, "issuer"), "logins", (int)ending.n));
     else
         fprintf(cli->out, "%u login%s by %s ended\n", ending.n, ending.n == 1 ? "" : "s", cli_text(cli, "issuer"));
-    return CLI_OK;
+    int code = CLI_OK;
+    for (unsigned i = 0; i < ending.n && cli_wait(cli) == LAPSE_WAIT_ENFORCED && code != CLI_UNAVAILABLE; i++)
+        if (ending.barriers[i] != 0)
+            code = outcome_worst(code, outcome_of_barrier(cli, ending.barriers[i]));
+    free(ending.barriers);
+    return code;
 }
 
 static int cmd_logout(struct cli *cli)
@@ -281,21 +291,29 @@ static int cmd_logout(struct cli *cli)
                                       .wait = cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
+    struct outcome outcome;
+    int code = outcome_begin(&outcome, cli, &args.request_id);
+    if (code != CLI_OK)
+        return code;
     if (cli_given(cli, "issuer"))
         return log_out_issuer(cli);
     if (cli->n_operands == 0) {
         if (!lapse_is_ok(cli_own_name(cli, target, &error)))
             return cli_fail(&error);
     } else {
-        int code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], target);
+        code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], target);
         if (code != CLI_OK)
             return code;
     }
-    if (!lapse_is_ok(lapse_log_out(cli->client, &args, cli->timeout_ms, &done, &error)))
+    lapse_result result;
+    do
+        result = lapse_log_out(cli->client, &args, cli->timeout_ms, &done, &error);
+    while (outcome_retries(&outcome, result, &error, &args.wait));
+    if (!lapse_is_ok(result))
         return cli_fail(&error);
     if (cli_output(cli) == CLI_TABLE)
         fputs("Note: sudo and ssh don't look at logins; `lapse lock subject` denies there, too.\n", stderr);
-    return output_change(cli, target, "is logged out", &done);
+    return outcome_report_change(&outcome, target, "is logged out", &done);
 }
 
 /* ---- logins */
@@ -342,7 +360,7 @@ const struct cli_command command_login = {
 static const struct cli_flag logout_flags[] = {
     REASON_FLAG,
     {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "all logins through this issuer, one after the other"},
-    UNTIL_FLAG, REQUEST_ID_FLAG, {.name = "yes", .kind = CLI_SWITCH, .help = "even if nobody with that name is known"}, END};
+    UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, {.name = "yes", .kind = CLI_SWITCH, .help = "even if nobody with that name is known"}, END};
 EXAMPLES(logout_examples) = {
     {"a laptop was stolen", "lapse logout user:dev1 --reason \"laptop stolen\"", OPERATOR, NULL, 3},
     {"an issuer has reached its limit of logins", "lapse logout --issuer kubernetes --reason \"made-up service accounts\"", OPERATOR, NULL, 0}, NO_EXAMPLES};

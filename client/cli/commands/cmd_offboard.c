@@ -14,13 +14,13 @@
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/nobody.h"
+#include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/include/lapse_governance.h"
 #include "client/lib/schema.h"
 #include "proto/grant/lock.h"
 
 struct evidence {
-    char request_id[LIMIT_REQUEST_ID + 1]; /* of the offboarding */
     struct cli *cli;
     char subject[CLI_TARGET_SIZE]; /* in canonical form, as in the lock's name */
     uint64_t sweep;                /* revision of SWEEP_BEGAN */
@@ -114,9 +114,6 @@ static int collect(struct evidence *evidence, uint64_t epoch, uint64_t since)
     done(evidence, LAPSE_DEADLINE_EXCEEDED,
          "it is offboarded; its grants are still being ended, and count as ended: `lapse watch` tells each");
     lapse_watch_stop(watch);
-    /* Callbacks use `evidence` until the client is gone. */
-    lapse_client_free(cli->client);
-    cli->client = NULL;
     return evidence->why.code == LAPSE_OK ? CLI_OK : cli_fail(&evidence->why);
 }
 
@@ -145,19 +142,27 @@ static lapse_result find_lock(struct cli *cli, struct evidence *evidence, uint64
 static int cmd_offboard(struct cli *cli)
 {
     struct evidence evidence = {.cli = cli};
-    const struct lapse_offboard_args args = {.request_id = cli_text(cli, "request-id"),
-                                             .subject = evidence.subject,
-                                             .reason = cli_text(cli, "reason"),
-                                             .wait = cli_wait(cli)};
+    struct lapse_offboard_args args = {.request_id = cli_text(cli, "request-id"),
+                                       .subject = evidence.subject,
+                                       .reason = cli_text(cli, "reason"),
+                                       .wait = cli_wait(cli)};
     struct lapse_change change;
     struct lapse_error error;
     uint64_t since = 0;
-    int code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], evidence.subject);
+    struct outcome outcome;
+    int code = outcome_begin(&outcome, cli, &args.request_id);
+    if (code == CLI_OK)
+        code = nobody_check(cli, LAPSE_LOCK_SUBJECT, cli->operands[0], evidence.subject);
     if (code != CLI_OK)
         return code;
-    if (!lapse_is_ok(lapse_offboard(cli->client, &args, cli->timeout_ms, &change, &error)))
+    lapse_result result;
+    do
+        result = lapse_offboard(cli->client, &args, cli->timeout_ms, &change, &error);
+    while (outcome_retries(&outcome, result, &error, &args.wait));
+    if (!lapse_is_ok(result))
         return cli_fail(&error);
-    (void)snprintf(evidence.request_id, sizeof evidence.request_id, "%s", cli_request_id());
+    outcome_await(&outcome, &change.barrier);
+    change.repeated_call = change.repeated_call && outcome.failure.code == LAPSE_OK;
     evidence.sweep = change.revision;
     code = lapse_is_ok(find_lock(cli, &evidence, &since, &error)) ? CLI_OK : cli_fail(&error);
     if (code == CLI_OK)
@@ -165,17 +170,21 @@ static int cmd_offboard(struct cli *cli)
     if (code == CLI_OK) {
         FILE *out = evidence.cli->out;
         if (cli_output(evidence.cli) == CLI_JSON) {
-            output_json_answer(out, &schema_change, &change, evidence.request_id);
+            output_json_answer(out, &schema_change, &change, outcome.request_id);
         } else if (cli_output(evidence.cli) == CLI_TABLE) {
             fputc('\n', out);
             output_text(out, evidence.subject);
             fprintf(out, " is offboarded: %" PRIu64 " grants revoked, %" PRIu64 " requests cancelled\n",
                     evidence.revoked, evidence.cancelled);
-            if (change.barrier.points > 0)
+            if (change.barrier.points > 0 || output_has_exposures(&change.barrier))
                 output_barrier(out, &change.barrier);
         }
     }
+    code = outcome_worst(outcome_finish(&outcome, &change.barrier), code);
     lapse_change_free(&change);
+    /* The watch's callbacks use `evidence` until the client is freed. */
+    lapse_client_free(cli->client);
+    cli->client = NULL;
     return code;
 }
 
@@ -184,7 +193,7 @@ static int cmd_offboard(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag offboard_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why, for the record"},
-    UNTIL_FLAG, YES_FLAG, REQUEST_ID_FLAG, END};
+    UNTIL_FLAG, WAIT_FLAG, YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(offboard_examples) = {
     {"somebody has left the company", "lapse offboard user:dev2 --reason \"left the company\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_offboard = {

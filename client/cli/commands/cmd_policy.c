@@ -9,6 +9,7 @@
 
 #include "client/cli/lists.h"
 #include "client/cli/nobody.h"
+#include "client/cli/outcome.h"
 #include "client/cli/policies.h"
 #include "client/cli/policy_example.h"
 #include "client/policy/policy_diff.h"
@@ -66,7 +67,8 @@ static void tell(struct cli *cli, const char *name, const char *what, uint64_t v
     }
 }
 
-static lapse_result apply_one(struct cli *cli, const struct policy *policy, struct lapse_error *error)
+/* Updates `*code` with the outcome of the policy's revocation. */
+static lapse_result apply_one(struct cli *cli, const struct policy *policy, int *code, struct lapse_error *error)
 {
     static const char *const would[] = {"would be new", "would be changed", "unchanged"};
     static const char *const did[] = {"new", "changed", "unchanged"};
@@ -88,10 +90,13 @@ static lapse_result apply_one(struct cli *cli, const struct policy *policy, stru
         return lapse_ok();
     }
     result = send(cli, policy, &change, error);
+    /* If the version revokes grants, the response has the revision of that revocation, which is the next one. */
     if (lapse_is_ok(result))
-        tell(cli, name, did[what], change.revision);
+        tell(cli, name, did[what], change.revision - (change.barrier.id != 0));
     if (lapse_is_ok(result) && what == APPLY_CHANGED && policy->end_disallowed && cli_output(cli) == CLI_TABLE)
         fputs("If this ends the access of many people, it waits for you: see `lapse lifecycle show`.\n", stderr);
+    if (lapse_is_ok(result) && change.barrier.id != 0)
+        *code = outcome_worst(*code, outcome_of_barrier(cli, change.barrier.id));
     lapse_change_free(&change);
     return result;
 }
@@ -105,14 +110,15 @@ static int cmd_policy_apply(struct cli *cli)
         return cli_usage_error(cli, "--expect-version and --request-id go with one FILE");
     if (!lapse_is_ok(policy_files_read(cli, 0, &files, &error)))
         return cli_fail(&error);
+    int code = CLI_OK;
     lapse_result result = policy_files_name_as_there(cli, &files, &error);
     for (uint32_t i = 0; i < files.n && lapse_is_ok(result); i++) {
         if (cli_given(cli, "source"))
             files.files[i].policy.source = slice_str(cli_text(cli, "source"));
-        result = apply_one(cli, &files.files[i].policy, &error);
+        result = apply_one(cli, &files.files[i].policy, &code, &error);
     }
     policy_files_free(&files);
-    return lapse_is_ok(result) ? CLI_OK : cli_fail(&error);
+    return lapse_is_ok(result) ? code : cli_fail(&error);
 }
 
 /* ---- list and show */
@@ -316,12 +322,12 @@ static const struct cli_flag policy_apply_flags[] = {
     {.name = "expect-version", .value = "N", .kind = CLI_NUMBER, .help = "refuse unless this is the version being replaced"},
     {.name = "source", .value = "TEXT", .kind = CLI_TEXT, .help = "where the file is kept, for the record: a repository and commit"},
     {.name = "dry-run", .kind = CLI_SWITCH, .help = "only show what would change"},
-    REQUEST_ID_FLAG, END};
+    WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(policy_apply_examples) = {
     {"what would change", "lapse policy apply production.yaml --dry-run", OPERATOR, NULL, 0},
     {"from a pipeline: policies already in force are not applied again", "lapse policy apply production.yaml --source policies@1f3c9a2", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_policy_apply = {
-    "policy apply", "FILE...", 1, CLI_OPERANDS_MAX, "apply policies", "Each policy replaces the one with its name, as the next version. All files are checked before the first is applied; a policy that is already in force (apart from its source) is not applied again. Needs the role operator. The file: lapse-policy(5).",
+    "policy apply", "FILE...", 1, CLI_OPERANDS_MAX, "apply policies", "Each policy replaces the one with its name, as the next version. All files are checked before the first is applied; a policy that is already in force (apart from its source) is not applied again. If a policy revokes grants, the command waits for that, and has the exit codes of revoke. Needs the role operator. The file: lapse-policy(5).",
     policy_apply_flags, policy_apply_examples, cmd_policy_apply, true};
 
 static const struct cli_flag policy_list_flags[] = {

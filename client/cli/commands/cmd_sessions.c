@@ -69,7 +69,7 @@ EXAMPLES(sessions_examples) = {
     {"what became of the calls that were under way when a grant was revoked", "lapse sessions --ended-by $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_sessions = {
     "sessions", "", 0, 0, "list who is connected now, where, and under which grant",
-    "Lists the open sessions that enforcement points have reported. You see your own; operators, auditors and approvers see all.\n\nWith --ended-by it says of each call whether it has ended or was only asked to stop, and how long after the revocation. Name the revocation as for `lapse barrier`. The exit code is 7 when something may go on, and 5 while the revocation is under way.",
+    "Lists the open sessions that enforcement points have reported. You see your own; operators, auditors and approvers see all.\n\nWith --ended-by it says of each call whether it has ended or was only asked to stop, and how long after the revocation. Name the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
     sessions_flags, sessions_examples, cmd_sessions, true, .reads = true};
 
 EXAMPLES(sessions_end_examples) = {

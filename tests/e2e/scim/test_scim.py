@@ -18,6 +18,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"
 import documents  # noqa: E402
 import test_proxy  # noqa: E402
 from harness import LONG_LEASES, eventually, principal, rounds  # noqa: E402
+from point import Point  # noqa: E402
 from postgres import Postgres, Session, programs  # noqa: E402
 
 
@@ -114,6 +115,21 @@ class Scim(unittest.TestCase):
         okta.set_active(user, True)
         person.log_in("--issuer", "corp")  # until then they are still shut out
         eventually("it is no leaver's any more", lambda: not left(), pause_s=0.3)
+
+    def test_the_receipt_agrees_with_a_lock_while_a_point_is_absent(self):
+        self.log_in("exposed")
+        okta = self.sender(Okta, "exposed")
+        self.cluster.request_active(resource="absent/db", subject="user:exposed")
+        with Point(self.cluster, "absent", scope=["absent/*"], ends="SESSIONS") as point:
+            point.goodbye(not_ended=True)
+            eventually("the point has ended", lambda: not point.reader.is_alive())
+        answer = okta.set_active(okta.create("exposed"), False)
+        self.assertEqual(eventually("the barrier is complete", lambda: (access := okta.receipts(answer)["access"]) != "pending" and access), "not ended")
+        self.operator("barrier", "user:exposed", code=7)
+        self.operator("lock", "subject", "user:exposed", "--reason", "test", code=7)
+        self.operator("exposures", "resolve", "--point", "absent", "--reason", "checked")
+        eventually("the receipt has changed", lambda: okta.receipts(answer)["access"] == "ended")
+        self.operator("lock", "subject", "user:exposed", "--reason", "test")
 
     def test_a_disable_ends_a_real_psql_with_receipts_although_the_leader_is_killed(self):
         self.log_in("dev2")

@@ -1,0 +1,298 @@
+#include "client/cli/outcome.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "client/auditor/audit_event.h"
+#include "client/cli/exposures.h"
+#include "client/cli/flags.h"
+#include "client/records/record_source.h"
+#include "client/reports/exposure_trail.h"
+
+#define POLL_INTERVAL_MS 50
+/* Time for a restarted enforcement point to scan for the work of its predecessor. */
+#define RESTART_SCAN_MS 2000
+
+int outcome_exit_code(const struct lapse_barrier *barrier, int pending)
+{
+    return barrier->outcome == LAPSE_OUTCOME_ENFORCED    ? CLI_OK
+           : barrier->outcome == LAPSE_OUTCOME_NOT_ENDED ? CLI_NOT_ENDED
+           : barrier->outcome == LAPSE_OUTCOME_FAILED    ? CLI_CONFLICT
+                                                         : pending;
+}
+
+int outcome_worst(int code, int other)
+{
+    return code == CLI_OK || (code == CLI_NOT_ENDED && other != CLI_OK) ? other : code;
+}
+
+/* --- Waiting --- */
+
+static bool is_pending(const struct lapse_barrier_view *view)
+{
+    return view->barrier.outcome == LAPSE_OUTCOME_PENDING && !view->barrier.untracked;
+}
+
+static bool may_be_resolved(const struct lapse_barrier_view *view)
+{
+    for (size_t i = 0; i < view->n_exposures; i++)
+        if (view->exposures[i].kind != LAPSE_EXPOSURE_CHECK_ONLY)
+            return true;
+    return is_pending(view);
+}
+
+static bool has_only_absent_points(const struct lapse_barrier_view *view)
+{
+    for (size_t i = 0; i < view->n_exposures; i++)
+        if (view->exposures[i].kind != LAPSE_EXPOSURE_ABSENT)
+            return false;
+    return view->n_exposures > 0;
+}
+
+struct successor_search {
+    const struct lapse_barrier_view *view;
+    size_t n; /* exposures whose point is registered again */
+};
+
+static lapse_result count_successors(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct successor_search *search = arg;
+    const struct lapse_point *point = item;
+    (void)now_ms, (void)error;
+    for (size_t i = 0; i < search->view->n_exposures && point->gone_ms == 0 && !point->fenced; i++)
+        search->n += strcmp(search->view->exposures[i].point, point->id) == 0;
+    return lapse_ok();
+}
+
+/* Returns false if the caller may not list enforcement points. */
+static bool have_points_restarted(struct cli *cli, const struct lapse_barrier_view *view)
+{
+    const struct lapse_list_points_args args = {.page_size = LIMIT_PAGE, .page_token = cli->page_token};
+    struct successor_search search = {view, 0};
+    struct lapse_error error;
+    return has_only_absent_points(view) &&
+           lapse_is_ok(cli_list_each(cli, &cli_points, &args, count_successors, &search, &error)) &&
+           search.n >= view->n_exposures;
+}
+
+/* Replaces `view` with the current state of the barrier `id`. Leaves it unchanged on failure. */
+static lapse_result refresh_view(const struct outcome *outcome, uint64_t id, struct lapse_barrier_view *view,
+                                 struct lapse_error *error)
+{
+    const struct cli *cli = outcome->cli;
+    struct lapse_barrier_view fresh;
+    lapse_result result =
+        lapse_get_barrier(cli->client, &(struct lapse_get_barrier_args){.barrier = id}, cli->timeout_ms, &fresh, error);
+    if (result.code == LAPSE_NOT_FOUND && outcome->grant_id != NULL)
+        result = lapse_get_barrier(cli->client, &(struct lapse_get_barrier_args){.grant_id = outcome->grant_id},
+                                   cli->timeout_ms, &fresh, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (fresh.barrier.id != id) {
+        lapse_barrier_view_free(&fresh);
+        return lapse_fail(error, LAPSE_NOT_FOUND, "the grant has another revocation than %" PRIu64, id);
+    }
+    lapse_barrier_view_free(view);
+    *view = fresh;
+    return result;
+}
+
+/* Polls while `is_worth_waiting` holds. A failed query does not end the wait, and cannot turn the outcome into success. */
+static void poll_until(struct outcome *outcome, int64_t deadline_ms,
+                       bool (*is_worth_waiting)(const struct lapse_barrier_view *view))
+{
+    struct lapse_error error;
+    while (is_worth_waiting(&outcome->view) && clock_boot_ms() < deadline_ms) {
+        (void)usleep(POLL_INTERVAL_MS * 1000);
+        if (refresh_view(outcome, outcome->view.barrier.id, &outcome->view, &error).code == LAPSE_NOT_FOUND)
+            return;
+    }
+}
+
+static void await_resolution(struct outcome *outcome)
+{
+    poll_until(outcome, outcome->deadline_ms, outcome->waits ? may_be_resolved : is_pending);
+    if (!outcome->waits && have_points_restarted(outcome->cli, &outcome->view))
+        poll_until(outcome, min_i64(outcome->deadline_ms, clock_boot_ms() + RESTART_SCAN_MS), has_only_absent_points);
+}
+
+static struct outcome new_outcome(struct cli *cli)
+{
+    return (struct outcome){.cli = cli,
+                            .deadline_ms = clock_boot_ms() + cli->timeout_ms,
+                            .is_required = true,
+                            .waits = cli_given(cli, "wait")};
+}
+
+void outcome_poll(struct cli *cli, struct lapse_barrier_view *view)
+{
+    struct outcome outcome = new_outcome(cli);
+    outcome.grant_id = cli->operands[0];
+    outcome.view = *view;
+    await_resolution(&outcome);
+    *view = outcome.view;
+}
+
+/* --- Printing --- */
+
+struct attestation_search {
+    uint64_t barrier;
+    json_t *trail;
+};
+
+static void follow_exposures(void *arg, const struct lapse_audit_record *record)
+{
+    struct attestation_search *search = arg;
+    json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL), *exposure;
+    size_t i;
+    if (audit_member(event, "exposure") != NULL)
+        (void)exposure_trail_add(search->trail, event, false);
+    else if ((uint64_t)audit_number(event, "barrier.id") == search->barrier)
+        json_array_foreach (audit_member(event, "exposures"), i, exposure)
+            (void)exposure_trail_follow(search->trail, exposure);
+    json_decref(event);
+}
+
+/* Only operators and auditors can read these events. For other callers, the barrier's first outcome is the only hint. */
+static void print_attestations(struct cli *cli, const struct lapse_barrier_view *view, FILE *out)
+{
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_ENFORCED, LAPSE_EVENT_EXPOSURE_OPENED,
+                                                  LAPSE_EVENT_EXPOSURE_RESOLVED};
+    static const struct lapse_audit_callbacks callbacks = {follow_exposures, NULL};
+    const struct lapse_audit_tail_args args = {
+        {.types = types, .n_types = ARRAY_LEN(types)}, view->barrier.id, view->revision};
+    struct attestation_search search = {view->barrier.id, exposure_trail_new()};
+    struct lapse_error error;
+    char text[EXPOSURE_TEXT_SIZE];
+    const char *key;
+    json_t *exposure;
+    if (!lapse_is_ok(record_source_read(cli->client, cli->timeout_ms, &args, &callbacks, &search, &error)))
+        fputs("This result may depend on an attestation: an auditor can check with `lapse evidence`.\n", out);
+    json_object_foreach (exposure_trail_all(search.trail), key, exposure) {
+        if (!exposure_is_attested(exposure))
+            continue;
+        fputs("Attested, not verified: ", out);
+        output_text(out, exposure_describe(exposure, text));
+        fputc('\n', out);
+    }
+    json_decref(search.trail);
+}
+
+void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view)
+{
+    /* Programs read one object from standard output. */
+    FILE *out = cli_output(cli) == CLI_TABLE ? cli->out : stderr;
+    const struct lapse_barrier *barrier = &view->barrier;
+    if (barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->first_outcome != LAPSE_OUTCOME_ENFORCED)
+        print_attestations(cli, view, out);
+    if (view->n_exposures > 0) {
+        fputc('\n', out);
+        exposures_print(out, view->exposures, view->n_exposures, clock_wall_ms());
+    }
+    if (barrier->exposures > view->n_exposures)
+        fprintf(out, "and %zu more: see `lapse exposures`\n", barrier->exposures - view->n_exposures);
+    fflush(out);
+}
+
+/* --- Commands --- */
+
+int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request_id)
+{
+    *outcome = new_outcome(cli);
+    outcome->is_required = cli_wait(cli) == LAPSE_WAIT_ENFORCED;
+    if (outcome->waits && !outcome->is_required)
+        return cli_usage_error(cli, "--wait requires --until enforced, which is the default");
+    if (*request_id == NULL) {
+        lapse_request_id_make(outcome->request_id);
+        *request_id = outcome->request_id;
+    } else {
+        (void)snprintf(outcome->request_id, sizeof outcome->request_id, "%s", *request_id);
+    }
+    return CLI_OK;
+}
+
+/* Later calls have replaced the request ID that the output and the error show. */
+static void restore_last_call(const struct outcome *outcome)
+{
+    cli_note_call(outcome->cli,
+                  &(struct lapse_call_end){.request_id = outcome->request_id, .code = outcome->failure.code});
+}
+
+bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait)
+{
+    if (outcome->failure.code != LAPSE_OK && !lapse_is_ok(result)) {
+        *error = outcome->failure;
+        restore_last_call(outcome);
+    }
+    if (result.code != LAPSE_ABORTED || *wait != LAPSE_WAIT_ENFORCED)
+        return false;
+    outcome->failure = *error;
+    *wait = LAPSE_WAIT_COMMITTED;
+    return true;
+}
+
+void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier)
+{
+    struct lapse_error error;
+    if (!outcome->is_required || barrier->id == 0 ||
+        (barrier->outcome == LAPSE_OUTCOME_ENFORCED && barrier->first_outcome == LAPSE_OUTCOME_ENFORCED))
+        return;
+    if (lapse_is_ok(refresh_view(outcome, barrier->id, &outcome->view, &error))) {
+        await_resolution(outcome);
+        const char *grant_id = barrier->grant_id;
+        *barrier = outcome->view.barrier;
+        barrier->grant_id = grant_id;
+    }
+    restore_last_call(outcome);
+}
+
+int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier)
+{
+    const bool has_no_outcome = barrier->id == 0 && outcome->failure.code == LAPSE_OK;
+    const int code = !outcome->is_required || has_no_outcome ? CLI_OK : outcome_exit_code(barrier, CLI_UNAVAILABLE);
+    if (outcome->view.barrier.id != 0)
+        outcome_print_exposures(outcome->cli, &outcome->view);
+    lapse_barrier_view_free(&outcome->view);
+    if (code == CLI_OK)
+        return code;
+    /* The call's error names the points, but describes the first outcome. */
+    if (outcome->failure.code == LAPSE_OK || barrier->outcome != barrier->first_outcome)
+        (void)lapse_fail(&outcome->failure, code == CLI_UNAVAILABLE ? LAPSE_DEADLINE_EXCEEDED : LAPSE_ABORTED,
+                         "%s: the change is committed, but existing sessions may be open: see `lapse barrier %" PRIu64
+                         "`",
+                         output_outcome(barrier->outcome), barrier->id);
+    fflush(outcome->cli->out);
+    restore_last_call(outcome);
+    (void)cli_fail(&outcome->failure);
+    return code;
+}
+
+int outcome_report_change(struct outcome *outcome, const char *name, const char *what, struct lapse_change *done)
+{
+    outcome_await(outcome, &done->barrier);
+    struct lapse_barrier barrier = done->barrier;
+    barrier.grant_id = ""; /* output_change releases `done` */
+    done->repeated_call = done->repeated_call && outcome->failure.code == LAPSE_OK;
+    (void)output_change(outcome->cli, name, what, done);
+    return outcome_finish(outcome, &barrier);
+}
+
+int outcome_of_barrier(struct cli *cli, uint64_t id)
+{
+    struct outcome outcome = new_outcome(cli);
+    struct lapse_error error;
+    if (!lapse_is_ok(refresh_view(&outcome, id, &outcome.view, &error))) {
+        fprintf(stderr, "lapse: the change is committed, but the outcome of revocation %" PRIu64 " is unknown\n", id);
+        return cli_fail(&error);
+    }
+    await_resolution(&outcome);
+    struct lapse_barrier barrier = outcome.view.barrier;
+    if (cli_output(cli) == CLI_TABLE && (barrier.grants > 0 || output_has_exposures(&barrier)))
+        output_barrier(cli->out, &barrier);
+    barrier.grant_id = ""; /* outcome_finish releases the view */
+    return outcome_finish(&outcome, &barrier);
+}

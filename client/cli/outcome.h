@@ -1,0 +1,48 @@
+/* Derives the exit code of every command that ends access from `lapse_barrier.outcome` (docs/revocations.md).
+ *
+ *   outcome_begin --> the call --> outcome_retries --> outcome_await --> the command's output --> outcome_finish
+ *                        ^--------------'
+ *
+ * A call whose outcome is not a success returns an error without a barrier. It is therefore sent again with the same
+ * request ID, and without waiting, which returns the barrier of the whole command and changes nothing. */
+#ifndef LAPSE_CLIENT_CLI_OUTCOME_H
+#define LAPSE_CLIENT_CLI_OUTCOME_H
+
+#include "client/cli/cli.h"
+#include "client/include/lapse_governance.h"
+
+struct outcome {
+    struct cli *cli;
+    const char *grant_id; /* names the barrier for a caller who may not query it by ID; may be NULL */
+    char request_id[LIMIT_REQUEST_ID + 1];
+    int64_t deadline_ms;
+    bool is_required;               /* false with --until committed or received */
+    bool waits;                     /* --wait */
+    struct lapse_error failure;     /* the call's error; LAPSE_OK if it succeeded */
+    struct lapse_barrier_view view; /* the last response of GetBarrier; zero if there is none */
+};
+
+/* For commands with UNTIL_FLAG. Sets `*request_id` if it is NULL. Returns an exit code, and has printed a usage error. */
+int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request_id);
+/* Returns true if the call must be sent again; it has changed `*wait`. If the retry failed, it restores the first error. */
+bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait);
+/* Waits for exposures to be resolved, with --wait or if a restarted point is about to resolve them. Updates `barrier`. */
+void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier);
+/* Prints the exposures and the error of a failed command, or the attestations on which its success depends. Releases
+ * `outcome`, and returns the exit code. */
+int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier);
+/* Runs outcome_await, output_change and outcome_finish. Releases `done`. */
+int outcome_report_change(struct outcome *outcome, const char *name, const char *what, struct lapse_change *done);
+
+/* Waits for the barrier `id` of a call that could not wait for it, and prints it. Returns the exit code. */
+int outcome_of_barrier(struct cli *cli, uint64_t id);
+/* Polls a barrier until it succeeds, until nothing can change it, or until --timeout. Replaces `view`. */
+void outcome_poll(struct cli *cli, struct lapse_barrier_view *view);
+/* Prints the exposures that match a barrier, or the attestations that have resolved them. */
+void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view);
+/* Returns 0, 5 for FAILED, 7 for NOT_ENDED, or `pending`. */
+int outcome_exit_code(const struct lapse_barrier *barrier, int pending);
+/* Returns the more severe of two such exit codes. */
+int outcome_worst(int code, int other);
+
+#endif
