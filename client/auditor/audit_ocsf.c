@@ -22,6 +22,7 @@
 
 enum { ACCOUNT_CHANGE = 3001, AUTHORIZE_SESSION = 3003, ENTITY = 3004, USER_ACCESS = 3005 };
 enum { INFORMATIONAL = 1, LOW = 2, MEDIUM = 3 };
+enum { SUCCESS = 1, FAILURE = 2 };
 enum { CREATE = 1, UPDATE = 3, DELETE = 4 }; /* 3004 */
 enum {
     ASSIGN_PRIVILEGES = 1,
@@ -112,6 +113,14 @@ static const struct mapping mappings[] = {
     {"EVENT_EXPOSURE_RESOLVED", ENTITY, DELETE, "exposure", "id", MEDIUM},
 };
 
+/* Returns true if the event records that access may have outlived its grant. */
+static bool has_failed(const json_t *event)
+{
+    const char *outcome = audit_text(event, "barrier.outcome");
+    return *audit_text(event, "session.failure") != '\0' || strcmp(outcome, "OUTCOME_FAILED") == 0 ||
+           strcmp(outcome, "OUTCOME_NOT_ENDED") == 0;
+}
+
 static struct mapping mapping_of(const json_t *event)
 {
     struct mapping mapping = {audit_text(event, "type"), ENTITY, OTHER, "event", "", INFORMATIONAL};
@@ -125,6 +134,8 @@ static struct mapping mapping_of(const json_t *event)
         mapping.class_uid = ACCOUNT_CHANGE, mapping.activity = ENABLE;
     if (strcmp(mapping.type, "EVENT_ROLES_CHANGED") == 0 && audit_member(event, "roles.roles") == NULL)
         mapping.activity = REMOVE_ROLE;
+    if (has_failed(event))
+        mapping.severity = MEDIUM;
     return mapping;
 }
 
@@ -212,6 +223,19 @@ static void put_class(json_t *out, const json_t *event, const struct mapping *ma
     }
 }
 
+/* `status_code` distinguishes an attestation (ATTESTED, MAX_WORK) from evidence (VERIFIED). */
+static void put_status(json_t *out, const json_t *event)
+{
+    static const char *const codes[] = {"exposure.resolution", "barrier.outcome"};
+    static const char *const details[] = {"session.failure", "exposure.reason", "exposure.resolution_reason"};
+    for (size_t i = 0; i < ARRAY_LEN(codes); i++)
+        if (*audit_text(event, codes[i]) != '\0')
+            json_object_set_new(out, "status_code", json_string(audit_word(event, codes[i])));
+    for (size_t i = 0; i < ARRAY_LEN(details); i++)
+        if (*audit_text(event, details[i]) != '\0')
+            json_object_set(out, "status_detail", audit_member(event, details[i]));
+}
+
 static json_t *metadata(const char *cluster, const struct lapse_audit_record *record, const json_t *event,
                         const struct mapping *mapping)
 {
@@ -228,15 +252,16 @@ json_t *audit_ocsf(const char *cluster, const struct lapse_audit_record *record,
 {
     struct mapping mapping = mapping_of(event);
     const char *actor = audit_text(event, "actor");
-    json_t *out =
-        json_pack("{s:i, s:i, s:s, s:i, s:s, s:i, s:i, s:i, s:I, s:o}", "category_uid", 3, "class_uid",
-                  mapping.class_uid, "class_name", class_name(mapping.class_uid), "activity_id", mapping.activity,
-                  "activity_name", schema_short_name(mapping.type), "type_uid",
-                  mapping.class_uid * 100 + mapping.activity, "severity_id", mapping.severity, "status_id", 1, "time",
-                  (json_int_t)audit_moment(event), "metadata", metadata(cluster, record, event, &mapping));
+    json_t *out = json_pack("{s:i, s:i, s:s, s:i, s:s, s:i, s:i, s:i, s:I, s:o}", "category_uid", 3, "class_uid",
+                            mapping.class_uid, "class_name", class_name(mapping.class_uid), "activity_id",
+                            mapping.activity, "activity_name", schema_short_name(mapping.type), "type_uid",
+                            mapping.class_uid * 100 + mapping.activity, "severity_id", mapping.severity, "status_id",
+                            has_failed(event) ? FAILURE : SUCCESS, "time", (json_int_t)audit_moment(event), "metadata",
+                            metadata(cluster, record, event, &mapping));
     CHECK(out != NULL);
     if (*actor != '\0')
         json_object_set_new(out, "actor", json_pack("{s:o}", "user", user(actor)));
+    put_status(out, event);
     put_class(out, event, &mapping);
     json_object_set_new(out, "unmapped", json_deep_copy(event));
     return out;

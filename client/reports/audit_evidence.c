@@ -11,9 +11,11 @@
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
 #include "client/reports/calls.h"
+#include "client/reports/exposure_trail.h"
 #include "client/reports/session_end.h"
 #include "client/reports/task_story.h"
 #include "client/reports/use_sum.h"
+#include "client/text/message_json.h"
 #include "proto/grant/grant.h"
 
 /* A grant may have a billion uses: shows the first ones, and counts the others. */
@@ -31,6 +33,7 @@ struct evidence *evidence_new(const char *grant_id, bool from_start)
     evidence->sessions = json_object();
     evidence->barriers = json_object();
     evidence->receipts = json_array();
+    evidence->exposures = exposure_trail_new();
     evidence->named = json_object();
     evidence->parents = json_object();
     evidence->points = json_object();
@@ -48,7 +51,8 @@ void evidence_free(struct evidence *evidence)
     json_t *const all[] = {evidence->grant,    evidence->timeline, evidence->sessions, evidence->barriers,
                            evidence->receipts, evidence->points,   evidence->policies, evidence->review,
                            evidence->end,      evidence->locks,    evidence->policy,   evidence->parents,
-                           evidence->advisory, evidence->leases,   evidence->named,    evidence->use};
+                           evidence->advisory, evidence->leases,   evidence->named,    evidence->use,
+                           evidence->exposures};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     task_story_free(evidence->task);
@@ -279,10 +283,19 @@ static void tell_session(struct evidence *evidence, const struct lapse_audit_rec
 {
     const json_t *session = audit_member(event, "session");
     bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_BEGAN") == 0;
-    const char *other = audit_text(session, "other_grant_id"), *record_text = call_detail(session);
-    char title[512], detail[1024];
+    const char *other = audit_text(session, "other_grant_id"), *failure = audit_text(session, "failure");
+    const char *record_text = *failure != '\0' && *call_verdict(session) == '\0' ? failure : call_detail(session);
+    char key[512], title[512], detail[1024];
+    /* Enforcement points choose the ids of their sessions, so two points may use the same. */
+    snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
+    const json_t *known = json_object_get(evidence->sessions, key);
+    if (began && known != NULL && audit_number(known, "began_ms") == audit_number(session, "began_ms"))
+        return; /* a new instance of the point has repeated the report */
     if (*call_verdict(session) != '\0')
         snprintf(title, sizeof title, "A call %s at %s", call_may_go_on(session) ? "was asked to stop" : "ended",
+                 audit_text(session, "point"));
+    else if (*failure != '\0')
+        snprintf(title, sizeof title, "The termination of a session at %s was not verified",
                  audit_text(session, "point"));
     else if (*other == '\0')
         snprintf(title, sizeof title, "A session %s at %s", began ? "began" : "ended", audit_text(session, "point"));
@@ -293,9 +306,7 @@ static void tell_session(struct evidence *evidence, const struct lapse_audit_rec
     snprintf(detail, sizeof detail, "%s%s%s", audit_text(session, "description"), *record_text == '\0' ? "" : "; ",
              record_text);
     tell(evidence, record, event, "access", title, detail);
-    /* Enforcement points choose the ids of their sessions, so two points may use the same. */
-    snprintf(title, sizeof title, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
-    json_object_set_new(evidence->sessions, title, json_deep_copy(session));
+    json_object_set_new(evidence->sessions, key, json_deep_copy(session));
 }
 
 static void tell_review(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
@@ -318,16 +329,78 @@ static void take_enforced(struct evidence *evidence, const struct lapse_audit_re
 {
     const json_t *barrier = audit_member(event, "barrier");
     char title[160];
-    if (!evidence_take_barrier(evidence, barrier))
+    if (!evidence_take_barrier(evidence, event))
         return;
     snprintf(title, sizeof title, "No enforcement point permits it any more: %" PRId64 " of %" PRId64 " confirmed",
              audit_number(barrier, "enforced"), audit_number(barrier, "points"));
     if (audit_number(barrier, "lapsed") > 0)
         snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " waited out",
                  audit_number(barrier, "lapsed"));
+    const char *outcome = audit_text(barrier, "outcome");
     tell(evidence, record, event, "enforcement", title,
-         audit_number(barrier, "failed") == 0 ? "" : "some could not end a session");
+         strcmp(outcome, "OUTCOME_ENFORCED") == 0 ? ""
+         : strcmp(outcome, "OUTCOME_FAILED") == 0 ? "FAILED: a session could not be terminated"
+                                                  : "NOT ENDED: existing sessions may be open");
 }
+
+/* ---- Exposures */
+
+static bool concerns_grant(const struct evidence *evidence, const json_t *exposure)
+{
+    const json_t *grant = evidence->grant;
+    const struct exposed_access access = {evidence->id, audit_text(grant, "subject"), audit_text(grant, "resource"),
+                                          audit_number(grant, "activated_ms"), audit_number(grant, "ended_ms")};
+    return exposure_concerns(exposure, &access);
+}
+
+static void take_exposure(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    char text[EXPOSURE_TEXT_SIZE];
+    const json_t *exposure =
+        exposure_trail_add(evidence->exposures, event, concerns_grant(evidence, audit_member(event, "exposure")));
+    if (exposure == NULL)
+        return;
+    json_t *detail = audit_cut_text(exposure_describe(exposure, text));
+    tell(evidence, record, event, "enforcement",
+         exposure_is_attested(exposure)                 ? "Attested, not verified"
+         : audit_member(exposure, "resolution") == NULL ? "Access may be open"
+                                                        : "An exposure was closed",
+         json_string_value(detail));
+    json_decref(detail);
+}
+
+json_t *evidence_exposures(const struct evidence *evidence)
+{
+    return exposure_trail_all(evidence->exposures);
+}
+
+void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_exposure *exposures, size_t n)
+{
+    char key[32];
+    const char *id;
+    json_t *exposure;
+    snprintf(key, sizeof key, "%" PRIu64, evidence->barrier);
+    const json_t *barrier = json_object_get(evidence->barriers, key);
+    /* Only operators and auditors can read the event that has resolved an exposure. */
+    if (n == 0 && (strcmp(audit_text(barrier, "current_outcome"), "OUTCOME_ENFORCED") == 0 ||
+                   strcmp(audit_text(barrier, "grant_id"), evidence->id) == 0))
+        json_object_foreach (evidence_exposures(evidence), id, exposure) {
+            if (audit_member(exposure, "resolution") != NULL)
+                continue;
+            json_object_set_new(exposure, "resolution", json_string("RESOLUTION_UNKNOWN"));
+            json_object_set_new(exposure, "resolution_reason",
+                                json_string("these records do not show whether by evidence or by attestation"));
+        }
+    for (size_t i = 0; i < n; i++) {
+        exposure = message_json(&schema_exposure, &exposures[i]);
+        /* A node that has dropped the grant matches it with every widened exposure. */
+        if (!exposures[i].widened || concerns_grant(evidence, exposure))
+            (void)exposure_trail_follow(evidence->exposures, exposure);
+        json_decref(exposure);
+    }
+}
+
+/* ---- Points, policies and locks */
 
 static void take_point(struct evidence *evidence, const json_t *event)
 {
@@ -404,6 +477,8 @@ void evidence_add(void *arg, const struct lapse_audit_record *record, const json
         evidence_take_receipts(evidence, record, event);
     else if (strcmp(type, "EVENT_ENFORCED") == 0)
         take_enforced(evidence, record, event);
+    else if (audit_member(event, "exposure") != NULL)
+        take_exposure(evidence, record, event);
     else if (strcmp(type, "EVENT_SESSION_ENDING") == 0 && is_about(evidence, event, "session.grant_id"))
         tell_session_ending(evidence, record, event);
     else if (is_about(evidence, event, "session.grant_id"))

@@ -4,7 +4,7 @@
  *                                                                 '--> evidence_print_html
  *
  * The document (lapse-audit(5)): "grant" in its last state, "policy", "approvals", "sessions", "uses", "use", "enforcement"
- * with receipts, "review", "timeline", "checks" (which evidence is present or missing), "complete", "proof";
+ * with receipts, "exposures", "review", "timeline", "checks" (which evidence is present or missing), "complete", "proof";
  * "task" if the grant has begun one (task_story.h). */
 #ifndef LAPSE_CLIENT_REPORTS_AUDIT_EVIDENCE_H
 #define LAPSE_CLIENT_REPORTS_AUDIT_EVIDENCE_H
@@ -23,8 +23,14 @@ struct evidence *evidence_new(const char *grant_id, bool from_start);
 void evidence_free(struct evidence *evidence);
 /* Adds the next record, in the order of revisions; ignores those that are not about the grant. An audit_record_cb. */
 void evidence_add(void *evidence, const struct lapse_audit_record *record, const json_t *event);
+/* Returns the ID of the barrier of the grant's end, or 0 if the records name none. */
+uint64_t evidence_barrier_id(const struct evidence *evidence);
 /* Adds the state of the revocation's barrier from a node: before the first receipt no record has it. */
 void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier);
+/* Adds the exposures that a node lists for the grant now. Call it after evidence_barrier. */
+void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_exposure *exposures, size_t n);
+/* Returns the exposures that concern the grant, by ID. The result is borrowed. */
+json_t *evidence_exposures(const struct evidence *evidence);
 /* Whether the grant gave access, and no record tells of its use. */
 bool evidence_lacks_use(const struct evidence *evidence);
 /* For such a grant: finds out whether it is known that it was never used. Without this it isn't. */

@@ -12,6 +12,7 @@
 #include "client/auditor/audit_match.h"
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
+#include "client/reports/exposure_trail.h"
 #include "client/text/message_json.h"
 
 /* Limits the search for parents, since records may be forged. */
@@ -86,14 +87,45 @@ void evidence_take_bulk_revocation(struct evidence *evidence, const json_t *even
     note_points(evidence, event);
 }
 
-bool evidence_take_barrier(struct evidence *evidence, const json_t *barrier)
+bool evidence_take_barrier(struct evidence *evidence, const json_t *event)
 {
+    json_t *barrier = audit_member(event, "barrier"), *exposure;
     uint64_t id = (uint64_t)audit_number(barrier, "id");
     char key[KEY_SIZE];
     if (!is_named(evidence, id))
         return false;
-    json_object_set_new(evidence->barriers, key_of(id, key), json_deep_copy(barrier));
+    size_t i;
+    json_int_t followed = 0;
+    json_array_foreach (audit_member(event, "exposures"), i, exposure)
+        followed += exposure_trail_follow(evidence->exposures, exposure);
+    barrier = json_deep_copy(barrier);
+    json_object_set_new(barrier, "exposures_followed", json_integer(followed));
+    json_object_set_new(evidence->barriers, key_of(id, key), barrier);
     return true;
+}
+
+/* Only the receipt of a check-only point is marked without a reason. No resolution changes what it contributes. */
+static bool has_check_only_receipt(const struct evidence *evidence, const json_t *barrier)
+{
+    size_t i;
+    json_t *receipt;
+    json_array_foreach (evidence->receipts, i, receipt)
+        if (audit_number(receipt, "barrier") == audit_number(barrier, "id") &&
+            json_is_true(audit_member(receipt, "not_ended")) && *audit_text(receipt, "reason") == '\0')
+            return true;
+    return false;
+}
+
+const char *evidence_outcome(const struct evidence *evidence, const json_t *barrier)
+{
+    const int64_t n = audit_number(barrier, "exposures");
+    if (audit_member(barrier, "current_outcome") != NULL)
+        return audit_text(barrier, "current_outcome");
+    /* The event lists only the first exposures. If it had more, only a node knows whether they are resolved. */
+    if (n == 0 || n != audit_number(barrier, "exposures_followed") ||
+        exposure_trail_find_open(evidence->exposures) != NULL)
+        return audit_text(barrier, "outcome");
+    return has_check_only_receipt(evidence, barrier) ? "OUTCOME_NOT_ENDED" : "OUTCOME_ENFORCED";
 }
 
 /* Counts a receipt. Returns true for the barrier's last one. */
@@ -111,13 +143,11 @@ static bool count_receipt(json_t *barrier, const json_t *receipt)
         json_object_set_new(barrier, levels[i][1], json_integer(n));
         all += n;
     }
-    if (json_is_true(audit_member(receipt, "not_ended")))
-        json_object_set_new(barrier, "not_ended", json_integer(audit_number(barrier, "not_ended") + 1));
     return all == audit_number(barrier, "points");
 }
 
 /* A caller may not be allowed to read another person's ENFORCED, but gets the receipts of all points: they complete the
- * barrier, too. */
+ * barrier, too. Its outcome must then come from a node. */
 static void note_receipt(struct evidence *evidence, const json_t *event, const json_t *receipt)
 {
     char key[KEY_SIZE];
@@ -144,16 +174,26 @@ void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_
     }
 }
 
+uint64_t evidence_barrier_id(const struct evidence *evidence)
+{
+    return evidence->barrier;
+}
+
 void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier)
 {
     char key[KEY_SIZE];
     if (evidence->barrier == 0 || barrier->id != evidence->barrier)
         return;
-    const json_t *known = json_object_get(evidence->barriers, key_of(barrier->id, key));
-    bool contradicts = known != NULL && !barrier->untracked && audit_number(known, "points") != barrier->points;
-    if (contradicts || json_is_true(audit_member(known, "done")))
+    json_t *known = json_object_get(evidence->barriers, key_of(barrier->id, key));
+    if (known != NULL && !barrier->untracked && audit_number(known, "points") != barrier->points)
         return;
     json_t *json = message_json(&schema_barrier, barrier);
+    if (json_is_true(audit_member(known, "done"))) {
+        if (barrier->outcome != LAPSE_OUTCOME_PENDING)
+            json_object_set(known, "current_outcome", audit_member(json, "outcome"));
+        json_decref(json);
+        return;
+    }
     json_object_set_new(json, "unrecorded", json_true());
     json_object_set_new(evidence->barriers, key, json);
 }

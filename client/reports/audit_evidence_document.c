@@ -1,7 +1,7 @@
 /* Writes the document, with its checks: which evidence is present, and which is missing.
  *
  * A check is PRESENT, MISSING, OPEN (not over yet) or NOT_NEEDED; enforcement and calls may also be NOT_ENDED, and a gateway ADVISORY. The evidence is
- * complete when no check is MISSING or OPEN. */
+ * complete when no check is MISSING or OPEN, and no exposure is open. A resolved exposure may be ATTESTED. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,8 +12,10 @@
 #include "client/auditor/audit_event.h"
 #include "client/reports/audit_evidence_internal.h"
 #include "client/reports/calls.h"
+#include "client/reports/exposure_trail.h"
 #include "client/reports/session_end.h"
 #include "client/reports/task_story.h"
+#include "proto/api/schema_index.h"
 
 #define DETAIL 512
 
@@ -143,6 +145,18 @@ static void check_sessions(struct checks *checks, const struct evidence *evidenc
               json_object_size(evidence->sessions) == 0 ? "no enforcement point reported one" : detail);
 }
 
+/* Returns true if the records have the resolution of the session's exposure. */
+static bool is_resolved(const struct evidence *evidence, const json_t *session)
+{
+    const char *id;
+    json_t *exposure;
+    json_object_foreach (evidence_exposures(evidence), id, exposure)
+        if (audit_member(exposure, "resolution") != NULL &&
+            json_equal(audit_member(exposure, "session.id"), audit_member(session, "id")))
+            return true;
+    return false;
+}
+
 /* Also of a grant that has expired, for which no barrier speaks. */
 static void check_calls(struct checks *checks, const struct evidence *evidence)
 {
@@ -150,11 +164,14 @@ static void check_calls(struct checks *checks, const struct evidence *evidence)
     const char *id;
     json_t *session;
     char detail[DETAIL];
-    json_object_foreach (evidence->sessions, id, session)
+    bool may_be_running = false;
+    json_object_foreach (evidence->sessions, id, session) {
         call_sum_add(&sum, session);
+        may_be_running |= call_may_go_on(session) && !is_resolved(evidence, session);
+    }
     if (sum.ended + sum.asked > 0)
-        check_add(checks, "Calls", sum.asked == 0 ? "PRESENT" : "NOT_ENDED", call_sum_text(&sum, detail));
-    checks->not_ended |= sum.asked > 0;
+        check_add(checks, "Calls", may_be_running ? "NOT_ENDED" : "PRESENT", call_sum_text(&sum, detail));
+    checks->not_ended |= may_be_running;
     if (sum.advisory == NULL && evidence->advisory == NULL)
         return;
     snprintf(detail, sizeof detail, "the agent could get past it, so there may be calls without a record: %s",
@@ -191,15 +208,23 @@ static const json_t *barrier_of(const struct evidence *evidence)
     return json_object_get(evidence->barriers, key);
 }
 
-static bool is_good(const json_t *barrier)
+static bool has_outcome(const struct evidence *evidence, const json_t *barrier, const char *outcome)
 {
-    return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "failed") == 0;
+    return strcmp(evidence_outcome(evidence, barrier), outcome) == 0;
+}
+
+/* Without points, the event ENFORCED is omitted only if the command has succeeded. */
+static bool needs_no_confirmation(const struct evidence *evidence, const json_t *barrier)
+{
+    return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "points") == 0 &&
+           (has_outcome(evidence, barrier, "") ||
+            (has_outcome(evidence, barrier, "OUTCOME_ENFORCED") && audit_number(barrier, "exposures") == 0));
 }
 
 /* Judges a barrier that only a node has reported: no point had to confirm, or the confirmations are still to come. */
 static void check_unrecorded(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
 {
-    bool done = json_is_true(audit_member(barrier, "done")), none = audit_number(barrier, "points") == 0;
+    bool done = json_is_true(audit_member(barrier, "done")), none = needs_no_confirmation(evidence, barrier);
     if (done && none && evidence->from_start && evidence->points_in_scope > 0)
         check_add(checks, "Enforcement", "MISSING",
                   "a node says that nobody had to confirm, but the records have enforcement points in scope");
@@ -208,7 +233,7 @@ static void check_unrecorded(struct checks *checks, const struct evidence *evide
                   "a node says that no enforcement point for this resource was registered when it was revoked");
     else
         check_add(checks, "Enforcement", "OPEN",
-                  done ? "a node says that all have confirmed, but their receipts are not among these records yet"
+                  done ? "a node reports that the barrier is complete, but these records do not show that yet"
                        : "not all enforcement points have confirmed yet");
 }
 
@@ -231,21 +256,24 @@ static void check_not_ended(struct checks *checks, const struct evidence *eviden
 {
     char names[DETAIL / 2], detail[DETAIL];
     name_not_ended(evidence, barrier, names, sizeof names);
-    snprintf(detail, sizeof detail, "ended everywhere but at %s, where what was open before may go on",
+    snprintf(detail, sizeof detail, "ended everywhere but at %s, where existing sessions may be open",
              names[0] == '\0' ? "some enforcement points" : names);
     check_add(checks, "Enforcement", "NOT_ENDED", detail);
     checks->not_ended = true;
 }
 
-static void check_barrier(struct checks *checks, const json_t *barrier)
+static void check_barrier(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
 {
     char detail[DETAIL];
     snprintf(detail, sizeof detail,
              "%" PRId64 " enforcement points were in scope: %" PRId64 " confirmed, %" PRId64
-             " could not end a session, %" PRId64 " were waited out, %" PRId64 " had left",
+             " could not end a session, %" PRId64 " had an expired lease, %" PRId64 " had left; outcome: %s",
              audit_number(barrier, "points"), audit_number(barrier, "enforced"), audit_number(barrier, "failed"),
-             audit_number(barrier, "lapsed"), audit_number(barrier, "left"));
-    check_add(checks, "Enforcement", is_good(barrier) ? "PRESENT" : "MISSING", detail);
+             audit_number(barrier, "lapsed"), audit_number(barrier, "left"),
+             has_outcome(evidence, barrier, "") ? "not in these records"
+                                                : schema_short_name(evidence_outcome(evidence, barrier)));
+    check_add(checks, "Enforcement", has_outcome(evidence, barrier, "OUTCOME_ENFORCED") ? "PRESENT" : "MISSING",
+              detail);
 }
 
 static void check_enforcement(struct checks *checks, const struct evidence *evidence)
@@ -261,10 +289,10 @@ static void check_enforcement(struct checks *checks, const struct evidence *evid
                   "too many revocations were open when it was revoked: nobody kept who has confirmed");
     else if (json_is_true(audit_member(barrier, "unrecorded")))
         check_unrecorded(checks, evidence, barrier);
-    else if (is_good(barrier) && audit_number(barrier, "not_ended") > 0)
+    else if (has_outcome(evidence, barrier, "OUTCOME_NOT_ENDED"))
         check_not_ended(checks, evidence, barrier);
-    else if (barrier != NULL && !(json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "points") == 0))
-        check_barrier(checks, barrier);
+    else if (barrier != NULL && !needs_no_confirmation(evidence, barrier))
+        check_barrier(checks, evidence, barrier);
     else if (barrier != NULL || (evidence->from_start && evidence->points_in_scope == 0))
         check_add(checks, "Enforcement", "NOT_NEEDED",
                   "no enforcement point for this resource was registered when it was revoked");
@@ -273,6 +301,27 @@ static void check_enforcement(struct checks *checks, const struct evidence *evid
                   evidence->from_start
                       ? "enforcement points were registered, and not all have confirmed in these records"
                       : "these records don't tell which enforcement points had to confirm");
+}
+
+/* Adds a check for each exposure, whether the grant was revoked or has expired. */
+static void check_exposures(struct checks *checks, const struct evidence *evidence)
+{
+    char detail[EXPOSURE_TEXT_SIZE];
+    const char *id;
+    json_t *exposure;
+    json_object_foreach (evidence_exposures(evidence), id, exposure) {
+        const char *kind = audit_word(exposure, "kind"), *resolution = audit_word(exposure, "resolution");
+        const bool is_failure =
+            strcmp(kind, "SESSION") == 0 || strcmp(kind, "TRUNCATED") == 0 || strcmp(kind, "UNCONFIRMED") == 0;
+        exposure_describe(exposure, detail);
+        if (*resolution == '\0') {
+            check_add(checks, "Exposure", is_failure ? "OPEN" : "NOT_ENDED", detail);
+            checks->complete = false;
+            checks->not_ended = true;
+        } else if (strcmp(resolution, "REPLACED") != 0) {
+            check_add(checks, "Exposure", exposure_is_attested(exposure) ? "ATTESTED" : "PRESENT", detail);
+        }
+    }
 }
 
 /* A document that omits records must say so. */
@@ -382,9 +431,25 @@ static json_t *enforcement_json(const struct evidence *evidence)
         return json_null();
     }
     json_t *json = barrier == NULL ? json_object() : json_deep_copy(barrier);
+    json_object_del(json, "exposures_followed");
+    if (!has_outcome(evidence, barrier, ""))
+        json_object_set_new(json, "current_outcome", json_string(evidence_outcome(evidence, barrier)));
     json_object_set_new(json, "via", json_string(via_of(evidence)));
     json_object_set_new(json, "receipts", receipts);
     return json;
+}
+
+/* An exposure also lists the grants of other subjects, which do not belong in this document. */
+static json_t *exposures_json(const struct evidence *evidence)
+{
+    json_t *array = json_array(), *exposure;
+    const char *id;
+    json_object_foreach (evidence_exposures(evidence), id, exposure) {
+        json_t *copy = json_deep_copy(exposure);
+        json_object_del(copy, "grants");
+        json_array_append_new(array, copy);
+    }
+    return array;
 }
 
 static json_t *policy_json(const struct evidence *evidence)
@@ -437,8 +502,8 @@ static json_t *proof_json(const struct evidence_proof *proof)
 json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t made_ms)
 {
     static void (*const all[])(struct checks *, const struct evidence *) = {
-        check_request, check_policy,     check_decision,    check_access, check_end,     check_sessions,
-        check_calls,   check_statements, check_enforcement, check_review, check_timeline};
+        check_request, check_policy,     check_decision,    check_access,    check_end,    check_sessions,
+        check_calls,   check_statements, check_enforcement, check_exposures, check_review, check_timeline};
     struct checks checks = {json_array(), true, false};
     CHECK(evidence->grant != NULL);
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
@@ -456,6 +521,7 @@ json_t *evidence_document(const struct evidence *evidence, const struct evidence
                   timeline_json(evidence), "checks", checks.array, "proof", proof_json(proof));
     CHECK(document != NULL);
     json_object_set(document, "use", evidence->use);
+    json_object_set_new(document, "exposures", exposures_json(evidence));
     if (evidence->task != NULL)
         task_story_extend(evidence->task, proof, document);
     return document;

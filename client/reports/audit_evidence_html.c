@@ -183,7 +183,7 @@ static void print_enforcement(FILE *out, const json_t *document)
                                audit_duration(audit_number(receipt, "after_ms"), after),
                                json_is_true(audit_member(receipt, "not_ended")) &&
                                        *audit_text(receipt, "reason") == '\0'
-                                   ? "what it had let in may go on"
+                                   ? "existing sessions may be open"
                                    : audit_text(receipt, "reason")};
         html_cells(out, 5, cells);
     }
@@ -220,9 +220,10 @@ static void print_checks(FILE *out, const json_t *document)
 {
     static const struct {
         const char *standing, *tone, *word;
-    } tones[] = {{"PRESENT", "good", "present"},   {"MISSING", "bad", "missing"},
-                 {"OPEN", "open", "not over"},     {"NOT_ENDED", "open", "not ended"},
-                 {"ADVISORY", "open", "advisory"}, {"NOT_NEEDED", "plain", "not needed"}};
+    } tones[] = {{"PRESENT", "good", "present"},       {"MISSING", "bad", "missing"},
+                 {"OPEN", "open", "not over"},         {"NOT_ENDED", "open", "not ended"},
+                 {"ATTESTED", "open", "attested"},     {"ADVISORY", "open", "advisory"},
+                 {"NOT_NEEDED", "plain", "not needed"}};
     size_t i;
     json_t *check;
     html_section(out, "How complete the evidence is");

@@ -27,6 +27,7 @@ struct evidence {
     json_t *named;            /* barrier ids from records, by grant: this one and its ancestors */
     json_t *barriers;         /* barriers by id; "unrecorded": reported by a node only */
     json_t *receipts;         /* of the barriers in `named` */
+    json_t *exposures; /* a trail of those that concern the grant or match its barrier; a task's grants share it */
     /* Records that may turn out to be relevant. */
     json_t *parents;         /* parents of delegated grants, by child */
     json_t *points;          /* registered, by instance */
@@ -50,6 +51,8 @@ void evidence_take_family(struct evidence *evidence, const json_t *event);
 void evidence_take_bulk_revocation(struct evidence *evidence, const json_t *event);
 void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event);
 /* For ENFORCED: returns false when it is about another grant. */
-bool evidence_take_barrier(struct evidence *evidence, const json_t *barrier);
+bool evidence_take_barrier(struct evidence *evidence, const json_t *event);
+/* Returns the current outcome of a barrier in `barriers`, as "OUTCOME_FAILED"; "" if the records do not have it. */
+const char *evidence_outcome(const struct evidence *evidence, const json_t *barrier);
 
 #endif

@@ -255,6 +255,9 @@ json_t *report_document(struct report *report, const struct record_range *record
         values_of(report->reviews), "misused", report->misused, "offboarded", report->offboarded, "not_ended_at",
         values_of(report->not_ended));
     CHECK(document != NULL);
+    json_object_set_new(document, "exposures",
+                        json_pack("{s:I, s:o, s:O}", "count", (json_int_t)json_object_size(report->exposures), "open",
+                                  values_of(report->exposures), "attestations", report->attestations));
     json_object_set_new(document, "unused", unused_json(report, from_ms, to_ms));
     json_object_set_new(document, "beside_lapse", report_standing_json(report, from_ms, to_ms));
     grant_counts_free(counts);

@@ -10,6 +10,7 @@
 #include "client/auditor/audit_event.h"
 #include "client/lib/schema.h"
 #include "client/limits.h"
+#include "client/reports/exposure_trail.h"
 #include "client/reports/report_internal.h"
 #include "client/reports/session_end.h"
 #include "proto/grant/grant.h"
@@ -22,12 +23,13 @@ struct report *report_new(int64_t from_ms, int64_t to_ms)
                                 &report->leases,    &report->roles,         &report->eligibility, &report->locks,
                                 &report->reviews,   &report->campaigns,     &report->sessions,    &report->ownerless,
                                 &report->not_ended, &report->open_receipts, &report->doors,       &report->tested,
-                                &report->scans};
+                                &report->scans,     &report->exposures};
     for (size_t i = 0; i < ARRAY_LEN(objects); i++)
         *objects[i] = json_object();
     report->odd_sessions = json_array();
     report->offboarded = json_array();
     report->misused = json_array();
+    report->attestations = json_array();
     report->unused = unused_new();
     report->from_ms = from_ms;
     report->to_ms = to_ms;
@@ -47,11 +49,12 @@ void report_free(struct report *report)
 {
     if (report == NULL)
         return;
-    json_t *const all[] = {report->counts,        report->by_id,      report->confirmed,   report->reviewed,
-                           report->leases,        report->roles,      report->eligibility, report->locks,
-                           report->reviews,       report->campaigns,  report->sessions,    report->ownerless,
-                           report->odd_sessions,  report->offboarded, report->misused,     report->not_ended,
-                           report->open_receipts, report->doors,      report->tested,      report->scans};
+    json_t *const all[] = {report->counts,        report->by_id,       report->confirmed,   report->reviewed,
+                           report->leases,        report->roles,       report->eligibility, report->locks,
+                           report->reviews,       report->campaigns,   report->sessions,    report->ownerless,
+                           report->odd_sessions,  report->offboarded,  report->misused,     report->not_ended,
+                           report->open_receipts, report->doors,       report->tested,      report->scans,
+                           report->exposures,     report->attestations};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     for (size_t i = 0; i < report->n_histories; i++)
@@ -154,6 +157,8 @@ static void take_session(struct report *report, const json_t *event)
     if (is(event, "EVENT_SESSION_ENDING"))
         return; /* the session ends with a later event */
     if (is(event, "EVENT_SESSION_BEGAN")) {
+        if (strcmp(audit_text(json_object_get(report->sessions, id), "grant_id"), grant_id) == 0)
+            return; /* a new instance of the point has repeated the report */
         count(report, event, "sessions");
         json_object_set(report->sessions, id, audit_member(event, "session"));
     } else {
@@ -289,14 +294,16 @@ static void take_receipts(struct report *report, const json_t *event)
     }
 }
 
+/* Keeps what an event ENFORCED has recorded about the barrier. */
 static void confirm(struct report *report, int64_t barrier)
 {
     char key[32];
     snprintf(key, sizeof key, "%" PRId64, barrier);
-    json_object_set_new(report->confirmed, key, json_true());
+    if (json_object_get(report->confirmed, key) == NULL)
+        json_object_set_new(report->confirmed, key, json_true());
 }
 
-/* A barrier with a failed session is not confirmed. */
+/* A barrier that has not succeeded is confirmed when its exposures are resolved. */
 static void take_enforced(struct report *report, const json_t *event)
 {
     const json_t *barrier = audit_member(event, "barrier");
@@ -305,8 +312,8 @@ static void take_enforced(struct report *report, const json_t *event)
     size_t i;
     json_t *time;
     snprintf(key, sizeof key, "%" PRId64, audit_number(barrier, "id"));
-    if (audit_number(barrier, "failed") == 0)
-        confirm(report, audit_number(barrier, "id"));
+    json_t *exposures = audit_member(event, "exposures");
+    json_object_set(report->confirmed, key, exposures != NULL ? exposures : json_true());
     if (report_in_period(report, audit_number(event, "time_ms"))) {
         count(report, event, "enforced");
         numbers_add(&report->barriers, audit_number(barrier, "done_ms") - began);
@@ -335,6 +342,23 @@ static void keep(json_t *table, const char *name, json_t *value, bool has_ended)
         json_object_del(table, name);
     else
         json_object_set(table, name, value);
+}
+
+static void take_exposure(struct report *report, const json_t *event)
+{
+    json_t *exposure = exposure_of_event(event);
+    char id[32];
+    snprintf(id, sizeof id, "%" PRId64, audit_number(exposure, "id"));
+    keep(report->exposures, id, exposure, is(event, "EVENT_EXPOSURE_RESOLVED"));
+    if (exposure_is_attested(exposure)) {
+        count(report, event, "exposures_attested");
+        if (report_in_period(report, audit_number(event, "time_ms")) &&
+            json_array_size(report->attestations) < REPORT_LIST)
+            json_array_append(report->attestations, exposure);
+    } else if (strcmp(audit_text(exposure, "resolution"), "RESOLUTION_VERIFIED") == 0) {
+        count(report, event, "exposures_verified");
+    }
+    json_decref(exposure);
 }
 
 static void take_review(struct report *report, const json_t *event)
@@ -378,6 +402,8 @@ static void take_event(struct report *report, const json_t *event)
         take_receipts(report, event);
     } else if (is(event, "EVENT_ENFORCED")) {
         take_enforced(report, event);
+    } else if (audit_member(event, "exposure") != NULL) {
+        take_exposure(report, event);
     } else if (audit_member(event, "session") != NULL) {
         take_session(report, event);
     } else if (is(event, "EVENT_OFFBOARDED")) {

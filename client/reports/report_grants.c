@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
+#include "client/reports/exposure_trail.h"
 #include "client/reports/report_internal.h"
 
 static bool in_period(const struct grant_counts *counts, int64_t time_ms)
@@ -231,6 +232,28 @@ static bool is_enforced(const struct judging *judging, const struct grant_histor
     return json_object_get(judging->report->confirmed, barrier) != NULL;
 }
 
+static bool is_exposed(const struct report *report, const struct grant_history *grant)
+{
+    const struct exposed_access access = {grant->id, grant->subject, grant->resource, grant->activated_ms,
+                                          grant->ended_ms};
+    char key[32];
+    const char *id;
+    size_t i;
+    json_t *exposure;
+    json_object_foreach (report->exposures, id, exposure)
+        if (exposure_concerns(exposure, &access))
+            return true;
+    /* The barrier also covers the grant's extensions and descendants. */
+    snprintf(key, sizeof key, "%" PRIu64, grant->barrier_id);
+    const json_t *matched = json_object_get(report->confirmed, key);
+    json_array_foreach (matched, i, exposure) {
+        snprintf(key, sizeof key, "%" PRId64, audit_number(exposure, "id"));
+        if (json_object_get(report->exposures, key) != NULL)
+            return true;
+    }
+    return false;
+}
+
 /* Names the missing evidence; NULL: complete. */
 static const char *missing_of(const struct judging *judging, const struct grant_history *grant)
 {
@@ -242,6 +265,8 @@ static const char *missing_of(const struct judging *judging, const struct grant_
         return "an approval";
     if (json_object_get(judging->open_sessions, grant->id) != NULL)
         return "the end of a session";
+    if (is_exposed(judging->report, grant))
+        return "the resolution of an exposure";
     if (!is_enforced(judging, grant))
         return "receipts of enforcement points";
     if (grant->break_glass && grant->activated_ms != 0 && json_object_get(judging->report->reviewed, grant->id) == NULL)

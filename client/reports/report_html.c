@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
+#include "client/reports/exposure_trail.h"
 #include "client/reports/html_page.h"
 #include "client/reports/html_plot.h"
 #include "client/reports/report_internal.h"
@@ -249,6 +250,23 @@ static void print_not_ended(FILE *out, const json_t *points)
     html_table_end(out);
 }
 
+static void print_exposures(FILE *out, const json_t *document)
+{
+    static const char *const lists[] = {"exposures.open", "exposures.attestations"};
+    char text[EXPOSURE_TEXT_SIZE];
+    size_t i;
+    json_t *exposure;
+    html_section(out, "Exposures");
+    snprintf(text, sizeof text, "%" PRId64 " open, %" PRId64 " resolved by evidence, %" PRId64 " attested.",
+             audit_number(document, "exposures.count"), count_of(document, "exposures_verified"),
+             count_of(document, "exposures_attested"));
+    html_paragraph(out, text);
+    for (size_t list = 0; list < ARRAY_LEN(lists); list++)
+        json_array_foreach (audit_member(document, lists[list]), i, exposure)
+            html_paragraph(out, exposure_describe(exposure, text));
+    html_section_end(out);
+}
+
 static void print_revocations(FILE *out, const json_t *document)
 {
     char text[TEXT];
@@ -441,6 +459,7 @@ void report_print_html(FILE *out, const json_t *document)
     print_doors(out, document);
     print_in_force(out, document);
     print_grants(out, document);
+    print_exposures(out, document);
     print_revocations(out, document);
     print_evidence(out, document);
     print_sessions(out, document);

@@ -37,16 +37,18 @@ struct report {
     json_t *counts; /* number by name, without the grants */
     struct grant_history *histories;
     size_t n_histories, capacity;
-    json_t *by_id;                                             /* index in `histories` by grant id */
-    json_t *confirmed;                                         /* confirmed barriers, as keys */
-    json_t *reviewed;                                          /* grants with a closed review, as keys */
-    json_t *leases;                                            /* of all points, by id */
+    json_t *by_id;     /* index in `histories` by grant id */
+    json_t *confirmed; /* complete barriers by ID: true, or the exposures that kept them from success */
+    json_t *reviewed;  /* grants with a closed review, as keys */
+    json_t *leases;    /* of all points, by id */
     json_t *roles, *eligibility, *locks, *reviews, *campaigns; /* what stands, by name */
     json_t *sessions;                                          /* open ones by id */
     json_t *ownerless;                           /* events of sessions before their grant is known, by grant */
     json_t *odd_sessions, *offboarded, *misused; /* lists */
     struct numbers barriers, receipts;           /* in ms */
     json_t *not_ended;                           /* points that may have kept open sessions, by id */
+    json_t *exposures;                           /* the open ones, by ID */
+    json_t *attestations;                        /* the first exposures that were attested in the period */
     json_t *doors;                               /* by name, resource and prober: what was found in the period */
     json_t *scans;         /* of standing access, by name: the last one, its findings, what has gone */
     json_t *tested;        /* "PROBER RESOURCE": first_ms, last_ms, and rounds between them */

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/auditor/audit_event.h"
+#include "client/reports/exposure_trail.h"
 #include "client/reports/report_internal.h"
 #include "client/text/output_table.h"
 
@@ -171,6 +172,23 @@ static void print_not_ended(FILE *out, const json_t *points)
     }
 }
 
+static void print_exposures(FILE *out, const json_t *document)
+{
+    static const char *const lists[] = {"exposures.open", "exposures.attestations"};
+    char text[EXPOSURE_TEXT_SIZE];
+    size_t i;
+    json_t *exposure;
+    fprintf(out, "\nExposures: %" PRId64 " open, %" PRId64 " resolved by evidence, %" PRId64 " attested\n",
+            audit_number(document, "exposures.count"), audit_number(document, "counts.exposures_verified"),
+            audit_number(document, "counts.exposures_attested"));
+    for (size_t list = 0; list < ARRAY_LEN(lists); list++)
+        json_array_foreach (audit_member(document, lists[list]), i, exposure) {
+            fputs("  ", out);
+            output_text(out, exposure_describe(exposure, text));
+            fputc('\n', out);
+        }
+}
+
 static void print_doors(FILE *out, const json_t *document)
 {
     char clock[AUDIT_CLOCK_SIZE];
@@ -216,6 +234,7 @@ void report_print_text(FILE *out, const json_t *document)
     unused_print_text(out, "What was not used", audit_member(document, "unused.findings"),
                       (size_t)audit_number(document, "unused.count"));
     print_doors(out, document);
+    print_exposures(out, document);
     fputs("\nWhat happened\n", out);
     for (size_t i = 0; i < ARRAY_LEN(shown); i++)
         fprintf(out, "  %-16s %" PRId64 "\n", shown[i], audit_number(audit_member(document, "counts"), shown[i]));

@@ -87,13 +87,13 @@ static void take_task(struct task_story *story, const struct lapse_audit_record 
     json_array_append_new(story->timeline, entry);
 }
 
-/* It begins too late to know parents and enforcement points, so it shares them with the first grant. */
+/* It begins too late to know parents, enforcement points and exposures, so it shares them with the first grant. */
 static void add_grant(const struct evidence *first, const char *id)
 {
     struct task_story *story = first->task;
     struct evidence *grant = evidence_new(id, false);
-    json_t **const own[] = {&grant->parents, &grant->points, &grant->leases};
-    json_t *const shared[] = {first->parents, first->points, first->leases};
+    json_t **const own[] = {&grant->parents, &grant->points, &grant->leases, &grant->exposures};
+    json_t *const shared[] = {first->parents, first->points, first->leases, first->exposures};
     for (size_t i = 0; i < ARRAY_LEN(own); i++) {
         json_decref(*own[i]);
         *own[i] = json_incref(shared[i]);
@@ -273,7 +273,8 @@ static void check_task(struct joining *joining, const struct task_story *story)
     json_array_foreach (joining->sessions, i, session)
         call_sum_add(&calls, session);
     if (calls.ended + calls.asked > 0)
-        add_check(joining, "Calls", calls.asked == 0 ? "PRESENT" : "NOT_ENDED", call_sum_text(&calls, detail));
+        add_check(joining, "Calls", calls.asked > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
+                  call_sum_text(&calls, detail));
     if (joining->faults > FAULTS_SHOWN) {
         snprintf(detail, sizeof detail, "%zu more findings; `lapse evidence` tells each grant's by its id",
                  joining->faults - FAULTS_SHOWN);

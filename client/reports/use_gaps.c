@@ -87,7 +87,9 @@ static void put_point(struct use_gaps *gaps, const struct lapse_point *point, in
 
 void use_gaps_add_point(struct use_gaps *gaps, const struct lapse_point *point)
 {
-    put_point(gaps, point, point->gone_ms);
+    /* The entry of an absent point has no use reports. Its event POINT_ENDED has them. */
+    if (point->gone_ms == 0)
+        put_point(gaps, point, 0);
 }
 
 static void begin_at(struct use_gaps *gaps, int64_t time_ms, const char *before)

@@ -2,9 +2,10 @@
 """Exposures in the CLI: the list, attestations, exit codes, the evidence and the report (docs/revocations.md)."""
 
 import json
+import subprocess
 import unittest
 
-from harness import LONG_LEASES, Cluster, eventually, principal
+from harness import LAPSE, LONG_LEASES, Cluster, eventually, principal
 from point import Point
 
 
@@ -19,9 +20,17 @@ class Exposures(unittest.TestCase):
     def exposures(self, *selector):
         return [json.loads(line) for line in self.lapse("exposures", *selector, "--output", "json").stdout.splitlines()]
 
+    def point(self, name, **options):
+        return Point(self.cluster, name, scope=[f"{name}/*"], ends="SESSIONS", **options)
+
+    def evidence(self, grant, code, user="auditor"):
+        """Returns whether the evidence is complete, and its checks of exposures."""
+        document = json.loads(self.lapse("evidence", grant.id, "--format", "json", user=user, code=code).stdout)
+        return document["complete"], [(check["standing"], check["detail"]) for check in document["checks"] if check["what"] == "Exposure"]
+
     def abandon(self, name):
         """Stops the point `name`, which guards `name`/*, with sessions left open. Returns the ID of its exposure."""
-        with Point(self.cluster, name, scope=[f"{name}/*"], ends="SESSIONS") as point:
+        with self.point(name, locations=["host1"]) as point:
             point.goodbye(not_ended=True)
             eventually(f"{name} has ended", lambda: not point.reader.is_alive())
         return eventually(f"{name} has an exposure", lambda: self.exposures("--point", name))[0]["id"]
@@ -63,6 +72,99 @@ class Exposures(unittest.TestCase):
             self.assertIn(message, self.lapse("exposures", "resolve", *args, "--reason", "checked", code=64).stderr)
         self.assertIn("--reason", self.lapse("exposures", "resolve", exposure, code=64).stderr)
         self.lapse("exposures", "resolve", exposure, "--reason", "checked")
+
+    def test_every_command_reports_a_failed_session_until_the_point_verifies_it(self):
+        grant = self.cluster.request_active(resource="stuck/db")
+        revoke = ["revoke", grant.id, "--request-id", "stuck"]
+        with self.point("stuck") as point:
+            point.enforces = False
+            self.lapse(*revoke, "--until", "committed")
+            session = point.fail(grant, "the process does not exit")
+            point.enforces = True
+            point.acknowledge()
+            eventually("the barrier has failed", lambda: "FAILED" in self.lapse("barrier", grant.id, code=5).stdout)
+            for command in (revoke, [*revoke, "--progress"], ["revoke", "--resource", "stuck/*"],
+                            ["lock", "resource", "stuck/*", "--reason", "test", "--for", "1s"], ["barrier", grant.id]):
+                shown = self.lapse(*command, code=5).stdout
+                self.assertRegex(shown, r"(?s)revocation \d+  FAILED.* SESSION +stuck +stuck/db +user:dev1 .*the process does not exit")
+                self.assertNotIn("enforced", shown)
+            self.assertEqual(json.loads(self.lapse(*revoke, "--output", "json", code=5).stdout)["barrier"]["outcome"], "OUTCOME_FAILED")
+            self.assertIn("FAILED: stuck", self.lapse(*revoke, "--wait", "--timeout", "1s", code=5).stderr)
+            self.lapse(*revoke, "--wait", "--until", "committed", code=64)
+            self.assertFalse(self.evidence(grant, 5)[0])
+
+            point.terminate(session)
+            shown = self.lapse("barrier", grant.id, "--wait").stdout
+            self.assertRegex(shown, "ENFORCED\n  first outcome +FAILED")
+            self.assertNotIn("ttested", shown)
+            is_complete, ((standing, _),) = self.evidence(grant, 0)
+            self.assertEqual((is_complete, standing), (True, "PRESENT"))
+
+    def test_wait_ends_with_an_attestation_and_every_reader_shows_it(self):
+        grant = self.cluster.request_active(resource="awaited/db")
+        exposure = self.abandon("awaited")
+        waiting = self.enterContext(subprocess.Popen([LAPSE, "revoke", grant.id, "--wait", "--timeout", "1m"],
+                                                     env=self.cluster.environment("operator"), stdout=subprocess.PIPE, text=True))
+        self.addCleanup(waiting.kill)
+        eventually("the barrier is complete", lambda: self.lapse("barrier", grant.id, code=None).returncode == 7)
+        for user in ("auditor", "dev1"):
+            self.assertFalse(self.evidence(grant, 7, user)[0])
+        self.assertRegex(self.lapse("report", code=7).stdout, rf"(?s)Exposures: [1-9]\d* open.*exposure {exposure} \(ABSENT at awaited\) is open")
+        self.assertIsNone(waiting.poll())
+
+        self.lapse("exposures", "resolve", exposure, "--reason", "the host is off")
+        attestation = f"exposure {exposure} (ABSENT at awaited) was attested by user:operator: the host is off"
+        self.assertIn(f"Attested, not verified: {attestation}", waiting.communicate(timeout=60)[0])
+        self.assertEqual(waiting.returncode, 0)
+        self.assertEqual(self.evidence(grant, 0), (True, [("ATTESTED", attestation)]))
+        self.assertTrue(self.evidence(grant, 0, "dev1")[0])
+        self.assertIn(attestation, self.lapse("report", code=None).stdout)
+        self.assertIn(attestation, self.lapse("audit", "query", "--type", "EXPOSURE_RESOLVED").stdout)
+
+    def test_the_evidence_of_an_expired_grant_is_not_complete_while_it_is_exposed(self):
+        with self.point("expired") as point:
+            grant = self.cluster.request_active(resource="expired/db", duration_ms=1000)
+            eventually("the grant has expired", lambda: "EXPIRED" in self.lapse("get", grant.id).stdout)
+            session = point.fail(grant, "the process does not exit")
+            eventually("the exposure is open", lambda: self.exposures("--grant", grant.id))
+            for user in ("auditor", "dev1"):
+                self.assertFalse(self.evidence(grant, 5, user)[0])
+            point.terminate(session)
+            eventually("the exposure is resolved", point.is_reported)
+            self.assertTrue(self.evidence(grant, 0)[0])
+
+    def test_a_command_waits_for_the_scan_of_a_restarted_point(self):
+        grant = self.cluster.request_active(resource="restarted/db")
+        self.abandon("restarted")
+        with self.point("restarted", locations=["host1"], scans=False) as successor:
+            revoking = self.enterContext(subprocess.Popen([LAPSE, "revoke", grant.id], env=self.cluster.environment("operator"),
+                                                          stdout=subprocess.PIPE, text=True))
+            eventually("the barrier is complete", lambda: self.lapse("barrier", grant.id, code=None).returncode == 7)
+            successor.scan()
+            self.assertRegex(revoking.communicate(timeout=60)[0], "ENFORCED\n  first outcome +NOT ENDED")
+            self.assertEqual(revoking.returncode, 0)
+
+    def test_commands_without_a_point_in_scope_report_an_absent_point(self):
+        policy = self.cluster.dir / "policy.yaml"
+
+        def apply_policy(resource, code):
+            policy.write_text("policy: narrowed\non_change: end\nrules:\n"
+                              f"  - {{name: one, requesters: ['*'], resources: ['{resource}'], max_duration: 1h}}\n")
+            return self.lapse("policy", "apply", policy, code=code)
+
+        apply_policy("absent/*", 0)
+        self.addCleanup(self.lapse, "policy", "remove", "narrowed", "--last")
+        grant = self.lapse("request", "--resource", "absent/db", "--action", "read", "--duration", "10m", "--justification", "test", "--yes",
+                           "--output", "id", user="dev2").stdout.strip()
+        self.lapse("approve", grant, user="oncall")
+        exposure = self.abandon("absent")
+        for done in (apply_policy("other/*", 7),
+                     self.lapse("lock", "subject", "user:dev2", "--reason", "test", code=7),
+                     self.lapse("offboard", "user:dev2", "--reason", "test", code=7)):
+            self.assertRegex(done.stdout, rf"(?s)revocation \d+  NOT ENDED.*\n{exposure} +ABSENT")
+            self.assertIn("NOT ENDED: ", done.stderr)
+        self.lapse("exposures", "resolve", exposure, "--reason", "checked")
+        self.lapse("offboard", "user:dev2", "--reason", "test")
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@
 #include "client/cli/flags.h"
 #include "client/records/record_search.h"
 #include "client/records/record_source.h"
+#include "client/reports/exposure_trail.h"
 
 /* ---- Records on the terminal */
 
@@ -23,13 +24,13 @@
 static void print_about(FILE *out, const json_t *event)
 {
     static const char *const paths[] = {
-        "grant.id",           "grant.subject",       "grant.resource",   "roles.member",  "point.id",
-        "lock.name",          "policy.name",         "eligibility.name", "campaign.name", "review.name",
-        "session.point",      "session.description", "sweep.reason",     "grant.reason",  "door.door",
-        "door.finding",       "use.grant_id",        "use.subject",      "use.resource",  "standing.resource",
-        "standing.problem",   "leaver.name",         "leaver.person",    "leaver.state",  "scim_sender.name",
-        "scim_resource.name", "account.name",        "task.id",          "task.agent",    "task.reason",
-        "changes.source",     "changes.reason"};
+        "grant.id",           "grant.subject",       "grant.resource",   "roles.member",   "point.id",
+        "lock.name",          "policy.name",         "eligibility.name", "campaign.name",  "review.name",
+        "session.point",      "session.description", "sweep.reason",     "grant.reason",   "door.door",
+        "door.finding",       "use.grant_id",        "use.subject",      "use.resource",   "standing.resource",
+        "standing.problem",   "leaver.name",         "leaver.person",    "leaver.state",   "scim_sender.name",
+        "scim_resource.name", "account.name",        "task.id",          "task.agent",     "task.reason",
+        "changes.source",     "changes.reason",      "session.failure",  "barrier.outcome"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         const char *text = audit_text(event, paths[i]);
         if (*text == '\0')
@@ -40,6 +41,13 @@ static void print_about(FILE *out, const json_t *event)
     if (audit_member(event, "use") != NULL) {
         fprintf(out, "  %" PRId64 " at ", audit_number(event, "use.count"));
         output_text(out, audit_text(event, "use.point"));
+    }
+    if (audit_member(event, "exposure") != NULL) {
+        char text[EXPOSURE_TEXT_SIZE];
+        json_t *exposure = exposure_of_event(event);
+        fputs("  ", out);
+        output_text(out, exposure_describe(exposure, text));
+        json_decref(exposure);
     }
 }
 

@@ -81,6 +81,36 @@ static lapse_result add_locks(struct story *story, uint64_t first, uint64_t newe
     return result;
 }
 
+static void follow_exposure(void *arg, const struct lapse_audit_record *record)
+{
+    json_t *event = audit_event_json(slice_of(record->event.data, record->event.len), NULL, NULL);
+    if (event != NULL)
+        evidence_add(arg, record, event);
+    json_decref(event);
+}
+
+/* An exposure may concern many grants, so a node does not return its events with this grant's records either. */
+static lapse_result add_exposures(struct story *story, struct evidence *streamed, uint64_t newest,
+                                  struct lapse_error *error)
+{
+    static const enum lapse_event_type types[] = {LAPSE_EVENT_EXPOSURE_OPENED, LAPSE_EVENT_EXPOSURE_RESOLVED};
+    static const struct lapse_audit_callbacks callbacks = {follow_exposure, NULL};
+    const struct lapse_audit_tail_args args = {
+        {.types = types, .n_types = ARRAY_LEN(types)}, evidence_first(streamed), newest};
+    lapse_result result =
+        record_source_read(story->source.client, story->source.timeout_ms, &args, &callbacks, streamed, error);
+    const char *id;
+    json_t *exposure;
+    json_object_foreach (evidence_exposures(streamed), id, exposure) {
+        /* An exposure's ID is the revision of the event that opened it. */
+        const int64_t revisions[] = {audit_number(exposure, "id"), audit_number(exposure, "resolved_revision")};
+        for (size_t i = 0; i < ARRAY_LEN(revisions); i++)
+            if ((uint64_t)revisions[i] >= args.from_revision)
+                add_revision(story, &(struct lapse_audit_record){.revision = (uint64_t)revisions[i]});
+    }
+    return result;
+}
+
 /* Auditors may read all records in between. Everybody else gets each of their own records signed. */
 static lapse_result read_cluster(struct story *story, struct lapse_error *error)
 {
@@ -105,6 +135,8 @@ static lapse_result read_cluster(struct story *story, struct lapse_error *error)
         result = audit_source_read(source, add, story, &story->proof, error);
     } else {
         if (is_auditor)
+            result = add_exposures(story, streamed, newest.head.revision, error);
+        if (is_auditor && lapse_is_ok(result))
             result = add_locks(story, first, newest.head.revision, error);
         wanted.grant_id = is_auditor ? NULL : story->grant_id;
         wanted.revisions = story->revisions;
@@ -130,14 +162,32 @@ static lapse_result read_cluster(struct story *story, struct lapse_error *error)
 /* Adds the revocation's progress, which a node keeps for a while. */
 static void add_barrier(struct story *story)
 {
-    const struct lapse_get_barrier_args args = {.grant_id = story->grant_id};
+    /* A bulk revocation can be queried only by its ID, and an ancestor's revocation may be visible only through the grant. */
+    const struct lapse_get_barrier_args by_grant = {.grant_id = story->grant_id},
+                                        by_id = {.barrier = evidence_barrier_id(story->evidence)};
+    const struct audit_source *source = &story->source;
     struct lapse_barrier_view view;
     struct lapse_error error;
-    if (story->source.client == NULL ||
-        !lapse_is_ok(lapse_get_barrier(story->source.client, &args, story->source.timeout_ms, &view, &error)))
+    if (source->client == NULL || by_id.barrier == 0 ||
+        (!lapse_is_ok(lapse_get_barrier(source->client, &by_id, source->timeout_ms, &view, &error)) &&
+         !lapse_is_ok(lapse_get_barrier(source->client, &by_grant, source->timeout_ms, &view, &error))))
         return;
     evidence_barrier(story->evidence, &view.barrier);
     lapse_barrier_view_free(&view);
+}
+
+/* The first page is enough to show that the evidence is not complete. */
+static lapse_result add_open_exposures(struct story *story, struct lapse_error *error)
+{
+    const struct lapse_list_exposures_args args = {.selector.grant_id = story->grant_id, .page_size = LIMIT_PAGE};
+    struct lapse_exposure_list list;
+    lapse_result result = lapse_list_exposures(story->source.client, &args, story->source.timeout_ms, &list, error);
+    if (lapse_is_ok(result)) {
+        evidence_set_open_exposures(story->evidence, list.exposures, list.n_exposures);
+        lapse_exposure_list_free(&list);
+    }
+    /* The cluster keeps a grant while an exposure lists it. Only operators and auditors may name a dropped grant. */
+    return result.code == LAPSE_PERMISSION_DENIED ? lapse_ok() : result;
 }
 
 /* Who may not see the enforcement points learns only that there is no use on record. */
@@ -152,6 +202,18 @@ static void judge_use(struct story *story, bool is_listed)
     evidence_judge_use(story->evidence, unused_gaps(story->points));
 }
 
+static int exit_code_of(const json_t *document)
+{
+    size_t i;
+    json_t *check;
+    json_array_foreach (audit_member(document, "checks"), i, check)
+        if (strcmp(audit_text(check, "standing"), "MISSING") == 0 || strcmp(audit_text(check, "standing"), "OPEN") == 0)
+            return CLI_CONFLICT;
+    return json_is_true(audit_member(document, "not_ended"))  ? CLI_NOT_ENDED
+           : json_is_true(audit_member(document, "complete")) ? CLI_OK
+                                                              : CLI_CONFLICT;
+}
+
 static int print(struct cli *cli, const struct story *story)
 {
     const struct audit_verdict *v = &story->proof.verdict;
@@ -163,9 +225,7 @@ static int print(struct cli *cli, const struct story *story)
                                          .node_id = v->signed_by,
                                          .signed_ms = v->signed_ms};
     json_t *document = evidence_document(story->evidence, &proof, clock_wall_ms());
-    int code = !json_is_true(audit_member(document, "complete"))   ? CLI_CONFLICT
-               : json_is_true(audit_member(document, "not_ended")) ? CLI_NOT_ENDED
-                                                                   : CLI_OK;
+    const int code = exit_code_of(document);
     output_document(cli, document, evidence_print_text, evidence_print_html);
     return code;
 }
@@ -186,6 +246,8 @@ static int cmd_evidence(struct cli *cli)
         result = lapse_fail(&error, LAPSE_NOT_FOUND, "no record is about grant %s", story.grant_id);
     if (lapse_is_ok(result))
         add_barrier(&story);
+    if (lapse_is_ok(result) && story.source.client != NULL && !cli_given(cli, "stale"))
+        result = add_open_exposures(&story, &error);
     if (lapse_is_ok(result) && evidence_lacks_use(story.evidence))
         judge_use(&story, is_listed);
     int code = lapse_is_ok(result) ? print(cli, &story) : cli_fail_records(&error);
@@ -205,6 +267,6 @@ EXAMPLES(evidence_examples) = {
     {"a page for an auditor", "lapse evidence $GRANT --format html >evidence.html", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_evidence = {
     "evidence", GRANT_ID, 1, 1, "show a grant's or a task's whole history, with proof",
-    "Shows the request, reason, policy, approvals, uses, sessions, end, enforcement points' receipts and review; whether anything is missing; and whether the records verify. For a task, which has the id of its first grant, it shows one story of all its grants: the agent, its responsible person, what its login said, each call, and what was refused or held.\n\nAuditors and operators may ask about every grant, others about grants that they requested, are the subject of or are responsible for, even long after their end. With --keys, auditors also read and verify all records in between, which proves that none was left out.\n\nThe exit code is 0 when the evidence is complete, 5 when something is missing or still under way, 2 when records don't verify, and 7 when nothing is missing but connections that were open may go on somewhere.",
+    "Shows the request, reason, policy, approvals, uses, sessions, end, enforcement points' receipts, exposures and review; whether anything is missing; and whether the records verify. For a task, which has the id of its first grant, it shows one story of all its grants: the agent, its responsible person, what its login said, each call, and what was refused or held.\n\nAuditors and operators may ask about every grant, others about grants that they requested, are the subject of or are responsible for, even long after their end. With --keys, auditors also read and verify all records in between, which proves that none was left out.\n\nThe exit code is 0 when the evidence is complete, 5 when something is missing or still in progress, 2 when records don't verify, and 7 when no record is missing but existing sessions may be open. The evidence is never complete while an exposure concerns the grant, and it shows an attested exposure as ATTESTED.",
     evidence_flags, evidence_examples, cmd_evidence, true, "export", .reads = true};
 /* clang-format on */

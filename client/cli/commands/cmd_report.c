@@ -42,7 +42,8 @@ static int print(const struct reporting *reporting)
 {
     struct cli *cli = reporting->cli;
     json_t *document = report_document(reporting->report, &reporting->records, (int64_t)time(NULL) * 1000);
-    bool goes_on = json_array_size(audit_member(document, "not_ended_at")) > 0 || has_open_door(document);
+    bool goes_on = audit_number(document, "exposures.count") > 0 ||
+                   json_array_size(audit_member(document, "not_ended_at")) > 0 || has_open_door(document);
     output_document(cli, document, report_print_text, report_print_html);
     return goes_on ? CLI_NOT_ENDED : CLI_OK;
 }
@@ -89,13 +90,14 @@ static lapse_result read_types(struct reporting *reporting, uint64_t last, struc
         LAPSE_EVENT_POINT_ENDED, LAPSE_EVENT_LOCKED, LAPSE_EVENT_UNLOCKED, LAPSE_EVENT_ELIGIBILITY_PUT,
         LAPSE_EVENT_ELIGIBILITY_CERTIFIED, LAPSE_EVENT_ELIGIBILITY_ENDED, LAPSE_EVENT_REVIEW_OPENED,
         LAPSE_EVENT_REVIEW_OVERDUE, LAPSE_EVENT_REVIEW_CLOSED, LAPSE_EVENT_STANDING_SCANNED,
+        LAPSE_EVENT_EXPOSURE_OPENED, LAPSE_EVENT_EXPOSURE_RESOLVED,
         /* what happened */
         LAPSE_EVENT_USE_RECORDED, LAPSE_EVENT_LEVEL_RAISED, LAPSE_EVENT_EPOCH_BEGAN, LAPSE_EVENT_USED,
         LAPSE_EVENT_EXPIRED, LAPSE_EVENT_REVOKED, LAPSE_EVENT_COMPLETED, LAPSE_EVENT_EXHAUSTED, LAPSE_EVENT_DENIED,
         LAPSE_EVENT_CANCELLED, LAPSE_EVENT_LAPSED, LAPSE_EVENT_ENFORCED, LAPSE_EVENT_SESSION_BEGAN,
         LAPSE_EVENT_SESSION_ENDED, LAPSE_EVENT_SWEEP_BEGAN, LAPSE_EVENT_SWEEP_ENDED, LAPSE_EVENT_POLICY_APPLIED,
         LAPSE_EVENT_POLICY_REMOVED, LAPSE_EVENT_TOKEN_SET, LAPSE_EVENT_RECEIPTS, LAPSE_EVENT_DOOR_TESTED};
-    enum { STANDING = 14 };
+    enum { STANDING = 16 };
     _Static_assert(ARRAY_LEN(types) == STANDING + 21, "those of what stands come first");
     const struct record_range *range = &reporting->told.range;
     const int64_t cut_ms = reporting->period.from_ms - LIMIT_DURATION_MS_MAX;
@@ -167,6 +169,6 @@ EXAMPLES(report_examples) = {
     {"a page, from an export", "lapse report --export audit.jsonl --keys keys.json --format html >report.html", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_report = {
     "report", "", 0, 0, "report on access in a period, in figures",
-    "Begins with what probes found at doors (lapse-probe(5)), faults first. Covers everything in force during the period, even if it began earlier or ended later: grants by rule and resource, how long they last, how many have complete evidence, how fast revocations reach the enforcement points, sessions without a reason or owner, standing access, break-glass, locks. With --keys it reads and verifies all records, otherwise it reads only those it needs. The exit code is 7 when somebody may have had access after its end, or without a grant.",
+    "Begins with what probes found at doors (lapse-probe(5)), faults first. Covers everything in force during the period, even if it began earlier or ended later: grants by rule and resource, how long they last, how many have complete evidence, how fast revocations reach the enforcement points, open exposures and attestations, sessions without a reason or owner, standing access, break-glass, locks. With --keys it reads and verifies all records, otherwise it reads only those it needs. The exit code is 7 when an exposure is open, or when access may have continued after its end or without a grant.",
     report_flags, report_examples, cmd_report, true, "export", .reads = true};
 /* clang-format on */

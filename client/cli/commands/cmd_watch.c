@@ -12,6 +12,7 @@
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
+#include "client/reports/exposure_trail.h"
 #include "client/text/value.h"
 
 #define WAKE SIGUSR1
@@ -79,6 +80,15 @@ static void print_named(FILE *out, const struct lapse_event *event)
         }
 }
 
+static void print_exposure(FILE *out, const struct lapse_event *event)
+{
+    char text[EXPOSURE_TEXT_SIZE];
+    json_t *json = message_json(&schema_event, event), *exposure = exposure_of_event(json);
+    output_text(out, exposure_describe(exposure, text));
+    json_decref(exposure);
+    json_decref(json);
+}
+
 /* Prints the subject of an event that is not about a grant. */
 static void print_object(FILE *out, const struct lapse_event *event)
 {
@@ -114,6 +124,8 @@ static void print_object(FILE *out, const struct lapse_event *event)
         output_text(out, *event->leaver.person != '\0' ? event->leaver.person : event->leaver.name);
     } else if (*event->scim_sender.name != '\0' || *event->scim_resource.name != '\0') {
         output_text(out, *event->scim_sender.name != '\0' ? event->scim_sender.name : event->scim_resource.name);
+    } else if (event->exposure.id != 0) {
+        print_exposure(out, event);
     } else if (event->sweep.id != 0) {
         fprintf(out, "revocation %" PRIu64 ", %" PRIu64 " grants ended  ", event->sweep.id, event->sweep.grants);
         output_text(out, event->sweep.reason);
@@ -128,15 +140,19 @@ static void print_enforcement(FILE *out, const struct lapse_event *event)
     const struct lapse_barrier *barrier = &event->barrier;
     if (barrier->id != 0)
         fprintf(out,
-                "  revocation %" PRIu64 ": %" PRIu32 " enforced, %" PRIu32 " only deny, %" PRIu32 " failed, %" PRIu32
-                " lapsed, %" PRIu32 " left, after %" PRId64 " ms",
-                barrier->id, barrier->enforced, barrier->received, barrier->failed, barrier->lapsed, barrier->left,
-                barrier->done_ms - barrier->time_ms);
+                "  revocation %" PRIu64 " %s: %" PRIu32 " confirmed, %" PRIu32 " only deny, %" PRIu32
+                " failed, %" PRIu32 " lapsed, %" PRIu32 " left, after %" PRId64 " ms",
+                barrier->id, output_outcome(barrier->outcome), barrier->enforced, barrier->received, barrier->failed,
+                barrier->lapsed, barrier->left, barrier->done_ms - barrier->time_ms);
     if (*event->session.point != '\0') {
         fputs("  at ", out);
         output_text(out, event->session.point);
         fputs("  ", out);
         output_text(out, event->session.description);
+    }
+    if (*event->session.failure != '\0') {
+        fputs("  termination not verified: ", out);
+        output_text(out, event->session.failure);
     }
 }
 

@@ -42,8 +42,8 @@ static json_t *sweep_event(const char *type, int id, const char *resource, const
 
 static json_t *enforced_event(int id)
 {
-    return json_pack("{s:s, s:{s:i, s:i, s:i, s:b}}", "type", "EVENT_ENFORCED", "barrier", "id", id, "points", 1,
-                     "enforced", 1, "done", 1);
+    return json_pack("{s:s, s:{s:i, s:i, s:i, s:b, s:s}}", "type", "EVENT_ENFORCED", "barrier", "id", id, "points", 1,
+                     "enforced", 1, "done", 1, "outcome", "OUTCOME_ENFORCED");
 }
 
 static void must_be_enforced(struct evidence *evidence, const char *as)
@@ -70,7 +70,7 @@ static json_t *receipts_event(int barrier, const char *point, const char *level)
 }
 
 /* Whose grant was derived from another person's may not read that one's records, ENFORCED among them. */
-Test(evidence, receipts_of_all_points_that_had_to_confirm_are_enough)
+Test(evidence, receipts_without_the_event_enforced_need_the_outcome_from_a_node)
 {
     struct evidence *evidence = evidence_new("g1", false);
     tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
@@ -79,6 +79,8 @@ Test(evidence, receipts_of_all_points_that_had_to_confirm_are_enough)
     tell(evidence, 17, receipts_event(13, "edge-2", "RECEIPT_ENFORCED"));
     must_be_enforced(evidence, "MISSING");
     tell(evidence, 18, receipts_event(15, "edge-2", "RECEIPT_LEFT"));
+    must_be_enforced(evidence, "MISSING");
+    evidence_barrier(evidence, &(struct lapse_barrier){.id = 15, .points = 2, .outcome = LAPSE_OUTCOME_ENFORCED});
     must_be_enforced(evidence, "PRESENT");
     evidence_free(evidence);
 }
@@ -128,6 +130,70 @@ Test(evidence, of_two_sweeps_at_work_the_one_that_is_named_must_be_confirmed)
     json_object_set_new(end, "barrier_points", json_integer(0));
     tell(evidence, 16, end);
     must_be_enforced(evidence, "NOT_NEEDED");
+    evidence_free(evidence);
+}
+
+/* An exposure of another grant, such as a descendant. `resolution` is NULL for the event that opens it. */
+static json_t *exposure_event(int revision, int id, const char *resolution)
+{
+    return json_pack("{s:s, s:i, s:i, s:{s:i, s:s, s:s, s:[{s:s}], s:s*}}", "type",
+                     resolution == NULL ? "EVENT_EXPOSURE_OPENED" : "EVENT_EXPOSURE_RESOLVED", "revision", revision,
+                     "time_ms", revision / 10, "exposure", "id", id, "kind", "EXPOSURE_ABSENT", "principal", "user:ep",
+                     "grants", "grant_id", "g2", "resolution", resolution);
+}
+
+/* Returns the evidence of a revocation without points. `n` exposures have matched it, and the event lists exposure 12. */
+static struct evidence *exposed_evidence(int n)
+{
+    struct evidence *evidence = evidence_new("g1", false);
+    tell(evidence, 14, named_end("left", 14, 0));
+    tell(evidence, 15,
+         json_pack("{s:s, s:{s:i, s:b, s:s, s:i}, s:[{s:i, s:s}]}", "type", "EVENT_ENFORCED", "barrier", "id", 14,
+                   "done", 1, "outcome", "OUTCOME_NOT_ENDED", "exposures", n, "exposures", "id", 12, "kind",
+                   "EXPOSURE_ABSENT"));
+    must_be_enforced(evidence, "NOT_ENDED");
+    return evidence;
+}
+
+Test(evidence, follows_an_exposure_that_is_replaced_and_then_divided)
+{
+    struct evidence *evidence = exposed_evidence(1);
+    tell(evidence, 20, exposure_event(20, 20, NULL));
+    tell(evidence, 21, exposure_event(21, 12, "RESOLUTION_REPLACED"));
+    must_be_enforced(evidence, "NOT_ENDED");
+    tell(evidence, 30, exposure_event(30, 20, "RESOLUTION_ATTESTED"));
+    tell(evidence, 31, exposure_event(31, 31, NULL));
+    must_be_enforced(evidence, "NOT_ENDED");
+    tell(evidence, 40, exposure_event(40, 40, NULL)); /* unrelated */
+    tell(evidence, 50, exposure_event(50, 31, "RESOLUTION_MAX_WORK"));
+    json_t *document = evidence_document(evidence, &proof, T0);
+    must_stand(document, "Enforcement", "PRESENT");
+    must_stand(document, "Exposure", "ATTESTED");
+    json_decref(document);
+    evidence_free(evidence);
+}
+
+Test(evidence, does_not_conclude_success_if_the_event_has_omitted_exposures)
+{
+    struct evidence *evidence = exposed_evidence(9);
+    tell(evidence, 20, exposure_event(20, 12, "RESOLUTION_VERIFIED"));
+    must_be_enforced(evidence, "NOT_ENDED");
+    evidence_free(evidence);
+}
+
+Test(evidence, a_repeated_start_does_not_reopen_a_session)
+{
+    static const char form[] = "{s:s, s:{s:s, s:s, s:s, s:I, s:I}}";
+    static const char *const types[] = {"EVENT_SESSION_BEGAN", "EVENT_SESSION_ENDED", "EVENT_SESSION_BEGAN"};
+    struct evidence *evidence = evidence_new("g1", true);
+    tell(evidence, 10, grant_event("EVENT_REQUESTED", ""));
+    for (uint64_t i = 0; i < 3; i++)
+        tell(evidence, 11 + i,
+             json_pack(form, "type", types[i], "session", "id", "77", "point", "a", "grant_id", "g1", "began_ms", T0,
+                       "ended_ms", i == 1 ? T0 + 1 : 0));
+    json_t *document = evidence_document(evidence, &proof, T0);
+    must_stand(document, "Sessions", "PRESENT");
+    json_decref(document);
     evidence_free(evidence);
 }
 

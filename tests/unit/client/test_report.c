@@ -86,6 +86,11 @@ static uint64_t revoke_at_point(uint64_t number, uint64_t instance, int64_t ms, 
     export_fixture_do(&fixture, fixture_about(COMMAND_REVOKE, number, "user:ops"));
     uint64_t barrier = fixture.n;
     fixture.now_ms += ms;
+    if (level == RECEIPT_FAILED) { /* the point reports the session, and then confirms */
+        const struct unverified_session session = fixture_unverified(100 + number, number);
+        export_fixture_do(&fixture, fixture_report(instance, (struct exposure_report){.version = 2}, &session, 1));
+        level = RECEIPT_ENFORCED;
+    }
     if (level != 0)
         export_fixture_do(&fixture, fixture_receipt(barrier, instance, level, fixture.now_ms));
     return barrier;
@@ -466,7 +471,7 @@ Test(evidence, makes_a_page_that_loads_and_runs_nothing_whatever_people_write)
     char *page = printed(evidence_print_html, document);
     must_be_harmless(page);
     expect_not_null(strstr(page, "&lt;script&gt;alert(document.domain)"));
-    expect_not_null(strstr(page, "a shell does not end"));
+    expect_not_null(strstr(page, "the backend did not exit"));
     free(page);
     json_decref(document);
 }
@@ -869,4 +874,23 @@ Test(ocsf, tells_locks_of_subjects_as_changes_of_accounts)
         json_decref(event);
         json_decref(ocsf);
     }
+}
+
+Test(report, counts_an_open_exposure_and_shows_its_attestation)
+{
+    export_fixture_grant(&fixture, 1);
+    const uint64_t exposure = revoke_at_point(1, 5, 10, RECEIPT_FAILED) + 1;
+    json_t *document = report_of(0, INT64_MAX, 1);
+    expect_eq(audit_number(document, "exposures.count"), 1);
+    expect_eq(audit_number(document, "evidence.complete"), 0);
+    json_decref(document);
+
+    export_fixture_do(&fixture, fixture_attest(exposure, (struct exposure_selector){0}));
+    document = report_of(0, INT64_MAX, 1);
+    expect_eq(audit_number(document, "evidence.complete"), 1);
+    char *text = printed(report_print_text, document);
+    expect_not_null(strstr(text, "Exposures: 0 open, 0 resolved by evidence, 1 attested\n"));
+    expect_not_null(strstr(text, "(SESSION at edge-5) was attested by user:ops"));
+    free(text);
+    json_decref(document);
 }
