@@ -31,10 +31,7 @@ class Access:
         self.deployment, self.point, self.user = deployment, point, user
         self.resources = contextlib.ExitStack()  # Client connections and accounts to release at the end.
         self.grant = self.token = None
-        self.granted_at = None  # Time at which the grant was requested.
         self.expired_by = None  # For a short grant: a time at which its deadline has certainly passed.
-        self.ending_since = None  # Time of the first command that covered the grant, or its earliest possible deadline.
-        self.closed_at = None  # Time at which the resource confirmed that no session is left.
         self.is_revoked = False
         self.was_attempted = False
         self.admitted_by = None  # The process of the enforcement point that admitted the session.

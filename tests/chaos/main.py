@@ -2,7 +2,6 @@
 """The chaos campaign: rounds of random faults under a random workload, each followed by recovery and a check of the history. See README.md."""
 
 import argparse
-import collections
 import os
 import random
 
@@ -48,16 +47,14 @@ def play_round(run, seed, faults_at_once):
     run.conclude_round()
 
 
-def play_campaign(run, options, known):
-    """Plays rounds until the time is over or a round has an unexpected violation. Counts expected failures in `known`."""
+def play_campaign(run, options):
+    """Plays rounds until the time is over or a round has a violation."""
     end, number, extra_rounds = run.timeline.now() + options.seconds, 0, 0
     while True:
         number += 1
         play_round(run, f"{options.seed}/{number}", 1 if extra_rounds else FAULTS_AT_ONCE)
-        failures = [failure for _, failure in run.classify_violations()]
-        known.update(failure.name for failure in failures if failure)
-        print(f"round {number} finished at {run.timeline.now():.0f} s with {len(failures)} violations, {failures.count(None)} of them unexpected")
-        if None in failures:
+        print(f"round {number} finished at {run.timeline.now():.0f} s with {len(run.oracles.violations)} violations")
+        if run.oracles.violations:
             return
         if run.timeline.now() >= end:
             if not run.oracles.find_missing_coverage(run.deployment.points) or extra_rounds == EXTRA_ROUNDS_MAX:
@@ -68,25 +65,23 @@ def play_campaign(run, options, known):
 
 def main(options):
     print(f"seed {options.seed}, {options.seconds} seconds")
-    run, known = Run(), collections.Counter()
+    run = Run()
     try:
-        play_campaign(run, options, known)
+        play_campaign(run, options)
     except Aborted:
         pass
     if options.keep:
         run.save_logs(options.keep)
-    unexpected = [violation for violation, failure in run.classify_violations() if failure is None]
-    if unexpected:
+    violations = run.oracles.violations
+    if violations:
         run.print_round()
     for what, count in sorted(run.oracles.counts.items()):
         print(f"{count:6} {what}")
-    for name, count in sorted(known.items()):
-        print(f"{count:6} expected failures: {name}")
-    for violation in unexpected:
+    for violation in violations:
         print(f"FAILED at {violation.time:.3f} s: {violation}")
-    if unexpected:
+    if violations:
         print(f"The seed was {options.seed}. To repeat the run: {sandbox.command('--seed', options.seed, '--seconds', options.seconds)}")
-    return 1 if unexpected else 0
+    return 1 if violations else 0
 
 
 if __name__ == "__main__":

@@ -1,12 +1,10 @@
-"""The properties that a run checks. A check records a violation and returns; expected.py decides later whether the violation is a known bug."""
+"""The properties that a run checks. A check records a violation and returns."""
 
 import collections
 import dataclasses
 import threading
 import time
 
-from clients import Access
-from deployment import Member
 from harness import eventually
 
 DURABILITY, ONE_HISTORY, DEADLINE, SAFETY, WATCH = "G1", "G2", "G3", "G5", "G7"
@@ -18,9 +16,6 @@ class Violation:
     property: str
     detail: str
     time: float
-    point: Member = None
-    access: Access = None
-    command: object = None  # A workload.Command.
 
     def __str__(self):
         return f"{self.property}: {self.detail}"
@@ -32,9 +27,10 @@ class Oracles:
         self.violations = []
         self.counts = collections.Counter()  # What the run has exercised.
         self.counts_lock = threading.Lock()
+        self.exposures = {}  # By ID, from the events that opened them.
 
-    def report(self, name, detail, **context):
-        self.violations.append(Violation(name, detail, self.timeline.add("VIOLATION", name, detail=detail).start, **context))
+    def report(self, name, detail):
+        self.violations.append(Violation(name, detail, self.timeline.add("VIOLATION", name, detail=detail).start))
 
     def count(self, what):
         with self.counts_lock:
@@ -48,27 +44,14 @@ class Oracles:
         for access in command.accesses:
             if access in still_open or access.attempt():
                 what = "is still open" if access in still_open else "was admitted afterwards"
-                self.report(SAFETY, f"{command} exited 0, but a session of {access} {what}", point=access.point, access=access, command=command)
-
-    def check_precision(self, command):
-        """A failed command names only points at which it covers something.
-
-        An absent point may have admitted any grant in its scope. A point that failed to terminate a session must have had a covered one.
-        """
-        for point in command.blamed:
-            accesses = [access for access in command.accesses if access.point is point]
-            if not accesses:
-                self.report(PRECISION, f"{command} is {command.result} at {point}, but covers no grant there", point=point, command=command)
-            # The provisioner assigns a role, which counts as a session, whether or not the user logs in.
-            elif command.result == "FAILED" and point.kind != "provisioner" and not any(access.was_attempted for access in accesses):
-                self.report(PRECISION, f"{command} is FAILED at {point}, but the user never connected there", point=point, command=command)
+                self.report(SAFETY, f"{command} exited 0, but a session of {access} {what}")
 
     def check_deadline(self, access):
         """G3: an attempt that begins after the deadline is refused."""
         time.sleep(max(0, access.expired_by - self.timeline.now()))
         # PostgreSQL admits a provisioned user without a check, until the role is removed. `wait_closed` covers that removal.
         if access.point.kind != "provisioner" and access.attempt():
-            self.report(DEADLINE, f"a session of {access} was admitted after its deadline", point=access.point, access=access)
+            self.report(DEADLINE, f"a session of {access} was admitted after its deadline")
 
     def wait_closed(self, access):
         """Recovery: once a grant is over and the faults have been repaired, its sessions are closed and no new one is admitted."""
@@ -109,6 +92,20 @@ class Oracles:
             if write not in logged:
                 self.report(DURABILITY, f"the acknowledged write {write} is not in the audit log")
 
+    def check_precision(self, commands, events):
+        """Each unsuccessful command had a matching exposure, and each of those exposures is widened or names access that the command covers."""
+        self.exposures.update((event["exposure"]["id"], event["exposure"]) for event in events if event["type"] == "EVENT_EXPOSURE_OPENED")
+        summaries = {int(event["barrier"]["id"]): event.get("exposures", []) for event in events if event["type"] == "EVENT_ENFORCED"}
+        for command in commands:
+            exposures = [self.exposures[summary["id"]] for summary in summaries.get(command.barrier, [])]
+            if not exposures:
+                self.report(PRECISION, f"{command} is {command.result}, but no exposure matched barrier {command.barrier}")
+            elif not any(names_covered_access(exposure, command) for exposure in exposures):
+                self.count("commands that only a widened exposure made unsuccessful")
+            for exposure in exposures:
+                if not exposure.get("widened") and not names_covered_access(exposure, command):
+                    self.report(PRECISION, f"{command} is {command.result} because of an unrelated exposure: {exposure}")
+
     def check_digests(self, statuses):
         """G2: nodes at the same position in the log have the same digest."""
         if len({status.digest for status in statuses}) != 1:
@@ -118,7 +115,7 @@ class Oracles:
         """The start and the end of each session are in the audit log, unless the process that admitted the session is gone."""
         self.counts["sessions of surviving points"] += sum(map(must_be_audited, accesses))
         for access, missing in find_audit_gaps(accesses, events):
-            self.report(AUDIT, f"the audit log lacks the {missing} of a session of {access}", point=access.point, access=access)
+            self.report(AUDIT, f"the audit log lacks the {missing} of a session of {access}")
 
     # --- The check of the run itself
 
@@ -130,6 +127,18 @@ class Oracles:
     def check_coverage(self, points):
         if missing := self.find_missing_coverage(points):
             self.report(COVERAGE, f"the run proves too little, because it had no {'; no '.join(missing)}")
+
+
+def names_covered_access(exposure, command):
+    """An absent point may have admitted any grant in its scope. A session can exist only if the user tried to connect."""
+    session = exposure.get("session", {})
+    grants = {grant["grant_id"] for grant in exposure.get("grants", [])}
+    for access in command.accesses:
+        if access.point.name == exposure.get("point") and (access.grant in grants or session.get("subject") == f"user:{access.user}"):
+            # The provisioner assigns a role, which counts as a session, whether or not the user logs in.
+            if not session.get("id") or access.was_attempted or access.point.kind == "provisioner":
+                return True
+    return False
 
 
 def must_be_audited(access):

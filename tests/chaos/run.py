@@ -1,17 +1,13 @@
 """A deployment with its faults, watcher and oracles, and the procedure that concludes each round of a test."""
 
-import datetime
 import faulthandler
 import json
-import math
 import pathlib
-import re
 import shutil
 import threading
 import time
 import traceback
 
-import expected
 from deployment import Deployment
 from faults import Faults
 from harness import PATIENCE_S, eventually
@@ -38,13 +34,12 @@ class Run:
         self.watcher = Watcher(self.deployment.cluster, self.oracles)
         self.is_storm = False  # Random faults are being injected.
         self.audited_revision = 0  # The audit log has been checked up to this revision.
-        self.instances, self.absences = {}, {}  # For each point: its newest instance, and the timeline entry of its current absence.
         self.begin_round()
         self.spawn(self.watcher.run)
 
     def begin_round(self):
         self.round_start = self.timeline.now()
-        self.accesses, self.acknowledged = [], []
+        self.accesses, self.acknowledged, self.unsuccessful = [], [], []
         self.oracles.violations = []
 
     # --- Threads
@@ -84,13 +79,11 @@ class Run:
         """Checks recovery and the history, after all faults have been repaired and all visits have finished."""
         with self.timeline.span("observed", "recovery"):
             self.join([self.spawn(self.wait_recovered, point) for point in self.deployment.points])
+            self.join([self.spawn(self.wait_resolved)])
             self.join([self.spawn(self.check_history)])
 
     def wait_recovered(self, point):
-        """Waits until the point admits a session, a revocation succeeds, and the audit log records the session.
-
-        A point reports sessions in order, so any earlier report that is still missing afterwards has been lost.
-        """
+        """Waits until the point admits a session, a revocation succeeds, and the audit log records the session."""
         def attempt():
             visit = Visit(self)
             access = visit.connect(visit.grant(point))
@@ -98,6 +91,15 @@ class Run:
             visit.finish()
             return command.result == "OK" and self.wait_audited([access])
         eventually(f"{point} admits a session, terminates it and reports it", attempt)
+
+    def wait_resolved(self):
+        """Waits until no exposure is open. The test attests none, so the points must provide the evidence."""
+        def list_exposures():
+            return self.deployment.cluster.call("auditor", "Enforcement", "ListExposures").exposures
+        try:
+            eventually("all exposures are resolved", lambda: not list_exposures(), pause_s=0.2)
+        except AssertionError:
+            self.oracles.report(RECOVERY, f"exposures are still open although all faults have been repaired: {list_exposures()}")
 
     def wait_audited(self, accesses):
         """Returns whether the audit log contains these sessions within AUDIT_WAIT_S."""
@@ -134,46 +136,24 @@ class Run:
         self.oracles.check_durability(self.acknowledged, events)
         self.oracles.check_watched_events(self.watcher.events, events)
         self.oracles.check_audit(self.accesses, events)
-        self.record_absences(events)
-        self.record_elections()
+        self.oracles.check_precision(self.unsuccessful, events)
+        self.record_exposures(events)
         self.audited_revision = int(events[-1]["revision"])
 
-    def record_absences(self, events):
-        """Adds to the timeline when the cluster regarded a point as absent. An overloaded machine can cause that without any injected fault."""
-        points = {point.name: point for point in self.deployment.points}
+    def record_exposures(self, events):
+        """Adds the exposures to the timeline and to the counts. An overloaded machine can cause an exposure without any injected fault."""
         for event in events:
-            if "point" not in event:
-                continue
-            point, instance = points[event["point"]["id"]], event["point"]["instance"]
-            at = self.timeline.from_unix(int(event["time_ms"]) / 1000)
-            if event["type"] == "EVENT_POINT_REGISTERED":
-                self.instances[point] = instance
-                if absence := self.absences.pop(point, None):
-                    absence.end = at
-            else:
-                entry = self.timeline.add("observed", "absent", [point], event["point"].get("ended", "FENCED"), at)
-                if instance == self.instances[point] and point not in self.absences:  # The instance has no successor yet.
-                    entry.end, self.absences[point] = math.inf, entry
-
-    def record_elections(self):
-        """Adds to the timeline when a node became the leader, which can also happen without any injected fault."""
-        for node in self.deployment.nodes:
-            for timestamp in re.findall(r'"time":"([^"]+)".*"message":"leadership","state":"leader"', node.program.log()):
-                at = self.timeline.from_unix(datetime.datetime.fromisoformat(timestamp).timestamp())
-                if at >= self.round_start:
-                    self.timeline.add("observed", "election", [node], start=at)
+            if exposure := event.get("exposure"):
+                what = f"{exposure['kind']} {exposure.get('resolution', 'opened')}"
+                self.oracles.count(f"exposures: {what}")
+                self.timeline.add("observed", what, [point for point in self.deployment.points if point.name == exposure.get("point")],
+                                  f"{exposure['id']}: {exposure.get('resolution_reason', exposure.get('reason'))}",
+                                  self.timeline.from_unix(int(event["time_ms"]) / 1000))
 
     # --- Results
 
     def fatal_violations(self):
         return [violation for violation in self.oracles.violations if violation.property in (CRASH, RECOVERY)]
-
-    def classify_violations(self):
-        """Returns the round's violations, each with the expected failure that it matches, or with None.
-
-        For an aborted round it returns only the cause, because the timeline lacks the observations that are needed to classify the others.
-        """
-        return [(violation, expected.match(violation, self.timeline)) for violation in self.fatal_violations() or self.oracles.violations]
 
     def print_round(self):
         for member in self.deployment.members:

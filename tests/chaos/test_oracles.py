@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""Plants a violation for each oracle in a real deployment. The oracle must report it, and no expected failure may excuse it."""
+"""Plants a violation for each oracle in a real deployment. The oracle must report it."""
 
+import dataclasses
 import os
 import signal
 import subprocess
@@ -13,7 +14,6 @@ import harness
 import oracles
 from harness import eventually, messages
 from run import Aborted, Run
-from timeline import Timeline
 from watcher import Watcher
 from workload import Visit
 
@@ -35,9 +35,7 @@ class Planted(unittest.TestCase):
         self.visit = Visit(run)
 
     def assert_reported(self, name, words):
-        """Classifies against an empty timeline, because an overloaded machine can add the circumstances of a known bug by itself."""
-        with mock.patch.object(run, "timeline", Timeline()):
-            found = [str(violation) for violation, failure in run.classify_violations() if failure is None]
+        found = [str(violation) for violation in run.oracles.violations]
         self.assertTrue(any(line.startswith(f"{name}: ") and words in line for line in found), found)
         run.oracles.violations.clear()
 
@@ -75,17 +73,14 @@ class AtTheResource(Planted):
         self.plant(lambda: self.visit.expire(access))
         self.assert_reported(oracles.DEADLINE, "after its deadline")
 
-    def test_a_failure_at_a_point_where_the_command_covers_no_grant(self):
-        access = self.visit.grant(deployment.agents[0])
-        with answering(self.visit, 7, "NOT ENDED: web2"):
+    def test_an_exposure_that_is_not_resolved(self):
+        point = deployment.agents[0]
+        access = self.visit.connect(self.visit.grant(point))
+        with run.faults.kill(point):
             self.visit.revoke(access)
-        self.assert_reported(oracles.PRECISION, "covers no grant")
-
-    def test_a_failure_to_terminate_a_session_that_never_existed(self):
-        access = self.visit.grant(deployment.agents[0])
-        with answering(self.visit, 5, "FAILED: web1"):
-            self.visit.revoke(access)
-        self.assert_reported(oracles.PRECISION, "never connected")
+            with mock.patch.object(harness, "PATIENCE_S", 1):
+                run.wait_resolved()
+        self.assert_reported(oracles.RECOVERY, "EXPOSURE_ABSENT")
 
     def test_a_point_that_does_not_recover(self):
         point = deployment.agents[1]
@@ -117,6 +112,29 @@ class InTheHistory(Planted):
         self.visit.lock()
         self.check_history(lambda events: [event for event in events if event["type"] != "EVENT_APPROVED"])
         self.assert_reported(oracles.DURABILITY, access.grant)
+
+    def test_a_failure_without_an_exposure(self):
+        access = self.visit.grant(deployment.agents[0])
+        with answering(self.visit, 5, "FAILED: web1: see `lapse barrier 1`"):
+            self.visit.revoke(access)
+        self.check_history()
+        self.assert_reported(oracles.PRECISION, "no exposure matched")
+
+    def test_a_failure_because_of_an_unrelated_exposure(self):
+        point, other_visit = deployment.agents[0], Visit(run)
+        run.wait_recovered(point)
+        elsewhere, other = self.visit.grant(deployment.agents[1]), other_visit.grant(point)
+        with run.faults.kill(point):
+            command = other_visit.revoke(other)
+        events = eventually("the audit log has the outcome", lambda: [event for event in run.export_events() if "exposures" in event
+                                                                      and int(event["barrier"]["id"]) == command.barrier] and run.export_events())
+        run.oracles.check_precision([command], events)
+        self.assertEqual(run.oracles.violations, [])
+        run.oracles.check_precision([dataclasses.replace(command, accesses=[elsewhere])], events)
+        self.assert_reported(oracles.PRECISION, "unrelated exposure")
+        with_session = [{**event, "exposure": {**event["exposure"], "session": {"id": "never opened"}}} if "exposure" in event else event for event in events]
+        run.oracles.check_precision([command], with_session)
+        self.assert_reported(oracles.PRECISION, "never opened")
 
     def test_G2_a_node_with_another_digest(self):
         self.visit.grant(deployment.agents[0])

@@ -1,4 +1,4 @@
-"""The record of a run: faults, commands, observations and violations. It is printed after a failure, and expected failures are matched against it."""
+"""The record of a run: faults, commands, observations and violations. It is printed after a failure."""
 
 import contextlib
 import dataclasses
@@ -47,10 +47,5 @@ class Timeline:
         yield entry
         entry.end = self.now()
 
-    def find(self, start, end, kinds=None, member=None):
-        """Returns the entries that overlap the interval, optionally only those of the given kinds that concern `member`."""
-        return [entry for entry in self.entries if entry.start <= end and entry.end >= start
-                and (kinds is None or entry.kind in kinds) and (member is None or member in entry.members)]
-
     def format(self, since):
-        return "\n".join(map(str, sorted(self.find(since, math.inf), key=lambda entry: entry.start)))
+        return "\n".join(map(str, sorted((entry for entry in self.entries if entry.end >= since), key=lambda entry: entry.start)))

@@ -22,17 +22,15 @@ class Command:
     kind: str  # "revoke", "bulk revoke", "lock" or "offboard".
     user: str
     accesses: list  # The accesses that the command covers.
-    start: float
-    end: float
     result: str  # "OK" (exit code 0), "FAILED" (5) or "NOT ENDED" (7).
-    blamed: list  # The enforcement points that the error message names.
+    barrier: int  # The ID in the error message; None after a success.
 
     def __str__(self):
         return f"{self.kind} of {self.user}"
 
 
 class Visit:
-    """The steps of one user. Random visits and the fixed schedules of expected.py consist of the same steps."""
+    """The steps of one user. Random visits and the fixed schedules of test_schedules.py consist of the same steps."""
 
     numbers = itertools.count(1)
 
@@ -50,7 +48,6 @@ class Visit:
     def grant(self, point, seconds=LONG_GRANT_S):
         access = ACCESS_BY_KIND[point.kind](self.run.deployment, point, self.user)
         with self.timeline.span("command", "grant", [point], f"{self.user} for {seconds} s") as entry:
-            access.granted_at = entry.start
             access.grant = self.lapse("dev1", "request", "--subject", self.subject, "--resource", access.resource, "--action", access.action,
                                       "--duration", f"{seconds}s", "--justification", "chaos test", "--output", "id").stdout.strip()
             self.lapse("oncall", "approve", access.grant)
@@ -58,7 +55,7 @@ class Visit:
             self.run.acknowledged += [("EVENT_REQUESTED", access.grant), ("EVENT_APPROVED", access.grant)]
             if seconds < LONG_GRANT_S:
                 # The approval fixes the deadline, so the time of its return gives an upper bound.
-                access.ending_since, access.expired_by = entry.start + seconds, self.timeline.now() + seconds * (1 + CLOCK_DRIFT)
+                access.expired_by = self.timeline.now() + seconds * (1 + CLOCK_DRIFT)
             if access.needs_token:
                 # A short grant may already have expired, in which case no token is issued.
                 access.token = self.lapse("dev1", "token", access.grant, code=None if access.expired_by else 0).stdout.strip() or "none"
@@ -84,8 +81,7 @@ class Visit:
         return self.execute("revoke", [access], "revoke", access.grant)
 
     def bulk_revoke(self):
-        """Covers only the grants that it revokes."""
-        return self.execute("bulk revoke", [access for access in self.accesses if not access.is_revoked], "revoke", "--subject", self.subject)
+        return self.execute("bulk revoke", self.accesses, "revoke", "--subject", self.subject)
 
     def lock(self):
         return self.execute("lock", self.accesses, "lock", "subject", self.subject)
@@ -97,23 +93,21 @@ class Visit:
         """Runs the command and checks its result against the resources."""
         open_kinds = [access.point.kind for access in accesses if access.is_open()]
         with self.timeline.span("command", kind, [access.point for access in accesses], self.user) as entry:
-            for access in accesses:
-                access.ending_since = access.ending_since or entry.start
             done = self.lapse("operator", *args, "--reason", "chaos test", code=None)
             entry.detail += f": exit code {done.returncode} {done.stderr.partition(' (ABORTED')[0].strip()}"
         result = {0: "OK", 5: "FAILED", 7: "NOT ENDED"}.get(done.returncode)
-        blamed = [point for point in self.run.deployment.points if re.search(rf"\b{point.name}\b", done.stderr)]
-        assert result == "OK" or (result and blamed), f"{kind} of {self.user} exited {done.returncode}: {done.stderr}"
-        command = Command(kind, self.user, list(accesses), entry.start, entry.end, result, blamed)
+        barrier = re.search(r"lapse barrier (\d+)", done.stderr)
+        assert result == "OK" or (result and barrier), f"{kind} of {self.user} exited {done.returncode}: {done.stderr}"
+        command = Command(kind, self.user, list(accesses), result, barrier and int(barrier[1]))
         if result == "OK":
             self.oracles.check_safety(command)
         else:
-            self.oracles.check_precision(command)
+            self.run.unsuccessful.append(command)
         self.record_effects(command, open_kinds)
         return command
 
     def record_effects(self, command, open_kinds):
-        """A command that names a point has been committed, like one that succeeds."""
+        """A command that exits 5 or 7 has been committed, like a command that succeeds."""
         self.oracles.count(f"commands: {command.kind} {command.result}")
         if command.kind in ("lock", "offboard"):
             self.is_locked = True
@@ -139,8 +133,7 @@ class Visit:
                 self.revoke(access)
         for access in self.accesses:
             self.oracles.wait_closed(access)
-            access.closed_at = self.timeline.now()
-            self.timeline.add("observed", "terminating", [access.point], self.user, min(access.ending_since, access.closed_at), access.closed_at)
+            self.timeline.add("observed", "access closed", [access.point], self.user)
             access.resources.close()
         if self.is_locked:
             self.lapse("operator", "unlock", f"subject:{self.subject}", "--reason", "chaos test")

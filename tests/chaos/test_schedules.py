@@ -1,0 +1,129 @@
+#!/usr/bin/python3
+"""Fixed schedules of faults that the campaign produces only rarely. Each one runs with the campaign's faults and oracles, and must cause no violation."""
+
+import sys
+
+import sandbox
+
+from harness import eventually
+from run import Aborted, Run
+from workload import Visit
+
+
+def offboard_after_failed_revocation(run, visit):
+    """An offboarding covers grants that have already ended."""
+    agent = run.deployment.agents[0]
+    access = visit.connect(visit.grant(agent))
+    with run.faults.kill(agent):
+        visit.revoke(access)
+        visit.offboard()
+
+
+def freeze_container_during_call(run, visit):
+    """An expired lease is no evidence that a tool call has stopped."""
+    gateway = run.deployment.gateway
+    access = visit.connect(visit.grant(gateway))
+    with run.faults.freeze_container(gateway):
+        visit.revoke(access)
+
+
+def lock_after_failed_revocation(run, visit):
+    """A connection that cannot be terminated fails every command that covers it."""
+    provisioner = run.deployment.provisioner
+    access = visit.connect(visit.grant(provisioner))
+    with run.faults.freeze_backends(provisioner):
+        visit.revoke(access)
+        visit.lock()
+
+
+def revoke_after_lease_expired(run, visit):
+    """A connection that cannot be terminated is still reported after the provisioner has registered again."""
+    provisioner, other_visit, later_visit = run.deployment.provisioner, Visit(run), Visit(run)
+    access = visit.connect(visit.grant(provisioner))
+    with run.faults.freeze_backends(provisioner):
+        with run.faults.freeze(provisioner):
+            other_visit.revoke(other_visit.grant(provisioner))  # Returns when the lease has expired.
+        later_visit.connect(later_visit.grant(provisioner))  # Returns when the provisioner has a new lease.
+        visit.revoke(access)
+    other_visit.finish()
+    later_visit.finish()
+
+
+def change_scope_with_open_session(run, visit):
+    """A successor with another scope does not resolve the exposure of its predecessor's roles."""
+    provisioner = run.deployment.provisioner
+    access = visit.connect(visit.grant(provisioner))
+    settled = provisioner.program.log().count("is dealt with")
+    with run.faults.change_scope():
+        provisioner.program.wait_settled(settled + 1)
+        visit.revoke(access)
+
+
+def lock_while_unrelated_agent_is_down(run, visit):
+    """An absent point does not fail a command for a subject that has no grant in its scope."""
+    agent, other_visit = run.deployment.agents[0], Visit(run)
+    visit.grant(run.deployment.proxy)
+    other_visit.connect(other_visit.grant(agent))
+    with run.faults.kill(agent):
+        visit.lock()
+    other_visit.finish()
+
+
+def revoke_beside_stuck_session(run, visit):
+    """A session that cannot be terminated does not fail a concurrent command for another grant."""
+    proxy, other_visit = run.deployment.proxy, Visit(run)
+    idle, stuck = visit.grant(proxy), other_visit.connect(other_visit.grant(proxy))
+    with run.faults.freeze_backends(proxy):
+        other_revocation = run.spawn(other_visit.revoke, stuck)
+        eventually("the first revocation is committed", lambda: ("EVENT_REVOKED", stuck.grant) in list(run.watcher.events.values()))
+        visit.revoke(idle)
+        other_revocation.join()
+    other_visit.finish()
+
+
+def revoke_during_partition(run, visit):
+    """The end of a session during a partition reaches the audit log."""
+    proxy = run.deployment.proxy
+    access = visit.connect(visit.grant(proxy))
+    with run.faults.partition([proxy], run.deployment.nodes):
+        visit.revoke(access)
+
+
+SCHEDULES = [offboard_after_failed_revocation, freeze_container_during_call, lock_after_failed_revocation, revoke_after_lease_expired,
+             change_scope_with_open_session, lock_while_unrelated_agent_is_down, revoke_beside_stuck_session, revoke_during_partition]
+
+
+def play_schedule(run, schedule):
+    def play():
+        visit = Visit(run)
+        schedule(run, visit)
+        visit.finish()
+
+    run.begin_round()
+    try:
+        run.join([run.spawn(play)])
+        run.conclude_round()
+    except Aborted:
+        pass
+
+
+def main(names):
+    """Plays the schedules with these names, or all schedules."""
+    schedules = {schedule.__name__: schedule for schedule in SCHEDULES}
+    if unknown := set(names) - set(schedules):
+        print(f"unknown schedule {min(unknown)}; choose from {', '.join(schedules)}")
+        return 2
+    run = Run()
+    for name in names or schedules:
+        play_schedule(run, schedules[name])
+        if run.oracles.violations:
+            run.print_round()
+            print(*(f"FAILED in {name}: {violation}" for violation in run.oracles.violations), sep="\n")
+            print(f"To repeat the run: {sandbox.command(name)}")
+            return 1
+        print(f"{run.timeline.now():4.0f} s: {name} passed")
+    return 0
+
+
+if __name__ == "__main__":
+    sandbox.run(lambda: main(sys.argv[1:]))
