@@ -56,7 +56,7 @@ class Responsible(unittest.TestCase):
 
     def call(self, grant, what):
         session = uuid.uuid4().bytes
-        self.gateway.send(session_began=self.gateway.m.SessionBegan(session=session, grant_id=grant, description=what, call=True))
+        self.gateway.send(session_began=self.gateway.m.SessionBegan(session=session, grant_id=grant, description=what))
         self.gateway.send(session_ended=self.gateway.m.SessionEnded(session=session, call_end=messages("grant").CALL_ANSWERED))
         eventually("the call is on record", lambda: "SESSION_ENDED" in self.cluster.said("auditor", "audit", "query", "--grant", grant))
 
