@@ -133,6 +133,7 @@ authorities = {ca}
 id = {name}
 scope = {name}/*
 lease-ms = {LEASE_MS}
+state-directory = {self.dir / f"{name}-state"}
 [http]
 listen = 127.0.0.1:{self.agent_port}
 [connections]
@@ -156,6 +157,7 @@ role.read = {database}_read
 
     def create_gateway(self, place):
         self.tool_server = peers.Server(self.dir)
-        self.mcp = Gateway(self.cluster, "tools", self.tool_server.command("old"), more="[access]\nrequests = no\n", lease_ms=LEASE_MS)
+        settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / 'mcp-tools-state'}\n"
+        self.mcp = Gateway(self.cluster, "tools", self.tool_server.command("old"), more=settings, lease_ms=LEASE_MS)
         program = Process("mcp-tools", self.dir, LAPSE, "mcp", self.mcp.file, *self.mcp.command)
         return Member("mcp-tools", "gateway", place, program, signal.SIGINT)
