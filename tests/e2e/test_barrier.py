@@ -175,7 +175,7 @@ class Barrier(unittest.TestCase):
             self.assertEqual(code, 7, said)
             self.assertIn("NOT ENDED: checks: the point only answers checks and terminates nothing", said)
             barrier = self.cluster.lapse("operator", "barrier", grant.id, code=7).stdout
-            self.assertRegex(barrier, r"checks +RECEIVED .*what it had let in may go on")
+            self.assertRegex(barrier, r"checks +RECEIVED .*existing sessions may be open")
             self.assertRegex(barrier, r"1 enforced, 1 only deny")
 
     def test_G5_the_work_of_a_dead_point_is_exposed_until_a_successor_scans_its_location(self):

@@ -197,7 +197,7 @@ class Apply(unittest.TestCase):
             self.assertEqual([self.cluster.grants("operator", "Get", grant_id=grant.id).grant.state for grant in (first, second)], [REVOKED, ACTIVE])
         with Point(self.cluster, "weak", scope=["k8s/*"], ends="NOTHING"):
             self.write(p=POLICY % ("ends", "k8s/c/*"))
-            self.assertIn("what was open may go on", self.apply("--timeout", "3m", code=7))
+            self.assertIn("NOT ENDED: the change is committed", self.apply("--timeout", "3m", code=7))
 
     def test_too_much_for_one_step_takes_split(self):
         self.write(a="roles:\n" + "".join(f"  - {{member: user:many{n}, roles: [requester]}}\n" for n in range(520)))
