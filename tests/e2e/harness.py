@@ -451,6 +451,16 @@ class Cluster:
                 self.renew(user, node or self.nodes[0])
                 time.sleep(0.02)
 
+    def exposures(self, point):
+        """The open exposures of one enforcement point."""
+        return [each for each in self.call("operator", "Enforcement", "ListExposures", page_size=1000).exposures if each.point == point]
+
+    def wait_replaced(self, point):
+        """Waits until the point's earlier instances have ended. Their exposures are opened only then."""
+        def instances():
+            return [each for each in self.call("operator", "Enforcement", "ListPoints").points if each.id == point]
+        eventually(f"{point} has one instance", lambda: len(instances()) == 1)
+
     def grants(self, user, method, node=None, **fields):
         return self.call(user, "Grants", method, node, **fields)
 

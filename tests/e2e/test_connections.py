@@ -157,6 +157,7 @@ authorities = {ca}
 [point]
 id = {point}
 scope = web/*
+state-directory = {cls.dir / name}
 [http]
 listen = 127.0.0.1:{port or cls.agent_port}
 [connections]
@@ -227,6 +228,10 @@ action = read
         began = time.monotonic()
         self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", **WAITED, **fields)
         return began, time.monotonic()
+
+    def absences(self):
+        self.cluster.wait_replaced("web1")
+        return [each for each in self.cluster.exposures("web1") if each.kind == harness.messages("grant").EXPOSURE_ABSENT]
 
     def both(self, check):
         for name, port in (("nginx", self.nginx_port), ("HAProxy", self.haproxy_port)):
@@ -324,6 +329,7 @@ action = read
         self.agent.start()
         self.wait_deciding()
         self.assertFalse(any(client.echoes() for client in clients))
+        eventually("the new agent resolves the exposure", lambda: not self.absences())
 
     def test_a_revocation_names_who_was_let_in_without_a_connection(self):
         grant, path = self.grant("program")
@@ -331,6 +337,17 @@ action = read
         self.assertIn('"permit":true', fetch(self.agent_port, "/v1/check", JSON, "POST", question)[2])
         with refused(self, grpc.StatusCode.ABORTED, "web1"):
             self.revoke(grant)
+        # No scan can find such a request, so only the second restart below is resolved.
+        absences = []
+        for _ in range(2):
+            self.grant("page")
+            self.agent.stop(signal.SIGKILL)
+            self.agent.start()
+            self.wait_deciding()
+            absences = absences or [each.id for each in self.absences()]
+        self.assertEqual(len(absences), 1)
+        eventually("only the first exposure remains", lambda: [each.id for each in self.absences()] == absences)
+        self.cluster.call("operator", "Enforcement", "ResolveExposure", id=absences[0], reason="the request is over")
 
     def test_an_agent_without_the_capability_says_so_and_decides(self):
         port, = free_ports(1)

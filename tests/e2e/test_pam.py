@@ -240,6 +240,13 @@ Defaults:sys pam_service=lapse-test-account
     def revoke(self, grant, **fields):
         return self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=ENFORCED_WAIT, **fields).barrier
 
+    def exposures(self, grant):
+        return [each for each in self.cluster.exposures("host1") if grant.id in [listed.grant_id for listed in each.grants]]
+
+    def wait_resolved(self, grant):
+        self.cluster.wait_replaced("host1")
+        eventually("the agent resolves the grant's exposures", lambda: not self.exposures(grant))
+
     def receipts(self, grant):
         answer = self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id)
         return {(receipt.point, receipt.level): receipt.reason for receipt in answer.receipts}
@@ -583,7 +590,21 @@ Defaults:sys pam_service=lapse-test-account
     def test_a_session_ends_at_the_grants_deadline(self):
         self.grant(USER, "host/web1", "sudo", duration_ms=5000)
         session = self.sudo_session("expired")
-        eventually("the session is gone", lambda: not session.alive())
+        self.wait_resolved(grant)
+        self.assertEqual(session.alive(), [])
+
+    def test_G5_a_session_that_the_next_agent_cannot_terminate_stays_an_exposure_until_it_exits(self):
+        grant, other = self.grant("games", "host/runs-on", "sudo"), self.grant(USER, "host/web1", "sudo")
+        session = self.sudo_session("found", user="games")
+        self.agent.stop()
+        self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=RECEIVED_WAIT)
+        self.agent.start()
+        self.wait_resolved(other)
+        exposure, = self.exposures(grant)
+        self.assertIn("end_sessions=no", exposure.reason)
+        self.assertEqual(len(session.alive()), 4)
+        session.clean()
+        self.wait_resolved(grant)
 
     def test_other_processes_live_on(self):
         grant = self.grant(USER, "host/web1", "sudo")
@@ -706,6 +727,7 @@ time.sleep(1000)
                 session.process.wait(harness.PATIENCE_S)
                 if missed:
                     self.agent.start()
+                    self.wait_resolved(grant)
                 self.assertEqual((self.revoke(grant).failed, session.alive()), (0, []))
 
     def test_a_session_whose_client_was_killed_is_told_as_failed_without_cgroups(self):
@@ -768,6 +790,8 @@ time.sleep(1000)
         self.assertEqual(caught.exception.code(), grpc.StatusCode.ABORTED)
         self.assertIn("end_sessions=no", self.receipts(grant)["host1", FAILED])
         self.assertEqual(len(session.alive()), 4)
+        session.clean()
+        self.wait_resolved(grant)
 
     def test_a_service_that_lacks_the_session_line_is_told_as_failed(self):
         """Also by the next agent; and lapse agent --check names it."""
@@ -776,10 +800,9 @@ time.sleep(1000)
                 grant = self.grant("sys", "host/account", "sudo")
                 session = self.sudo_session(f"account-{restarted}", user="sys")
                 if restarted:
-                    adopted = self.agent.log().count("session adopted")
                     self.agent.stop()
                     self.agent.start()
-                    eventually("it is adopted", lambda: self.agent.log().count("session adopted") > adopted)
+                    self.wait_resolved(grant)
                 with self.assertRaises(grpc.RpcError):
                     self.revoke(grant)
                 self.assertTrue(session.alive())
@@ -799,11 +822,10 @@ time.sleep(1000)
             self.assertTrue(sessions[-1].alive())
             reason = self.receipts(grant)["host1", FAILED]
             # A busy machine may hold the agent up for so long that its guard gives the session up, without knowing why.
-            return None if "was not ended in time" in reason else reason
+            return None if "was not terminated in time" in reason else reason
         with self.agent_of(*WITHOUT_CGROUPS, "setpriv", "--bounding-set", "-kill", "--inh-caps", "-kill"):
             self.assertIn("could not be ended: Operation not permitted", eventually("the reason is told", told))
-        # Earlier ones it may have given up meanwhile, which it does after a minute.
-        eventually("they are gone once the agent may end them", lambda: not sessions[-1].alive())
+        eventually("they are gone once the agent may end them", lambda: not any(session.alive() for session in sessions))
 
     def test_a_second_grant_keeps_the_session_open(self):
         first = self.grant(USER, "host/web1", "sudo", duration_ms=5000)
@@ -822,7 +844,7 @@ time.sleep(1000)
         grant = self.grant(USER, "host/web1", "sudo")
         session = self.sudo_session("adopted")
         self.agent.stop(signal.SIGKILL)
-        with harness.refused(self, grpc.StatusCode.ABORTED, "NOT ENDED: access has ended everywhere but at host1"):
+        with harness.refused(self, grpc.StatusCode.ABORTED, "NOT ENDED: host1"):
             self.revoke(grant)
         self.assertEqual(len(session.alive()), 4, "nobody was there to end it")
         self.agent.start()
@@ -834,7 +856,7 @@ time.sleep(1000)
             session = self.sudo_session(f"adopted-{i}")
             self.agent.stop(sig)
             self.agent.start()
-            eventually("it is adopted", lambda: self.agent.log().count("session adopted") > i)
+            self.wait_resolved(grant)
             self.assertEqual(len(session.alive()), 4)
         barrier = self.revoke(grant)
         self.assertEqual((session.alive(), barrier.failed), ([], 0))

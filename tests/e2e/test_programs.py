@@ -6,6 +6,7 @@ import signal
 import socket
 import ssl
 import threading
+import time
 import unittest
 
 import harness
@@ -106,6 +107,13 @@ listen = 127.0.0.1:{cls.agent_port}
         done = self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "laptop lost", *args, code=code)
         return done.stdout + done.stderr
 
+    def assert_connection_is_exposed(self):
+        exposure, = self.cluster.exposures("programs")
+        self.assertRegex(exposure.session.description, r"tcp_proxy: 127\.0\.0\.1:\d+")
+
+    def wait_resolved(self):
+        eventually("the agent resolves its exposures", lambda: not self.cluster.exposures("programs"))
+
     def test_a_connection_is_closed_before_the_revocation_returns(self):
         grant, client = self.let_in()
         self.assertEqual(self.target.n, 1)
@@ -126,16 +134,20 @@ listen = 127.0.0.1:{cls.agent_port}
     def test_a_frozen_program_is_named_and_ends_the_connection_when_it_wakes(self):
         grant, client = self.let_in()
         self.program.send(signal.SIGSTOP)
-        self.assertRegex(self.revoke(grant, code=5), r"a session was not ended in time: tcp_proxy: 127\.0\.0\.1:\d+")
+        self.assertIn("not terminated in time", self.revoke(grant, code=5))
+        self.assert_connection_is_exposed()
         self.program.send(signal.SIGCONT)
         eventually("it closes the connection", lambda: not self.echoes(client))
+        self.wait_resolved()
         self.assertIn("ENFORCED", self.revoke(self.let_in()[0]))
 
     def test_a_killed_program_is_named_until_its_next_run_answers_for_it(self):
         (grant, _), (other, _) = self.let_in(), self.let_in("dev2")
         self.program.stop(signal.SIGKILL)
-        self.assertRegex(self.revoke(grant, code=5), r"tcp_proxy: 127\.0\.0\.1:\d+")
+        self.revoke(grant, code=5)
+        self.assert_connection_is_exposed()
         self.program.start()
+        self.wait_resolved()
         eventually("the next run lets somebody in", lambda: self.connect("dev2"))
         self.assertIn("ENFORCED", self.revoke(other))
 
@@ -147,15 +159,16 @@ listen = 127.0.0.1:{cls.agent_port}
         eventually("dev1 gets in again", self.connect)
         self.assertIn("ENFORCED", self.revoke(grant))
 
-    def test_another_agent_confirms_nothing_before_the_program_is_back(self):
+    def test_G5_another_agent_resolves_nothing_before_the_program_is_back(self):
         grant, client = self.let_in()
         self.program.send(signal.SIGSTOP)
         self.agent.stop()
         self.agent.start()
         eventually("the agent decides", lambda: fetch(self.agent_port, "/readyz")[0] == 200)
-        self.assertIn("PENDING", self.revoke(grant, "--timeout", "3s", code=4))
+        time.sleep(0.6)  # for a scan that must not complete
+        self.assertIn("NOT ENDED", self.revoke(grant, code=7))
         self.program.send(signal.SIGCONT)
-        eventually("the revocation is done", lambda: "ENFORCED" in self.cluster.lapse("oncall", "barrier", grant.id, code=None).stdout)
+        eventually("the revocation is done", lambda: self.cluster.lapse("oncall", "barrier", grant.id, code=None).returncode == 0)
         self.assertFalse(self.echoes(client), "G5: a connection is open after an enforced revocation")
 
 

@@ -213,7 +213,7 @@ class Access(unittest.TestCase):
             self.assertEqual(sum(text_of(call.result()) == f"done {agent.user}" for call in calls), 4)
             eventually("they are used up", lambda: [state_of(grant) for grant in grants_of(agent, "slow")] == ["REVOKED", "EXHAUSTED", "EXHAUSTED"])
 
-    def test_a_last_use_that_may_go_on_can_still_be_named_by_a_revocation(self):
+    def test_a_last_use_that_may_still_run_is_an_exposure(self):
         agent = new_agent("old")
         agent.call("slow", ms=0)
         call = agent.begin("slow", tag=agent.user)
@@ -221,8 +221,8 @@ class Access(unittest.TestCase):
         agent.cancel(call)
         eventually("the gateway has no call", lambda: gateway.metric("lapse_mcp_calls") == 0)
         agent.call("echo")
-        said = cluster.lapse("operator", "revoke", grants_of(agent, "slow")[0].id, "--reason", "enough", code=None)
-        self.assertIn("asked to stop", said.stdout + said.stderr)
+        grant = grants_of(agent, "slow")[0].id
+        eventually("the call is an exposure", lambda: any(listed.grant_id == grant for each in cluster.exposures(f"mcp-{gateway.name}") for listed in each.grants))
 
     def test_a_call_ends_with_the_token_that_it_came_with(self):
         agent = new_agent(by_token=True)

@@ -8,6 +8,7 @@ import pathlib
 import re
 import signal
 import subprocess
+import time
 import unittest
 
 from peers import Agents, Server, is_alive, text_of
@@ -135,23 +136,79 @@ class Command(unittest.TestCase):
                     return any(is_alive(each["pid"]) for each in self.server.events("began"))
                 eventually("a call runs", runs, pause_s=0.5)
                 gateway.send_signal(how)
-                revoke(self.grant, 0)
-                self.assertEqual(self.alive(), [])
+                revoke(self.grant, 7)
+                eventually("the keeper has terminated the server", lambda: not self.alive())
 
-    def test_G5_the_servers_process_group_dies_with_the_gateway_and_both_keepers(self):
-        self.prepare("three")
+    def start_stubborn_call(self):
+        """Returns the gateway and the IDs of its two keepers, the inner one first."""
         gateway, _ = self.start()
-        self.addCleanup(lambda: [kill(pid, signal.SIGKILL) for pid in self.alive()])  # one has left the group
         self.say("tools/call", name="stubborn", arguments={})
-        server = self.server.wait("began")[0]["pid"]
-        keeper = parent_of(parent_of(server))
-        three = gateway.pid, parent_of(keeper), keeper
-        held = os.open(f"/proc/{server}/fd/0", os.O_WRONLY)  # or this server would end with its input
-        self.addCleanup(os.close, held)
+        keeper = parent_of(parent_of(self.server.wait("began")[0]["pid"]))
+        keepers = keeper, parent_of(keeper)
+        self.addCleanup(lambda: [kill(pid, signal.SIGKILL) for pid in (*self.alive(), *filter(is_alive, keepers))])
+        return gateway, keepers
+
+    def start_successor(self):
+        """Its standard error is in self.log."""
+        self.log = self.file.with_suffix(".log")
+        gateway = subprocess.Popen(self.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.enterContext(self.log.open("w")), env=os.environ | {"LAPSE_TOKEN": self.token})
+        self.addCleanup(gateway.communicate)
+
+    def test_G5_only_a_successor_with_the_same_state_directory_resolves_a_paused_gateway(self):
+        self.prepare("paused", lease_ms=3000)
+        gateway, keepers = self.start_stubborn_call()
+        for pid in *keepers, gateway.pid:
+            kill(pid, signal.SIGSTOP)
+        # While the gateway is paused it holds its number, so a gateway that listens on a port takes its ID.
+        elsewhere = Gateway(cluster, "paused", self.shell)
+        elsewhere.file.write_text(elsewhere.file.read_text().replace("id = mcp-paused", f"id = paused-1\nstate-directory = {cluster.dir}/elsewhere"))
+        with elsewhere:
+            time.sleep(1)  # for its scan
+            self.assertIn("NOT ENDED: paused-1", revoke(self.grant, 7).stderr)
+        self.assertEqual(len(self.alive()), 2)
+        gateway.kill()
+        gateway.wait()
+        self.start_successor()
+        eventually("the successor resolves the exposure", lambda: not cluster.exposures("paused-1"))
+        self.assertEqual(self.alive(), [])
+        cluster.lapse("dev1", "barrier", self.grant)
+
+    def test_G5_a_successor_resolves_nothing_while_a_process_may_have_survived_its_keepers(self):
+        self.prepare("three", lease_ms=3000)
+        self.file.write_text(self.file.read_text().replace("level = error", "level = warn"))
+        cgroup = self.enter_new_cgroup()
+        gateway, keepers = self.start_stubborn_call()
+        self.command = self.command[self.command.index(LAPSE):]
+        server = self.server.events("began")[0]["pid"]
+        self.addCleanup(os.close, os.open(f"/proc/{server}/fd/0", os.O_WRONLY))  # or this server would end with its input
         for how in signal.SIGSTOP, signal.SIGKILL:
-            for pid in reversed(three):
+            for pid in *keepers, gateway.pid:
                 kill(pid, how)
-        eventually("the server is dead", lambda: not is_alive(server))
+        gateway.wait()
+        eventually("the server dies with its process group", lambda: not is_alive(server))
+        self.start_successor()
+        eventually("the successor reports the record", lambda: "did not confirm the termination" in self.log.read_text())
+        survivor, = self.alive()
+        revoke(self.grant, 7)
+        kill(survivor, signal.SIGKILL)
+        if cgroup:
+            eventually("the cgroup is empty", lambda: not (cgroup / "cgroup.procs").read_text())
+            cgroup.rmdir()
+        else:
+            next((cluster.dir / "three/1").glob("server-*")).unlink()
+        eventually("the successor resolves the exposure", lambda: not cluster.exposures("three-1"))
+
+    def enter_new_cgroup(self):
+        """Makes self.command run in a cgroup of its own, as in a unit. Returns None where this user cannot create one."""
+        own = pathlib.Path("/proc/self/cgroup").read_text().rpartition("0::/")[2].strip()
+        for root in pathlib.Path("/sys/fs/cgroup"), pathlib.Path("/sys/fs/cgroup/unified"):
+            if (root / "cgroup.controllers").exists() and os.access(root / own, os.W_OK):
+                cgroup = root / own / f"lapse-test-{os.getpid()}"
+                cgroup.mkdir()
+                self.addCleanup(lambda: cgroup.exists() and eventually("the cgroup is empty", lambda: not (cgroup / "cgroup.procs").read_text()) and cgroup.rmdir())
+                self.command = ["sh", "-c", f'echo $$ >{cgroup}/cgroup.procs && exec "$@"', "-", *self.command]
+                return cgroup
+        return None
 
     def test_G5_a_request_that_is_half_written_is_never_completed(self):
         self.prepare("half")
@@ -169,25 +226,22 @@ class Command(unittest.TestCase):
         self.assertEqual([(each["tool"], each["pid"]) for each in self.server.events("began")], [("echo", pid)])
         self.assertEqual([call["call_end"] for call in ended_by(grant, 0)], ["CALL_UNSENT"])
 
-    def test_a_keeper_that_cannot_kill_is_no_success(self):
+    def test_G5_a_call_is_an_exposure_until_a_retry_has_terminated_its_processes(self):
         self.prepare("stuck")
-        self.start()
-        self.say("tools/call", name="stubborn", arguments={})
-        keeper = parent_of(parent_of(self.server.wait("began")[0]["pid"]))
+        _, (keeper, _) = self.start_stubborn_call()
         os.kill(keeper, signal.SIGSTOP)
-        try:
-            self.assertIn("FAILED", revoke(self.grant, 5).stderr)
-            self.assertEqual(len(self.alive()), 2)
-        finally:
-            os.kill(keeper, signal.SIGKILL)
-        eventually("the process above the keeper has ended them", lambda: not self.alive())
+        cluster.lapse("dev1", "revoke", self.grant, "--until", "committed")
+        exposure, = eventually("the gateway reports the call", lambda: cluster.exposures("stuck-1"))
+        self.assertEqual((exposure.reason, len(self.alive())), ("some of its processes may be alive", 2))
+        eventually("the gateway resolves the exposure", lambda: not cluster.exposures("stuck-1"))
+        self.assertEqual(self.alive(), [])
 
     def test_gateways_of_one_file_run_side_by_side_and_a_server_that_cannot_start_is_an_answer(self):
         self.prepare("many")
         for _ in range(2):
             _, answer = self.start([LAPSE, "mcp", self.file, "--", "sh", "-c", "exit 3"])
             self.assertIn("ended with code 3", answer["error"]["message"])
-        self.assertEqual(re.findall(r"^(many-\d) .* always +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
+        self.assertEqual(re.findall(r"^(many-\d) .* sessions +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
 
     def test_wrong_uses(self):
         self.prepare("wrong")
@@ -264,6 +318,17 @@ class Url(unittest.TestCase):
         checks = checks_of(grant)
         self.assertEqual([checks[part]["standing"] for part in ("Calls", "Gateway")], ["NOT_ENDED", "ADVISORY"])
         self.assertIn("wants no secret", checks["Gateway"]["detail"])
+
+    def test_G5_a_call_that_was_asked_to_stop_is_attested_when_the_maximum_duration_has_passed(self):
+        grant, _ = self.begin("default")
+        revoke(grant, 7)
+        exposure = cluster.exposures("mcp-url")[-1]
+        self.assertAlmostEqual(exposure.attest_ms - exposure.since_ms, 3_600_000, delta=60_000)
+        self.gateway = self.enterContext(Gateway(cluster, "brief", self.server.url("old"), more="[point]\nmax-work-ms = 2000\n"))
+        grant, _ = self.begin("brief")
+        revoke(grant, 7)
+        eventually("the cluster attests the exposure", lambda: not cluster.exposures("mcp-brief"))
+        cluster.lapse("dev1", "barrier", grant)
 
     def test_G5_a_call_that_was_stopped_before_is_named_by_the_revocation_too(self):
         grant, _ = self.begin("before")
