@@ -17,9 +17,10 @@ class Sessions(unittest.TestCase):
         cls.cluster.__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.background = cls.enterClassContext(concurrent.futures.ThreadPoolExecutor(2))
-        cls.first = Probe(cls.cluster, "edge-1").wait_deciding()
+        slow = {"session_end_ms": 10000, "lease_ms": 15000}  # so that a held session does not become an exposure
+        cls.first = Probe(cls.cluster, "edge-1", **slow).wait_deciding()
         cls.addClassCleanup(cls.first.kill)
-        cls.second = Probe(cls.cluster, "edge-2", nodes=cls.cluster.nodes[1:]).wait_deciding()
+        cls.second = Probe(cls.cluster, "edge-2", nodes=cls.cluster.nodes[1:], **slow).wait_deciding()
         cls.addClassCleanup(cls.second.kill)
 
     def tearDown(self):
@@ -103,7 +104,7 @@ class Sessions(unittest.TestCase):
     def test_of_a_point_that_dies_it_is_told_whether_the_session_may_go_on(self):
         grant = self.cluster.request_active(resource="db/prod/dies")
         ends = {"always": 0, "sessions": 7}
-        probes = [Probe(self.cluster, f"dies-{kind}", ends=kind, lease_ms=1000).wait_deciding() for kind in ends]
+        probes = [Probe(self.cluster, f"dies-{kind}", ends=kind, lease_ms=1000, session_end_ms=2000).wait_deciding() for kind in ends]
         calls = []
         for probe in probes:
             session, number = self.begin(probe, grant)

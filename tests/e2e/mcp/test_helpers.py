@@ -107,7 +107,8 @@ class Helpers(unittest.TestCase):
             self.assertIn("access has ended", text_of(call.result()))
         self.assertIn(f"task {task} has ended, with", said.stdout)
         for door in doors if code == NOT_ENDED else []:
-            self.assertIn(f"mcp-{door.name} (asked to stop: call mcp/{door.name}/", said.stderr)
+            self.assertIn(f"mcp-{door.name}", said.stderr)
+            self.assertRegex(said.stdout, rf"mcp/{door.name}/.* asked to stop")
 
         report = [json.loads(line) for line in cluster.lapse("operator", "sessions", "--ended-by", task, "--output", "json", code=code).stdout.splitlines()]
         calls = [each for each in report if not each["description"].endswith("/echo")]
