@@ -16,6 +16,7 @@ from gateway import INITIALIZE, Gateway, Raw
 from harness import LAPSE, LONG_LEASES, PATIENCE_S, ROOT, Cluster, eventually
 
 SOMEBODY_ELSE = 54321
+ASKED = "cancellation was requested"
 
 
 def setUpModule():
@@ -312,7 +313,7 @@ class Url(unittest.TestCase):
         grant, _ = self.begin("asked")
         done = revoke(grant, 7)
         self.assertEqual(self.server.events("ended", tag="asked"), [])
-        self.assertRegex(done.stderr, r"NOT ENDED: .* mcp-url \(asked to stop: .*stubborn")
+        self.assertRegex(done.stderr, rf"NOT ENDED: mcp-url: {ASKED}")
         self.assertRegex(done.stdout, rf"stubborn.* {grant} +mcp-url +asked to stop +\d+ m?s ")
         self.assertEqual([call["call_end"] for call in ended_by(grant, 7)], ["CALL_ASKED"])
         checks = checks_of(grant)
@@ -333,8 +334,8 @@ class Url(unittest.TestCase):
     def test_G5_a_call_that_was_stopped_before_is_named_by_the_revocation_too(self):
         grant, _ = self.begin("before")
         session, = eventually("the call is listed", lambda: cluster.lapse("dev1", "sessions", "--point", "mcp-url", "--output", "id").stdout.split())
-        self.assertIn("asked to stop", cluster.lapse("dev1", "sessions", "end", session, "--reason", "enough", code=7).stderr)
-        self.assertIn("asked to stop", revoke(grant, 7).stderr)
+        self.assertIn(ASKED, cluster.lapse("dev1", "sessions", "end", session, "--reason", "enough", code=7).stderr)
+        self.assertIn(ASKED, revoke(grant, 7).stderr)
         self.assertEqual(self.server.events("ended", tag="before"), [])
 
     def test_G5_a_call_whose_grant_has_ended_is_named_by_the_revocation_of_its_task_and_of_its_ancestors(self):
@@ -364,15 +365,15 @@ class Url(unittest.TestCase):
             cluster.lapse("dev2", "drop", middle)
             cluster.lapse("operator", "revoke", unrelated)
             done = cluster.lapse("operator", "revoke", top, code=7)
-            self.assertIn("asked to stop", done.stderr)
+            self.assertIn(ASKED, done.stderr)
             self.assertNotIn("has ended, with", done.stdout, "that is no task")
 
             task = request("mcp/elsewhere/*")  # this gateway never hears of that grant
             call_and_complete(request("mcp/later/stubborn", "--task-id", task), "task")
             cluster.lapse("operator", "revoke", task, "--until", "committed")  # killed gateways of other cases are in its scope
             receipt = eventually("the gateway has answered", lambda: re.search(
-                r"mcp-later +(ENFORCED|RECEIVED +\S.*asked to stop)", cluster.lapse("operator", "barrier", task, code=None).stdout))
-            self.assertIn("asked to stop", receipt[1])
+                rf"mcp-later +(ENFORCED|RECEIVED +\S.*{ASKED})", cluster.lapse("operator", "barrier", task, code=None).stdout))
+            self.assertIn(ASKED, receipt[1])
 
     def test_a_call_is_listed_although_its_gateway_has_missed_the_event_of_the_revocation(self):
         grant, _ = self.begin("unheard")
