@@ -67,7 +67,7 @@ agent_lib = static_library('lapse-agent', schema_tables[1],
   files(
     'agent/programs/program_files.c', 'agent/programs/programs.c'),
   files(
-    'point/catalog.c', 'point/config.c', 'point/counters.c', 'point/databases.c', 'point/history_file.c',
+    'point/catalog.c', 'point/cgroup.c', 'point/config.c', 'point/counters.c', 'point/databases.c', 'point/history_file.c',
     'point/location.c', 'point/metrics.c', 'point/metrics_port.c', 'point/own_directory.c', 'point/point.c', 'point/readers.c',
     'point/server_locations.c', 'point/worker_pool.c'),
   files(

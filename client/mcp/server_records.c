@@ -16,7 +16,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/random.h"
-#include "client/agent/sessions/session_cgroup.h"
+#include "client/point/cgroup.h"
 #include "client/point/location.h"
 
 #define NAME_PREFIX "server-"
@@ -27,7 +27,7 @@ struct record {
     pid_t keepers[2];
     uint64_t cgroup_namespace;
     uint64_t cgroup_id; /* the inode of `cgroup`, which the kernel does not reuse; 0 if it is unknown */
-    char cgroup[SESSION_CGROUP_SIZE];
+    char cgroup[CGROUP_PATH_SIZE];
 };
 
 /* ---- In the keeper */
@@ -37,7 +37,7 @@ bool server_record_fill(int fd)
     struct record record = {.keepers = {getppid(), getpid()}, .cgroup_namespace = point_namespace("cgroup")};
     struct stat cgroup;
     clock_boot_id(record.boot);
-    if (session_cgroup_find(getpid(), record.cgroup) && stat(record.cgroup, &cgroup) == 0)
+    if (cgroup_find(getpid(), record.cgroup) && stat(record.cgroup, &cgroup) == 0)
         record.cgroup_id = cgroup.st_ino;
     return pwrite(fd, &record, sizeof record, 0) == (ssize_t)sizeof record;
 }
@@ -87,14 +87,14 @@ void server_records_remove(const struct server_records *records, uint64_t number
 /* Returns true if the processes cannot have survived, although their keepers did not confirm their termination. */
 static bool is_environment_gone(const struct record *record)
 {
-    char boot[CLOCK_BOOT_ID_SIZE], own_cgroup[SESSION_CGROUP_SIZE];
+    char boot[CLOCK_BOOT_ID_SIZE], own_cgroup[CGROUP_PATH_SIZE];
     struct stat cgroup;
     clock_boot_id(boot);
     if (boot[0] != '\0' && record->boot[0] != '\0' && strcmp(boot, record->boot) != 0)
         return true;
     /* The path is meaningful only with the same view of the cgroups. A cgroup can be removed only when it is empty. */
     if (record->cgroup_id == 0 || record->cgroup_namespace != point_namespace("cgroup") ||
-        !session_cgroup_find(getpid(), own_cgroup))
+        !cgroup_find(getpid(), own_cgroup))
         return false;
     return stat(record->cgroup, &cgroup) == 0 ? cgroup.st_ino != record->cgroup_id : errno == ENOENT;
 }

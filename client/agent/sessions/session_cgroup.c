@@ -2,15 +2,13 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
-#define PATH_SIZE (SESSION_CGROUP_SIZE + 32)
+#define PATH_SIZE (CGROUP_PATH_SIZE + 32)
 #define DEPTH_MAX 16 /* of cgroups in a session's: those of its own sessions */
 
 /* ---- Files */
@@ -38,43 +36,6 @@ static bool write_number(const char *directory, const char *name, int number)
 
 /* ---- Where somebody is */
 
-/* Where version 2 is mounted: alone, or beside version 1. NULL: nowhere. */
-static const char *find_root(void)
-{
-    static const char *const places[] = {"/sys/fs/cgroup", "/sys/fs/cgroup/unified"};
-    struct statfs about;
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++)
-        if (statfs(places[i], &about) == 0 && about.f_type == CGROUP2_SUPER_MAGIC)
-            return places[i];
-    return NULL;
-}
-
-/* The line is "0::/PATH". One outside of our own namespace begins with "/..". */
-static bool take_path(char *line, const char *root, char out[SESSION_CGROUP_SIZE])
-{
-    line[strcspn(line, "\n")] = '\0';
-    if (strncmp(line, "0::/", 4) != 0 || strncmp(line, "0::/..", 6) == 0)
-        return false;
-    const char *path = strcmp(line, "0::/") == 0 ? "" : line + 3;
-    return snprintf(out, SESSION_CGROUP_SIZE, "%s%s", root, path) < SESSION_CGROUP_SIZE;
-}
-
-bool session_cgroup_find(pid_t pid, char out[SESSION_CGROUP_SIZE])
-{
-    char directory[32], *line = NULL;
-    size_t size = 0;
-    bool found = false;
-    const char *root = find_root();
-    (void)snprintf(directory, sizeof directory, "/proc/%d", (int)pid);
-    FILE *file = root == NULL ? NULL : open_file(directory, "cgroup", "re");
-    while (file != NULL && !found && getline(&line, &size, file) > 0)
-        found = take_path(line, root, out);
-    free(line);
-    if (file != NULL)
-        (void)fclose(file);
-    return found;
-}
-
 static bool is_within(const char *path, const char *outer)
 {
     size_t len = strlen(outer);
@@ -91,9 +52,9 @@ static bool is_only_roots(const char *directory)
 
 /* Cuts `path` to the part that nobody but root may change: people have cgroups of their own (user@.service), and may
  * move what is below them. False: nothing is left. */
-static bool cut_to_roots(char path[SESSION_CGROUP_SIZE])
+static bool cut_to_roots(char path[CGROUP_PATH_SIZE])
 {
-    const char *root = find_root();
+    const char *root = cgroup_root();
     if (root == NULL || !is_only_roots(root))
         return false;
     for (char *end = path + strlen(root); *end != '\0';) {
@@ -114,8 +75,8 @@ static bool cut_to_roots(char path[SESSION_CGROUP_SIZE])
 bool session_cgroup_enter(struct session_cgroup *cgroup, const char *id, pid_t client)
 {
     struct session_cgroup made;
-    char below[SESSION_CGROUP_SIZE];
-    if (!session_cgroup_find(client, made.before))
+    char below[CGROUP_PATH_SIZE];
+    if (!cgroup_find(client, made.before))
         return false;
     memcpy(below, made.before, sizeof below);
     if (!cut_to_roots(below) ||
@@ -133,8 +94,8 @@ bool session_cgroup_enter(struct session_cgroup *cgroup, const char *id, pid_t c
 
 bool session_cgroup_follow(struct session_cgroup *cgroup, pid_t client)
 {
-    char now[SESSION_CGROUP_SIZE], roots[SESSION_CGROUP_SIZE];
-    if (!session_cgroup_find(client, now))
+    char now[CGROUP_PATH_SIZE], roots[CGROUP_PATH_SIZE];
+    if (!cgroup_find(client, now))
         return false;
     if (is_within(now, cgroup->path))
         return true;
@@ -179,7 +140,7 @@ bool session_cgroup_is_empty(const struct session_cgroup *cgroup)
 
 static void mark_below(const char *directory, struct process_table *table, int depth)
 {
-    char path[SESSION_CGROUP_SIZE];
+    char path[CGROUP_PATH_SIZE];
     const struct dirent *entry;
     int pid;
     FILE *file = open_file(directory, "cgroup.procs", "re");
@@ -209,17 +170,17 @@ bool session_cgroup_is_logins(const struct session_cgroup *cgroup)
 }
 
 /* "…/user-1000.slice/session-5.scope" has "…/user-1000.slice/user@1000.service" beside it. */
-static bool find_services(const struct session_cgroup *cgroup, char out[SESSION_CGROUP_SIZE])
+static bool find_services(const struct session_cgroup *cgroup, char out[CGROUP_PATH_SIZE])
 {
     unsigned uid;
     const char *end = strrchr(cgroup->path, '/');
     if (!session_cgroup_is_logins(cgroup) || end == NULL)
         return false;
     int len = (int)(end - cgroup->path);
-    (void)snprintf(out, SESSION_CGROUP_SIZE, "%.*s", len, cgroup->path);
+    (void)snprintf(out, CGROUP_PATH_SIZE, "%.*s", len, cgroup->path);
     const char *slice = strrchr(out, '/');
     return slice != NULL && sscanf(slice, "/user-%u.slice", &uid) == 1 &&
-           snprintf(out, SESSION_CGROUP_SIZE, "%.*s/user@%u.service", len, cgroup->path, uid) < SESSION_CGROUP_SIZE;
+           snprintf(out, CGROUP_PATH_SIZE, "%.*s/user@%u.service", len, cgroup->path, uid) < CGROUP_PATH_SIZE;
 }
 
 /* The service manager and its helper are in init.scope; its user may move others there. */
@@ -238,7 +199,7 @@ static bool is_only_the_managers(const char *directory)
 
 void session_cgroup_mark_services(const struct session_cgroup *cgroup, struct process_table *table)
 {
-    char services[SESSION_CGROUP_SIZE], path[SESSION_CGROUP_SIZE];
+    char services[CGROUP_PATH_SIZE], path[CGROUP_PATH_SIZE];
     const struct dirent *entry;
     DIR *opened = find_services(cgroup, services) ? opendir(services) : NULL;
     while (opened != NULL && (entry = readdir(opened)) != NULL)
@@ -251,8 +212,8 @@ void session_cgroup_mark_services(const struct session_cgroup *cgroup, struct pr
 
 bool session_cgroup_kill(const struct session_cgroup *cgroup)
 {
-    char own[SESSION_CGROUP_SIZE];
-    if (!session_cgroup_find(getpid(), own) || is_within(own, cgroup->path))
+    char own[CGROUP_PATH_SIZE];
+    if (!cgroup_find(getpid(), own) || is_within(own, cgroup->path))
         return false;
     return write_number(cgroup->path, "cgroup.kill", 1);
 }

@@ -9,12 +9,11 @@
 #define LAPSE_CLIENT_AGENT_SESSIONS_SESSION_CGROUP_H
 
 #include "client/agent/sessions/local_processes.h"
-
-#define SESSION_CGROUP_SIZE 512
+#include "client/point/cgroup.h"
 
 struct session_cgroup {
-    char path[SESSION_CGROUP_SIZE];   /* a directory; "": the session has none */
-    char before[SESSION_CGROUP_SIZE]; /* where the client was; "": `path` is a login's, made by systemd-logind */
+    char path[CGROUP_PATH_SIZE];   /* a directory; "": the session has none */
+    char before[CGROUP_PATH_SIZE]; /* where the client was; "": `path` is a login's, made by systemd-logind */
 };
 
 /* Makes one and moves the client there. False where that can't be: no cgroups of version 2, or no right to write. */
@@ -37,7 +36,5 @@ void session_cgroup_mark_services(const struct session_cgroup *cgroup, struct pr
 bool session_cgroup_kill(const struct session_cgroup *cgroup);
 /* When it is empty, and was made for the session. */
 void session_cgroup_remove(const struct session_cgroup *cgroup);
-/* Writes the directory of the process's cgroup. Returns false if cgroup version 2 is not mounted or does not show it. */
-bool session_cgroup_find(pid_t pid, char out[SESSION_CGROUP_SIZE]);
 
 #endif
