@@ -94,7 +94,7 @@ static void tie_fail(struct tie *tie, const char *reason)
     pthread_mutex_unlock(&connections->ending_lock);
 }
 
-/* Frees the tie. `failure` is NULL if no data flows any more, and otherwise the reason for abandoning the session. */
+/* Frees the tie. `failure` is NULL if data no longer flows, and otherwise the reason for abandoning the session. */
 static void tie_drop(struct tie *tie, const char *failure)
 {
     struct connections *connections = tie->owner;
