@@ -77,6 +77,7 @@ class Barrier(unittest.TestCase):
             for session in sessions:
                 point.terminate(session)
             eventually("all exposures are resolved", lambda: not self.exposures())
+            self.revoke(grant)
 
     def test_G5_the_barrier_waits_for_each_point_and_holds_their_receipts(self):
         cluster = self.cluster
@@ -176,7 +177,7 @@ class Barrier(unittest.TestCase):
             self.assertIn("NOT ENDED: checks: the point only answers checks and terminates nothing", said)
             barrier = self.cluster.lapse("operator", "barrier", grant.id, code=7).stdout
             self.assertRegex(barrier, r"checks +RECEIVED .*existing sessions may be open")
-            self.assertRegex(barrier, r"1 enforced, 1 only deny")
+            self.assertRegex(barrier, r"1 confirmed, 1 only deny")
 
     def test_G5_the_work_of_a_dead_point_is_exposed_until_a_successor_scans_its_location(self):
         before, later = self.cluster.request_active(), self.cluster.request_active()
