@@ -23,15 +23,20 @@ from postgres import TRUST, Postgres, Standby, private_directory, programs, unpr
 from provisioner import Provisioner
 from proxies import fetch
 
-CONFLICT, ABSENT = 5, 7
+CONFLICT, ABSENT = 5, 7  # exit codes
+ENFORCED, FAILED = 1, 3  # outcomes of a barrier
 ACCOUNTS = """
 CREATE ROLE orders_read; CREATE ROLE orders_write; GRANT orders_read TO orders_write;
 CREATE ROLE dev1 LOGIN; CREATE ROLE app LOGIN; GRANT CONNECT ON DATABASE orders TO app;
 """
 
 
+def outcome(cluster, grant):
+    return cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant.id).barrier.outcome
+
+
 def wait_enforced(cluster, grant):
-    eventually("no exposure matches the revocation", lambda: cluster.lapse("operator", "barrier", grant.id, code=None).returncode == 0, pause_s=0.2)
+    eventually("no exposure matches the revocation", lambda: outcome(cluster, grant) == ENFORCED, pause_s=0.2)
 
 
 def starts_its_own(test):
@@ -269,7 +274,7 @@ role.write = orders_write
         eventually("the successor has found it", lambda: self.provisioner.log().count("is still usable") == 2)
         with self.server.session("dev1", "orders") as session:
             session.ask("SET ROLE orders_read")
-            self.cluster.lapse("operator", "barrier", grant.id, code=CONFLICT)
+            self.assertEqual(outcome(self.cluster, grant), FAILED)
             self.server.sql("DROP ROLE deputy")
             wait_enforced(self.cluster, grant)
             self.assertEqual(self.server.backends("dev1"), [])

@@ -108,8 +108,11 @@ class ProxyCase(unittest.TestCase):
         done = self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=None)
         return done.returncode == 0, done.stdout + done.stderr
 
+    def is_enforced(self, grant):
+        return self.cluster.call("operator", "Enforcement", "GetBarrier", grant_id=grant).barrier.outcome == 1  # OUTCOME_ENFORCED
+
     def wait_enforced(self, grant):
-        eventually("no exposure matches the revocation", lambda: self.cluster.lapse("operator", "barrier", grant, code=None).returncode == 0, pause_s=0.2)
+        eventually("no exposure matches the revocation", lambda: self.is_enforced(grant), pause_s=0.2)
 
     def session(self, user="read", **more):
         """A psql that stays; the proxy may be a moment behind the cluster."""

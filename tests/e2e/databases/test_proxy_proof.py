@@ -195,7 +195,7 @@ balance roundrobin
             successor = self.by_address("successor")
             self.cluster.lapse("oncall", "revoke", grant, "--reason", "laptop stolen", code=7)
             eventually("the scan waits", lambda: "backends of another proxy are still running" in successor.log())
-            self.cluster.lapse("operator", "barrier", grant, code=7)
+            self.assertFalse(self.is_enforced(grant))
             self.assertTrue(self.at_work(self.server))
         finally:
             for pid in reversed(pids):
