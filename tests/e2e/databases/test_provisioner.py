@@ -245,7 +245,7 @@ role.write = orders_write
         other.sql("CREATE DATABASE orders")
         other.sql(ACCOUNTS + documents.block("docs/databases.md", "CREATE ROLE lapse_provisioner"))
         self.provisioner = self.start_provisioner("moved").wait_settled()
-        grant, original = self.grant(), self.provisioner.path.read_text()
+        grants, original = {changed: self.grant() for changed in ("scope", "role", "server")}, self.provisioner.path.read_text()
 
         def restart(text):
             self.provisioner.stop()
@@ -253,14 +253,16 @@ role.write = orders_write
             scans = self.provisioner.log().count("is dealt with")
             self.provisioner.start().wait_settled(scans + 1)
 
-        for old, new in [(self.resource, "db/prod/stock"), ("role.read = orders_read", ""),
-                         (self.server.conninfo("lapse_provisioner", "orders"), other.conninfo("lapse_provisioner", "orders"))]:
-            with self.subTest(changed=old):
-                restart(original.replace(old, new))
-                self.revoke(grant, code=ABSENT)
+        without_role = original.replace("role.read = orders_read", "")
+        for changed, text in {"scope": without_role.replace(self.resource, "db/prod/stock"), "role": without_role,
+                              "server": original.replace(*(each.conninfo("lapse_provisioner", "orders") for each in (self.server, other)))}.items():
+            with self.subTest(changed):
+                restart(text)
+                self.revoke(grants[changed], code=ABSENT)
                 self.assertTrue(self.gets_in("dev1"))
         restart(original)
-        wait_enforced(self.cluster, grant)
+        for grant in grants.values():
+            wait_enforced(self.cluster, grant)
         self.assertFalse(self.gets_in("dev1"))
 
     @starts_its_own
@@ -281,6 +283,7 @@ role.write = orders_write
 
     @starts_its_own
     def test_G5_a_locked_provisioner_removes_its_roles_and_a_replaced_one_keeps_them(self):
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))  # the exposure would match other tests' locks
         replaced = self.start_provisioner("locked")
         self.addCleanup(replaced.stop)
         self.grant()

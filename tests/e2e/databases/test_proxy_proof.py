@@ -345,7 +345,8 @@ balance roundrobin
         proxy.stop(signal.SIGINT)
         proxy.start()
         eventually("the successor has scanned the new server", lambda: proxy.log().count("is dealt with") > scans)
-        self.assertFalse(self.revoked(grant)[0])
+        self.assertTrue(self.at_work(self.server))
+        self.assertFalse(self.is_enforced(grant))
         self.server.sql(f"select pg_terminate_backend({old.pid}, 60000)")
 
     def serve_tls(self, server):
