@@ -271,6 +271,9 @@ role.write = orders_write
         grant = self.grant()
         self.server.sql("CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1")
         self.revoke(grant, code=CONFLICT)
+        self.cluster.lapse("operator", "cluster", "roles", "set", principal("dev2"), "enforcer")
+        listed = lambda user: self.cluster.lapse(user, "exposures", "--resource", self.resource).stdout
+        self.assertEqual(("regranted" in listed("proxy1"), "regranted" in listed("dev2")), (True, False), "an enforcer sees only its own exposures")
         self.provisioner.stop()
         self.provisioner.start()
         eventually("the successor has found it", lambda: self.provisioner.log().count("is still usable") == 2)

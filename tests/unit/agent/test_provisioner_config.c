@@ -1,5 +1,8 @@
+#include "base/check.h"
 #include "client/limits.h"
 #include "client/provisioner/config.h"
+#include "client/provisioner/servers.h"
+#include "proto/command/exposure.h"
 #include "tests/unit/agent/config_file.h"
 
 static struct provisioner_config config;
@@ -118,4 +121,35 @@ Test(provisioner_config, the_manual_page_names_every_setting)
         (void)snprintf(entry, sizeof entry, "\n.It Ic %s", settings[i]);
         expect_not_null(strstr(text, entry), "%s is not in the manual", settings[i]);
     }
+}
+
+Test(provisioner_config, a_location_names_the_server_and_the_role_but_no_password)
+{
+    struct server_locations locations = {0};
+    struct lapse_error error;
+    expect(lapse_is_ok(load(HEAD ORDERS "server = host=db1 user=lapse password=secret dbname=orders\n"
+                                        "server.copy = host=127.0.0.1 user=lapse password=secret dbname=orders\n",
+                            &error)),
+           "%s", error.message);
+    servers_add_locations(&config.databases[0], &locations);
+    expect_eq(locations.n, 2);
+    expect_str_eq(locations.items[0].name, "postgresql:lapse@db1:5432/orders,role=orders_read");
+    /* A loopback address is a location on one host, so the name has a host before it and a hash after it. */
+    expect(strstr(locations.items[1].name, ",postgresql:lapse@127.0.0.1:5432/orders,server=copy#") != NULL);
+    server_locations_free(&locations);
+}
+
+Test(provisioner_config, locations_beyond_the_limit_become_a_hash_of_all_of_them)
+{
+    struct server_locations locations[2] = {{0}};
+    for (size_t i = 0; i < ARRAY_LEN(locations); i++) {
+        server_locations_add(&locations[i], "db/a", "db1", false, "role", i == 0 ? "read" : "write");
+        for (uint32_t j = 0; j < LIMIT_LOCATIONS / 16; j++)
+            server_locations_add(&locations[i], "db/a", "db1", false, "role", "other");
+        server_locations_fit(&locations[i]);
+        expect_eq(locations[i].n, 1);
+    }
+    expect(strcmp(locations[0].items[0].name, locations[1].items[0].name) != 0);
+    server_locations_free(&locations[0]);
+    server_locations_free(&locations[1]);
 }
