@@ -12,11 +12,13 @@
 #define LIMIT_EXPOSURE_SESSION_GRANTS 8u
 /* Maximum number of grants that one exposure lists. An exposure with more is widened. */
 #define LIMIT_EXPOSURE_GRANTS 128u
-/* Maximum length of all locations of an enforcement point together, and of one location's name. */
+/* Maximum length of all locations of an enforcement point together. */
 #define LIMIT_LOCATIONS (6u * 1024)
+/* Maximum length of a location's name. */
 #define LIMIT_LOCATION_NAME 256u
-/* Range of an enforcement point's maximum duration of work. */
+/* Lowest value for an enforcement point's maximum duration of work. */
 #define LIMIT_MAX_WORK_MS_MIN 1000u
+/* Highest value for an enforcement point's maximum duration of work. */
 #define LIMIT_MAX_WORK_MS_MAX (30u * 24 * 3600 * 1000)
 
 /* The request_id of the WriteResult for an ExposureReport, and for a session report with a sequence number. */
