@@ -590,21 +590,7 @@ Defaults:sys pam_service=lapse-test-account
     def test_a_session_ends_at_the_grants_deadline(self):
         self.grant(USER, "host/web1", "sudo", duration_ms=5000)
         session = self.sudo_session("expired")
-        self.wait_resolved(grant)
-        self.assertEqual(session.alive(), [])
-
-    def test_G5_a_session_that_the_next_agent_cannot_terminate_stays_an_exposure_until_it_exits(self):
-        grant, other = self.grant("games", "host/runs-on", "sudo"), self.grant(USER, "host/web1", "sudo")
-        session = self.sudo_session("found", user="games")
-        self.agent.stop()
-        self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=RECEIVED_WAIT)
-        self.agent.start()
-        self.wait_resolved(other)
-        exposure, = self.exposures(grant)
-        self.assertIn("end_sessions=no", exposure.reason)
-        self.assertEqual(len(session.alive()), 4)
-        session.clean()
-        self.wait_resolved(grant)
+        eventually("the session is gone", lambda: not session.alive())
 
     def test_other_processes_live_on(self):
         grant = self.grant(USER, "host/web1", "sudo")
@@ -848,7 +834,21 @@ time.sleep(1000)
             self.revoke(grant)
         self.assertEqual(len(session.alive()), 4, "nobody was there to end it")
         self.agent.start()
-        eventually("the session is gone", lambda: not session.alive())
+        self.wait_resolved(grant)
+        self.assertEqual(session.alive(), [])
+
+    def test_G5_a_session_that_the_next_agent_cannot_terminate_stays_an_exposure_until_it_exits(self):
+        grant, other = self.grant("games", "host/runs-on", "sudo"), self.grant(USER, "host/web1", "sudo")
+        session = self.sudo_session("found", user="games")
+        self.agent.stop()
+        self.cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="no longer needed", wait=RECEIVED_WAIT)
+        self.agent.start()
+        self.wait_resolved(other)
+        exposure, = self.exposures(grant)
+        self.assertIn("end_sessions=no", exposure.reason)
+        self.assertEqual(len(session.alive()), 4)
+        session.clean()
+        self.wait_resolved(grant)
 
     def test_a_session_is_adopted_by_the_next_agent(self):
         grant = self.grant(USER, "host/web1", "sudo")
