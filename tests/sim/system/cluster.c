@@ -239,13 +239,14 @@ bool cluster_commit(enum core_op op, struct command *command)
         return false;
     struct process *previous = process_enter(node->process);
     struct own_domains domains = {0};
-    struct core_call *call = core_call_new(op, "", CALL_TIMEOUT_MS);
+    struct core_call *call = core_call_new(op, op == CORE_WRITE ? ENFORCER : "", CALL_TIMEOUT_MS);
     call->owner = mem_calloc(1, sizeof(struct thread_queue));
     call->answered = wake_caller;
     call->method = "/simulation";
     core_own_domains(node->core, &domains);
-    command->names = op == CORE_LOG_IN ? domains.revision : 0;
-    random_bytes(command->key.bytes, sizeof command->key.bytes);
+    command->names = op != CORE_OWN_WRITE ? domains.revision : 0;
+    if (op != CORE_WRITE)
+        random_bytes(command->key.bytes, sizeof command->key.bytes);
     CHECK(lapse_is_ok(command_encode(command, &call->command)));
     const bool is_submitted = core_ask(node->core, call);
     process_leave(previous);

@@ -246,10 +246,10 @@ static void forge_report(struct random_id instance)
     struct wire_writer writer = wire_writer(&value);
     exposure_report_write(
         &writer, &(struct exposure_report){.version = UINT32_MAX, .revision = revision, .scan_revision = revision});
-    (void)cluster_commit(CORE_OWN_WRITE, &(struct command){.type = COMMAND_REPORT_EXPOSURES,
-                                                           .principal = slice_str(ENFORCER),
-                                                           .instance = instance,
-                                                           .value = buf_slice(&value)});
+    (void)cluster_commit(CORE_WRITE, &(struct command){.type = COMMAND_REPORT_EXPOSURES,
+                                                       .principal = slice_str(ENFORCER),
+                                                       .instance = instance,
+                                                       .value = buf_slice(&value)});
 }
 
 /* A lock on an enforcement point fences its instance, which then exits. An attacker may report in its name. */

@@ -13,7 +13,7 @@ system_sim = executable('lapse-system-sim', system_sources, files('../events.c',
 checked += system_sim
 
 # The seeds are fixed; scripts/test --all adds new ones to the tests that are named after a guarantee.
-short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points']
+short_runs = ['--without', 'restore,rollback,long-leases,far-regions,transient-points,bursts']
 system_tests = {
   'sim G5 the barrier': ['--seeds', '200'],
   # Without faults, more commands succeed, and each success is checked.
@@ -33,12 +33,16 @@ foreach name, arguments : system_tests
 endforeach
 
 # Each planted defect, with the features under which the oracle catches it soon.
+small_runs = [short_runs, '--without', 'five-nodes,many-derived-grants,node-kill,node-stop,node-power-loss,node-pause,quorum-loss,slow-disk']
+# A merged exposure or a check-only point fails many commands, which hides a false success.
+exposure_runs = [small_runs, '--without', 'low-limits,checker']
+stuck_runs = [exposure_runs, '--without', 'faults', '--with', 'stuck-sessions']
 system_breaks = {
   'ring': short_runs,
   'lease-point': short_runs,
   'lease-node': short_runs,
   'lease-term': short_runs,
-  'lease-life': [short_runs, '--with', 'node-kill,point-partition'],
+  'lease-life': [short_runs, '--with', 'node-kill,point-partition', '--without', 'five-nodes,many-derived-grants'],
   'admission': short_runs,
   'far': ['--with', 'far-regions', '--without', 'restore,rollback,long-leases'],
   'gate': short_runs,
@@ -48,10 +52,36 @@ system_breaks = {
   'key': [short_runs, '--with', 'logout'],
   'key-session': [short_runs, '--with', 'logout'],
   'ends': [short_runs, '--with', 'point-kill'],
-  'grace': [short_runs, '--with', 'point-partition', '--without', 'stuck-sessions,point-pause,point-kill,point-stop'],
+  'grace': [exposure_runs, '--with', 'point-partition', '--without', 'stuck-sessions,point-pause,point-kill,point-stop'],
   'goodbye': [short_runs, '--with', 'point-stop'],
   'put-back': ['--with', 'rollback'],
   'restore': ['--with', 'restore', '--without', 'rollback'],
+  'report-once': [exposure_runs, '--with', 'stuck-sessions,reported-failures,node-partition,point-reset',
+                  '--without', 'point-stop,point-kill,point-replace,point-lock,point-pause'],
+  'truncated': ['--with', 'bursts,stuck-sessions', '--without', 'faults,restore,rollback,long-leases,far-regions,transient-points',
+                '--without', 'five-nodes,many-derived-grants,low-limits,checker'],
+  'abandoned': [stuck_runs, '--with', 'abandoned-calls,reported-failures'],
+  'confirm-closing': stuck_runs,
+  'confirm-early': [stuck_runs, '--with', 'reported-failures'],
+  'absence': [exposure_runs, '--with', 'point-kill'],
+  'absence-ended': [exposure_runs, '--with', 'point-partition,short-grants'],
+  'ends-proxy': [exposure_runs, '--with', 'point-pause'],
+  'restore-exposure': ['--with', 'restore,stuck-sessions,lock-subject,offboard,bulk-revoke', '--without', 'faults,rollback,long-leases',
+                       '--without', 'far-regions,transient-points,bursts,five-nodes,many-derived-grants,low-limits,checker'],
+  'scan-location': [exposure_runs, '--with', 'point-kill,location-changes'],
+  'scan-time': [exposure_runs, '--with', 'point-replace', '--without', 'point-stop,point-kill,point-pause'],
+  'locked-point': [exposure_runs, '--with', 'point-lock,stuck-sessions', '--without', 'point-stop,point-kill'],
+  'no-scan': [exposure_runs, '--with', 'point-kill'],
+  'max-work': [stuck_runs, '--with', 'max-work,abandoned-calls'],
+  'omission': [exposure_runs, '--with', 'point-kill'],
+  'limit-drop': [small_runs, '--with', 'low-limits,stuck-sessions'],
+  'limit-grants': [small_runs, '--with', 'low-limits,point-kill', '--without', 'stuck-sessions,abandoned-calls,point-pause,point-partition,point-replace'],
+  'descendants': [stuck_runs, '--with', 'derived-grants'],
+  'other-names': [stuck_runs, '--with', 'second-name,lock-subject'],
+  'linked': [exposure_runs, '--with', 'stuck-sessions,point-partition'],
+  'blame': [stuck_runs, '--with', 'lock-subject'],
+  'check-only': [small_runs, '--with', 'checker'],
+  'session-ack': [exposure_runs, '--with', 'node-partition'],
 }
 foreach name, arguments : system_breaks
   test('sim oracle catches broken ' + name, system_sim, suite: 'sim', timeout: 0,

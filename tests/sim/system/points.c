@@ -13,11 +13,12 @@
 #include "client/guard/guard_internal.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
+#include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"
 #include "tests/sim/system/oracle.h"
 
 /* More sessions than one exposure report can hold. */
-#define BURST_ACCESSES 180
+#define BURST_ACCESSES 160
 #define TRANSIENT_POINTS 300
 #define TRANSIENT_MAX_WORK_MS 5000
 
@@ -116,6 +117,10 @@ bool access_is_usable(const struct access *access)
     const struct known_session *session = access->session;
     if (session->handle == NULL || !instance_has_guard(session->instance))
         return false;
+    /* A relay that has been running keeps sending what it has buffered until it has closed the connection. */
+    if (access->point->kind == POINT_RELAY &&
+        !faults_occurred(FEATURE_BIT(WITH_POINT_PAUSE), access->point, access->opened_us, FOREVER))
+        return true;
     /* The point checks the session before it forwards anything, also when it resumes after a pause. */
     struct process *previous = process_enter(session->instance->process);
     const bool may_pass = lapse_guard_session_may_pass(session->handle);
@@ -244,7 +249,7 @@ static bool begin_session(struct instance *instance, struct access *access, bool
     return true;
 }
 
-static void admit_user(struct instance *instance, struct known_grant *grant, uint32_t stuck_percent)
+static void admit_user(struct instance *instance, struct known_grant *grant, bool is_stuck)
 {
     struct enforcement_point *point = instance->point;
     const bool is_role = point->kind == POINT_PROVISIONER;
@@ -271,9 +276,12 @@ static void admit_user(struct instance *instance, struct known_grant *grant, uin
         return; /* It stays in the list as an access that was never open. */
     access->opened_us = sim_now_us();
     const int64_t longest_us = point->max_work_ms != 0 ? point->max_work_ms * MILLISECOND * 98 / 100 : 100 * SECOND;
-    access->closed_us = is_role ? FOREVER : sim_now_us() + sim_spread(100 * MILLISECOND, longest_us);
+    access->closed_us =
+        is_role ? FOREVER : sim_now_us() + (is_stuck ? longest_us : sim_spread(100 * MILLISECOND, longest_us));
     const bool can_be_stuck = !is_forwarding(point) || access->has_statement;
-    if (can_be_stuck && sim_chance(stuck_percent))
+    if (can_be_stuck && is_stuck)
+        access->stuck_until_us = sim_now_us() + sim_between(5 * SECOND, 30 * SECOND);
+    else if (can_be_stuck && feature_is_enabled(WITH_STUCK_SESSIONS) && sim_chance(30))
         access->stuck_until_us = sim_chance(25) ? FOREVER : sim_now_us() + sim_spread(3 * SECOND, 100 * SECOND);
     oracle_count(COUNT_ACCESSES);
     sim_trace("admits " ACCESS_PREFIX "%u under grant-%u%s%s", access->number, access->grant->number,
@@ -487,8 +495,8 @@ static void admit_users(struct instance *instance, struct known_grant *grant)
                           instance_check(instance, grant, NULL) != NULL && sim_chance(10);
     point->has_had_burst |= is_burst;
     for (int i = 0; i < BURST_ACCESSES && is_burst; i++)
-        admit_user(instance, grant, 100);
-    admit_user(instance, grant, feature_is_enabled(WITH_STUCK_SESSIONS) ? 30 : 0);
+        admit_user(instance, grant, true);
+    admit_user(instance, grant, false);
 }
 
 static void run_instance(void *arg)
@@ -551,25 +559,36 @@ void point_stop(struct enforcement_point *point)
     thread_wake_all(&point->instance->changed);
 }
 
-void points_create(void)
+static void add_point(enum point_kind kind)
 {
     const bool has_regions = feature_is_enabled(WITH_REGIONS) || feature_is_enabled(WITH_FAR_REGIONS);
-    world.n_points = 1 + sim_below(4) + feature_is_enabled(WITH_CHECKER);
-    for (uint32_t i = 0; i < world.n_points; i++) {
-        struct enforcement_point *point = &world.points[i];
-        point->kind = i == 0 && feature_is_enabled(WITH_CHECKER) ? POINT_CHECKER : sim_below(POINT_CHECKER);
-        (void)snprintf(point->name, sizeof point->name, "%s%c", kinds[point->kind].name, '1' + i);
-        strcpy(point->id, point->name);
-        point->host = host_new(point->id, sim_below(3));
-        point->lease_ms = (uint32_t)(feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
-                                     : has_regions                        ? sim_between(3000, 5000)
-                                                                          : sim_between(1000, 3000));
-        point->session_end_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
-        if (feature_is_enabled(WITH_MAX_WORK) && (point->kind == POINT_GATEWAY || point->kind == POINT_PROXY))
-            point->max_work_ms = (uint32_t)sim_between(2000, 15000);
-        buf_init(&point->audit_head, LAPSE_GUARD_HEAD_MAX);
-        point_start(point, false);
-    }
+    CHECK(world.n_points < POINTS_MAX);
+    struct enforcement_point *point = &world.points[world.n_points++];
+    point->kind = kind;
+    (void)snprintf(point->name, sizeof point->name, "%s%c", kinds[kind].name, '0' + world.n_points);
+    strcpy(point->id, point->name);
+    point->host = host_new(point->id, sim_below(3));
+    point->lease_ms = (uint32_t)(feature_is_enabled(WITH_LONG_LEASES) ? sim_between(20000, 40000)
+                                 : has_regions                        ? sim_between(3000, 5000)
+                                                                      : sim_between(1000, 3000));
+    point->session_end_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
+    if (feature_is_enabled(WITH_MAX_WORK) && (kind == POINT_GATEWAY || kind == POINT_PROXY))
+        point->max_work_ms = (uint32_t)sim_between(2000, 15000);
+    buf_init(&point->audit_head, LAPSE_GUARD_HEAD_MAX);
+    point_start(point, false);
+}
+
+void points_add(void)
+{
+    add_point(sim_below(POINT_CHECKER));
+}
+
+void points_create(void)
+{
+    if (feature_is_enabled(WITH_CHECKER))
+        add_point(POINT_CHECKER);
+    for (uint32_t n = 1 + sim_below(4); n > 0; n--)
+        points_add();
 }
 
 /* --- Transient enforcement points --- */

@@ -9,6 +9,8 @@
 
 /* Draws world.points and starts each of them. */
 void points_create(void);
+/* Adds an enforcement point of a random kind that terminates sessions, and starts it. */
+void points_add(void);
 /* Returns the path below which the resources of this kind of enforcement point are, such as "db/". */
 const char *point_get_area(const struct enforcement_point *point);
 /* Starts a new instance unless one is running. With `may_move`, it may get another scope, location or ID than usual. */

@@ -30,10 +30,12 @@ static void run_activity(int64_t duration_us, struct lapse_client *operator, boo
         *end++ = thread_spawn(exposures_run_attestations, NULL);
     *end++ = thread_spawn(faults_run, NULL);
     thread_sleep(sim_between(0, duration_us / 2));
-    if (saves_state && feature_is_enabled(WITH_ROLLBACK))
+    if (saves_state && feature_is_enabled(WITH_ROLLBACK)) {
         cluster_copy_directories();
-    else if (saves_state && feature_is_enabled(WITH_RESTORE))
+    } else if (saves_state && feature_is_enabled(WITH_RESTORE)) {
         cluster_take_backup(operator);
+        points_add(); /* The backup has no record of this point. */
+    }
     while (end > threads)
         thread_join(*--end);
 }
@@ -184,6 +186,8 @@ static void run_scenario(void *unused)
         struct fault *restore = faults_record(WITH_RESTORE, NULL);
         oracle_forget_locks();
         commands_forget_failures();
+        if (sim_chance(70))
+            point_kill(&world.points[world.n_points - 1]);
         cluster_restore(operator);
         lift_all_locks(operator);
         restore->ended_us = sim_now_us();
