@@ -182,7 +182,16 @@ static void pause_point(struct enforcement_point *point)
     pause_process(point->instance->process);
 }
 
-/* Cuts the routes to all nodes, in both directions or in one. */
+/* The restarted node forgets the leases that it has renewed. */
+static void restart_node_at_once(struct cluster_node *node)
+{
+    faults_record(WITH_NODE_KILL, NULL)->ended_us = sim_now_us();
+    sim_trace("restarts %s", node->host->name);
+    cluster_kill_node(node);
+    cluster_start_node(node);
+}
+
+/* Cuts the routes to all nodes, in both directions or in one. The same outage may restart a node. */
 static void partition_point(struct enforcement_point *point)
 {
     const struct host *host = point->host;
@@ -192,6 +201,8 @@ static void partition_point(struct enforcement_point *point)
             network_route(host, cluster.nodes[i].host)->partitions += sign * cuts_outgoing;
             network_route(cluster.nodes[i].host, host)->partitions += sign * cuts_incoming;
         }
+        if (sign > 0 && feature_is_enabled(WITH_NODE_KILL) && sim_chance(40))
+            restart_node_at_once(&cluster.nodes[sim_below(cluster.n_nodes)]);
         if (sign > 0)
             sleep_during_fault();
     }
