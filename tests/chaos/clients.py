@@ -34,6 +34,7 @@ class Access:
         self.expired_by = None  # For a short grant: a time at which its deadline has certainly passed.
         self.is_revoked = False
         self.was_attempted = False
+        self.first_process = None  # The process of the enforcement point at the first attempt.
         self.admitted_by = None  # The process of the enforcement point that admitted the session.
 
     def __repr__(self):
@@ -41,7 +42,8 @@ class Access:
 
     def attempt(self):
         """Calls `open_session` in the point's network namespace."""
-        self.was_attempted = True
+        if not self.was_attempted:
+            self.was_attempted, self.first_process = True, self.point.process
         with self.point.place.entered():
             return self.open_session()
 

@@ -154,6 +154,8 @@ def find_audit_gaps(accesses, events):
     gaps = []
     for access in filter(must_be_audited, accesses):
         started, ended = session_ids["EVENT_SESSION_BEGAN", access.grant], session_ids["EVENT_SESSION_ENDED", access.grant]
-        if not started or started - ended:
+        # An attempt at an earlier process may have started a session whose end that process could not report.
+        has_ended = started <= ended if access.first_process is access.admitted_by else started & ended
+        if not started or not has_ended:
             gaps.append((access, "end" if started else "start"))
     return gaps
