@@ -48,6 +48,9 @@ static const char *find_remedy(const struct lapse_exposure *exposure)
 static void add_remedy(struct output_table *table, const struct lapse_exposure *exposure, int64_t now_ms)
 {
     const char *remedy = find_remedy(exposure);
+    /* An absent point's exposure also covers other users' grants, which an attestation by ID resolves too. */
+    const char *check =
+        exposure->kind == LAPSE_EXPOSURE_ABSENT ? "verify that no user has a session or role from it" : "verify";
     char time[96], wait[128] = "";
     if (exposure->attest_ms != 0) {
         value_format_time(exposure->attest_ms, now_ms, time, sizeof time);
@@ -56,9 +59,9 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
     if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
         output_table_texts(table, wait, NULL);
     else
-        output_table_cell(table, "%s%s%s%sverify and run `lapse exposures resolve %" PRIu64 " --reason TEXT`",
+        output_table_cell(table, "%s%s%s%s%s and run `lapse exposures resolve %" PRIu64 " --reason TEXT`",
                           remedy == NULL ? "" : remedy, remedy == NULL ? "" : "; or ", wait,
-                          *wait == '\0' ? "" : "; or ", exposure->id);
+                          *wait == '\0' ? "" : "; or ", check, exposure->id);
 }
 
 static void add_exposure(struct output_table *table, const void *item, int64_t now_ms)

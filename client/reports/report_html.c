@@ -237,7 +237,7 @@ static void print_evidence(FILE *out, const json_t *document)
 
 static void print_not_ended(FILE *out, const json_t *points)
 {
-    static const char *const titles[] = {"What was open before may have gone on at"};
+    static const char *const titles[] = {"Enforcement points at which sessions may have outlived a revocation"};
     size_t i;
     json_t *point;
     if (json_array_size(points) == 0)

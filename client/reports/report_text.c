@@ -164,7 +164,7 @@ static void print_not_ended(FILE *out, const json_t *points)
     json_t *point;
     if (json_array_size(points) == 0)
         return;
-    fputs("\nRevoked, but what was open before may have gone on at\n", out);
+    fputs("\nEnforcement points at which sessions may have outlived a revocation\n", out);
     json_array_foreach (points, i, point) {
         fputs("  ", out);
         output_text(out, json_string_value(point));

@@ -69,7 +69,7 @@ static const struct reason {
     {"ENDED", "this session was ended, or its grant", "See whether you still have the grant: lapse get GRANT-ID"},
 
     /* Evidence, and revocations that are not over */
-    {"NOT_ENDED", "what was open may go on", "End what is still open at the resource itself. An operator sees what each point can end: lapse points"},
+    {"NOT_ENDED", "existing sessions may be open", "An operator can list the access that may still be open, and how to resolve it: lapse exposures"},
 
     /* A call has failed. Its own message says more than these texts. */
     {"PERMISSION_DENIED", "you may not do this", "See your name and your roles: lapse whoami"},

@@ -26,7 +26,7 @@ class Sessions(unittest.TestCase):
     def tearDown(self):
         self.first.ask("release")
         self.second.ask("release")
-        eventually("everybody has left", lambda: "Nobody is connected" in self.lapse("operator", "sessions"))
+        eventually("everybody has left", lambda: "No registered enforcement point reports a session" in self.lapse("operator", "sessions"))
 
     def lapse(self, user, *words):
         done = cli(self.cluster, user, *words)

@@ -189,7 +189,7 @@ EXAMPLES(resolve_examples) = {
 const struct cli_command command_exposures_resolve = {
     "exposures resolve", "[ID...]", 0, CLI_OPERANDS_MAX, "attest that the access of exposures has ended",
     "Verify at the resource that the access has ended before you run this command: it terminates nothing. The audit log, the evidence and the report show the result as an attestation, with your name and the reason. Requires the role operator.\n\n"
-    "Give either IDs from `lapse exposures` or a selector. With --grant, --subject or --resource, only the selected part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
+    "Give either IDs from `lapse exposures` or a selector. An ID or --point alone attests the whole exposure, including its grants that are still active: a later revocation of those grants succeeds without a check. With --grant, --subject or --resource, only the selected part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
     "The exit code is 3 if an ID is not open, 5 if a matching exposure remains open, and 6 if the selector matches nothing.",
     resolve_flags, resolve_examples, cmd_exposures_resolve, true};
 /* clang-format on */

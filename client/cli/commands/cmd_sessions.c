@@ -22,6 +22,8 @@ static void add_session(struct output_table *table, const void *item, int64_t no
 static int cmd_sessions(struct cli *cli)
 {
     static const char *const titles[] = {"SESSION", "SUBJECT", "RESOURCE", "POINT", "SINCE", "GRANT", "WHAT"};
+    static const char none[] =
+        "No registered enforcement point reports a session. For absent points, see `lapse exposures`.";
     const struct lapse_list_sessions_args args = {
         .filter = {.subject = cli_text(cli, "subject"), .resource = cli_text(cli, "resource")},
         .point = cli_text(cli, "point"),
@@ -33,8 +35,7 @@ static int cmd_sessions(struct cli *cli)
             return cli_usage_error(cli, "--ended-by lists all calls of one revocation: give no other filter with it");
         return cli_print_ended_calls(cli, &barrier, true);
     }
-    return cli_list_print(cli, &cli_sessions, &args,
-                          &(struct cli_table){7, titles, add_session, "Nobody is connected.", &args.filter});
+    return cli_list_print(cli, &cli_sessions, &args, &(struct cli_table){7, titles, add_session, none, &args.filter});
 }
 
 static int cmd_sessions_end(struct cli *cli)
@@ -69,7 +70,7 @@ EXAMPLES(sessions_examples) = {
     {"what became of the calls that were under way when a grant was revoked", "lapse sessions --ended-by $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_sessions = {
     "sessions", "", 0, 0, "list who is connected now, where, and under which grant",
-    "Lists the open sessions that enforcement points have reported. You see your own; operators, auditors and approvers see all.\n\nWith --ended-by it says of each call whether it has ended or was only asked to stop, and how long after the revocation. Name the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
+    "Lists the open sessions that enforcement points have reported. The sessions of an absent point are not listed although they may still be open: see `lapse exposures`. You see your own; operators, auditors and approvers see all.\n\nWith --ended-by it says of each call whether it has ended or was only asked to stop, and how long after the revocation. Name the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
     sessions_flags, sessions_examples, cmd_sessions, true, .reads = true};
 
 EXAMPLES(sessions_end_examples) = {
@@ -77,6 +78,6 @@ EXAMPLES(sessions_end_examples) = {
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
 const struct cli_command command_sessions_end = {
     "sessions end", "SESSION", 1, 1, "end one session, but not its grant",
-    "SESSION is as `lapse sessions` shows it. The command returns when the enforcement point has ended the session. The person is told the reason, and may connect again while the grant lasts: to end access, revoke the grant. Needs the role operator, except for your own sessions.\n\nThe exit code is 4 when the point has not ended the session within --timeout: it may be cut off or unable to end it. It is 7 when the point is gone and the session may go on, or when a call was only asked to stop.",
+    "SESSION is as `lapse sessions` shows it. The command returns when the enforcement point has ended the session. The person is told the reason, and may connect again while the grant lasts: to end access, revoke the grant. Needs the role operator, except for your own sessions.\n\nThe exit code is 4 when the point has not ended the session within --timeout: it may be cut off or unable to end it. It is 7 when the point is absent and the session may still be open, or when the cancellation of a tool call was only requested.",
     reason_flags, sessions_end_examples, cmd_sessions_end, true};
 /* clang-format on */
