@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/limits.h"
 #include "client/text/value.h"
 
 /* Maximum number of subjects that a row names. */
@@ -27,7 +28,7 @@ static void add_subjects(struct output_table *table, const struct lapse_exposure
         }
     }
     /* The summaries in a barrier have no grants. */
-    output_table_words(table, subjects, n, exposure->widened ? "any" : "-");
+    output_table_words(table, subjects, n, exposure->widened ? "any" : "see `lapse exposures`");
 }
 
 /* Returns the action that lets the point produce evidence, or NULL if only an attestation resolves the exposure. */
@@ -48,10 +49,16 @@ static const char *find_remedy(const struct lapse_exposure *exposure)
 static void add_remedy(struct output_table *table, const struct lapse_exposure *exposure, int64_t now_ms)
 {
     const char *remedy = find_remedy(exposure);
+    const char *check = "verify";
+    char time[96], wait[128] = "", selector[LIMIT_POINT_ID + 32];
+    (void)snprintf(selector, sizeof selector, "%" PRIu64, exposure->id);
     /* An absent point's exposure also covers other users' grants, which an attestation by ID resolves too. */
-    const char *check =
-        exposure->kind == LAPSE_EXPOSURE_ABSENT ? "verify that no user has a session or role from it" : "verify";
-    char time[96], wait[128] = "";
+    if (exposure->kind == LAPSE_EXPOSURE_ABSENT && exposure->widened) {
+        check = "verify that no user has a session or role from it";
+    } else if (exposure->kind == LAPSE_EXPOSURE_ABSENT) {
+        check = "verify that a subject has no session or role from it";
+        (void)snprintf(selector, sizeof selector, "--point %s --subject PRINCIPAL", exposure->point);
+    }
     if (exposure->attest_ms != 0) {
         value_format_time(exposure->attest_ms, now_ms, time, sizeof time);
         (void)snprintf(wait, sizeof wait, "wait until %s", time);
@@ -59,9 +66,9 @@ static void add_remedy(struct output_table *table, const struct lapse_exposure *
     if (exposure->kind == LAPSE_EXPOSURE_CHECK_ONLY)
         output_table_texts(table, wait, NULL);
     else
-        output_table_cell(table, "%s%s%s%s%s and run `lapse exposures resolve %" PRIu64 " --reason TEXT`",
+        output_table_cell(table, "%s%s%s%s%s and run `lapse exposures resolve %s --reason TEXT`",
                           remedy == NULL ? "" : remedy, remedy == NULL ? "" : "; or ", wait,
-                          *wait == '\0' ? "" : "; or ", check, exposure->id);
+                          *wait == '\0' ? "" : "; or ", check, selector);
 }
 
 static void add_exposure(struct output_table *table, const void *item, int64_t now_ms)

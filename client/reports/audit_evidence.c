@@ -288,9 +288,12 @@ static void tell_session(struct evidence *evidence, const struct lapse_audit_rec
     char key[512], title[512], detail[1024];
     /* Enforcement points choose the ids of their sessions, so two points may use the same. */
     snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
-    const json_t *known = json_object_get(evidence->sessions, key);
-    if (began && known != NULL && audit_number(known, "began_ms") == audit_number(session, "began_ms"))
-        return; /* a new instance of the point has repeated the report */
+    json_t *known = json_object_get(evidence->sessions, key);
+    if (began && known != NULL && audit_number(known, "began_ms") == audit_number(session, "began_ms")) {
+        /* A new instance of the point has repeated the report. */
+        json_object_set_new(known, "reported_revision", json_integer((json_int_t)record->revision));
+        return;
+    }
     if (*call_verdict(session) != '\0')
         snprintf(title, sizeof title, "A call %s at %s", call_may_go_on(session) ? "was asked to stop" : "ended",
                  audit_text(session, "point"));
@@ -306,7 +309,9 @@ static void tell_session(struct evidence *evidence, const struct lapse_audit_rec
     snprintf(detail, sizeof detail, "%s%s%s", audit_text(session, "description"), *record_text == '\0' ? "" : "; ",
              record_text);
     tell(evidence, record, event, "access", title, detail);
-    json_object_set_new(evidence->sessions, key, json_deep_copy(session));
+    json_t *copy = json_deep_copy(session);
+    json_object_set_new(copy, "reported_revision", json_integer((json_int_t)record->revision));
+    json_object_set_new(evidence->sessions, key, copy);
 }
 
 static void tell_review(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)

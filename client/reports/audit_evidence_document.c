@@ -18,6 +18,7 @@
 #include "proto/api/schema_index.h"
 
 #define DETAIL 512
+#define TERMINATION_SIZE 128
 
 struct checks {
     json_t *array;
@@ -120,26 +121,74 @@ static void check_end(struct checks *checks, const struct evidence *evidence)
     check_add(checks, "End", "PRESENT", detail);
 }
 
+/* Returns the resolved exposure that covers a session without a recorded end, or NULL. The instance that last reported
+ * the session must have ended, and the grant must have no open exposure at that point. */
+static const json_t *find_termination(const struct evidence *evidence, const json_t *session)
+{
+    const json_t *last = NULL;
+    const char *id;
+    json_t *exposure;
+    if (audit_number(session, "ended_ms") != 0)
+        return NULL;
+    json_object_foreach (evidence_exposures(evidence), id, exposure) {
+        if (strcmp(audit_text(exposure, "point"), audit_text(session, "point")) != 0)
+            continue;
+        if (audit_member(exposure, "resolution") == NULL)
+            return NULL;
+        if (strcmp(audit_word(exposure, "kind"), "ABSENT") == 0 &&
+            strcmp(audit_word(exposure, "resolution"), "REPLACED") != 0 &&
+            audit_number(exposure, "revision") >= audit_number(session, "reported_revision") &&
+            audit_number(exposure, "resolved_revision") >= audit_number(last, "resolved_revision"))
+            last = exposure;
+    }
+    return last;
+}
+
+/* Describes the end of a session by the result of find_termination. Returns `out`. */
+static const char *describe_termination(const json_t *exposure, char out[TERMINATION_SIZE])
+{
+    char clock[AUDIT_CLOCK_SIZE];
+    const int64_t resolved_ms = audit_number(exposure, "resolved_ms");
+    const bool is_scan = strstr(audit_text(exposure, "resolution_reason"), "scan") != NULL;
+    if (resolved_ms == 0)
+        snprintf(out, TERMINATION_SIZE, "terminated, but these records do not show whether verified or attested");
+    else
+        snprintf(out, TERMINATION_SIZE, "terminated no later than %s, %s", audit_clock(resolved_ms, clock),
+                 exposure_is_attested(exposure) ? "attested"
+                 : is_scan                      ? "verified by a scan"
+                                                : "verified by the enforcement point");
+    return out;
+}
+
 /* Auditors look first for sessions that outlived the grant. */
 static void check_sessions(struct checks *checks, const struct evidence *evidence)
 {
     int64_t ended_ms = audit_number(evidence->end, "time_ms"), allowed_ms = 0;
-    size_t open = 0, late = 0;
+    size_t open = 0, late = 0, resolved = 0;
+    const json_t *shown = NULL;
     const char *id;
     json_t *session;
-    char detail[DETAIL], allowed[AUDIT_CLOCK_SIZE];
+    char detail[DETAIL], allowed[AUDIT_CLOCK_SIZE], text[TERMINATION_SIZE];
     json_object_foreach (evidence->sessions, id, session) {
         int64_t may_ms = session_end_allowed_ms(evidence->leases, session);
-        open += audit_number(session, "ended_ms") == 0;
+        const json_t *termination = find_termination(evidence, session);
+        open += audit_number(session, "ended_ms") == 0 && termination == NULL;
+        resolved += termination != NULL;
+        /* The check shows the weakest evidence. */
+        if (termination != NULL && (shown == NULL || exposure_is_attested(termination) > exposure_is_attested(shown)))
+            shown = termination;
         late += session_end_late_ms(evidence->leases, session, ended_ms) != 0;
         allowed_ms = may_ms > allowed_ms ? may_ms : allowed_ms;
     }
     snprintf(detail, sizeof detail,
              "%zu sessions, %zu without an end, %zu longer than the grant (a point has %s to end them)",
              json_object_size(evidence->sessions), open, late, audit_duration(allowed_ms, allowed));
+    if (shown != NULL)
+        snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "; %zu at an absent point%s %s", resolved,
+                 resolved == 1 ? ":" : ", of which one was", describe_termination(shown, text));
     check_add(checks, "Sessions",
               json_object_size(evidence->sessions) == 0 ? "NOT_NEEDED"
-              : open == 0                               ? "PRESENT"
+              : open == 0                               ? (exposure_is_attested(shown) ? "ATTESTED" : "PRESENT")
               : evidence->end == NULL                   ? "OPEN"
                                                         : "MISSING",
               json_object_size(evidence->sessions) == 0 ? "no enforcement point reported one" : detail);
@@ -386,6 +435,11 @@ static json_t *sessions_json(const struct evidence *evidence)
     const char *id;
     json_object_foreach (evidence->sessions, id, session) {
         json_t *copy = json_deep_copy(session);
+        const json_t *termination = find_termination(evidence, session);
+        char text[TERMINATION_SIZE];
+        json_object_del(copy, "reported_revision");
+        if (termination != NULL)
+            json_object_set_new(copy, "termination", json_string(describe_termination(termination, text)));
         int64_t late_ms = session_end_late_ms(evidence->leases, copy, ended_ms);
         if (late_ms != 0)
             json_object_set_new(copy, "after_end_ms", json_integer(late_ms));

@@ -204,10 +204,13 @@ static void print_sessions(FILE *out, const json_t *document)
     json_array_foreach (audit_member(document, "sessions"), i, session) {
         int64_t after = max_i64(audit_number(session, "after_end_ms"), audit_number(session, "after_ms")),
                 end = audit_number(session, "ended_ms");
+        const char *termination = audit_text(session, "termination");
         const char *cells[] = {audit_text(session, "point"),
                                audit_text(session, "description"),
                                audit_clock(audit_number(session, "began_ms"), began),
-                               end == 0 ? "no end recorded" : audit_clock(end, ended),
+                               end != 0               ? audit_clock(end, ended)
+                               : *termination != '\0' ? termination
+                                                      : "no end recorded",
                                after == 0 ? "" : audit_duration(after, late),
                                audit_text(session, "verdict")};
         html_cells(out, 6, cells);

@@ -19,11 +19,11 @@
 struct report *report_new(int64_t from_ms, int64_t to_ms)
 {
     struct report *report = mem_calloc(1, sizeof *report);
-    json_t **const objects[] = {&report->counts,    &report->by_id,         &report->confirmed,   &report->reviewed,
-                                &report->leases,    &report->roles,         &report->eligibility, &report->locks,
-                                &report->reviews,   &report->campaigns,     &report->sessions,    &report->ownerless,
-                                &report->not_ended, &report->open_receipts, &report->doors,       &report->tested,
-                                &report->scans,     &report->exposures};
+    json_t **const objects[] = {&report->counts,    &report->by_id,         &report->confirmed,     &report->reviewed,
+                                &report->leases,    &report->roles,         &report->eligibility,   &report->locks,
+                                &report->reviews,   &report->campaigns,     &report->sessions,      &report->ownerless,
+                                &report->not_ended, &report->open_receipts, &report->doors,         &report->tested,
+                                &report->scans,     &report->exposures,     &report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(objects); i++)
         *objects[i] = json_object();
     report->odd_sessions = json_array();
@@ -49,12 +49,12 @@ void report_free(struct report *report)
 {
     if (report == NULL)
         return;
-    json_t *const all[] = {report->counts,        report->by_id,       report->confirmed,   report->reviewed,
-                           report->leases,        report->roles,       report->eligibility, report->locks,
-                           report->reviews,       report->campaigns,   report->sessions,    report->ownerless,
-                           report->odd_sessions,  report->offboarded,  report->misused,     report->not_ended,
-                           report->open_receipts, report->doors,       report->tested,      report->scans,
-                           report->exposures,     report->attestations};
+    json_t *const all[] = {report->counts,        report->by_id,        report->confirmed,     report->reviewed,
+                           report->leases,        report->roles,        report->eligibility,   report->locks,
+                           report->reviews,       report->campaigns,    report->sessions,      report->ownerless,
+                           report->odd_sessions,  report->offboarded,   report->misused,       report->not_ended,
+                           report->open_receipts, report->doors,        report->tested,        report->scans,
+                           report->exposures,     report->attestations, report->exposed_points};
     for (size_t i = 0; i < ARRAY_LEN(all); i++)
         json_decref(all[i]);
     for (size_t i = 0; i < report->n_histories; i++)
@@ -284,7 +284,9 @@ static void take_receipts(struct report *report, const json_t *event)
         char key[32];
         snprintf(key, sizeof key, "%" PRId64, audit_number(receipt, "barrier"));
         json_array_append_new(array_of(report->open_receipts, key), json_integer(audit_number(receipt, "time_ms")));
+        /* An exposure counts only while it is open. A check-only point has no recorded exposures. */
         if (json_is_true(audit_member(receipt, "not_ended")) &&
+            json_object_get(report->exposed_points, audit_text(receipt, "point")) == NULL &&
             report_in_period(report, audit_number(event, "time_ms")))
             json_object_set(report->not_ended, audit_text(receipt, "point"), audit_member(receipt, "point"));
         count(report, event,
@@ -350,6 +352,7 @@ static void take_exposure(struct report *report, const json_t *event)
     char id[32];
     snprintf(id, sizeof id, "%" PRId64, audit_number(exposure, "id"));
     keep(report->exposures, id, exposure, is(event, "EVENT_EXPOSURE_RESOLVED"));
+    json_object_set_new(report->exposed_points, audit_text(exposure, "point"), json_true());
     if (exposure_is_attested(exposure)) {
         count(report, event, "exposures_attested");
         if (report_in_period(report, audit_number(event, "time_ms")) &&
@@ -398,6 +401,9 @@ static void take_event(struct report *report, const json_t *event)
            *campaign = audit_member(event, "campaign");
     if (audit_number(event, "time_ms") >= report->to_ms)
         return;
+    /* A check-only point may reuse the ID of another point. Events omit its `ends`, which is the default value. */
+    if (is(event, "EVENT_POINT_REGISTERED") && audit_member(point, "ends") == NULL)
+        json_object_del(report->exposed_points, audit_text(point, "id"));
     if (is(event, "EVENT_RECEIPTS")) {
         take_receipts(report, event);
     } else if (is(event, "EVENT_ENFORCED")) {

@@ -46,13 +46,14 @@ struct report {
     json_t *ownerless;                           /* events of sessions before their grant is known, by grant */
     json_t *odd_sessions, *offboarded, *misused; /* lists */
     struct numbers barriers, receipts;           /* in ms */
-    json_t *not_ended;                           /* points that may have kept open sessions, by id */
-    json_t *exposures;                           /* the open ones, by ID */
-    json_t *attestations;                        /* the first exposures that were attested in the period */
-    json_t *doors;                               /* by name, resource and prober: what was found in the period */
-    json_t *scans;         /* of standing access, by name: the last one, its findings, what has gone */
-    json_t *tested;        /* "PROBER RESOURCE": first_ms, last_ms, and rounds between them */
-    json_t *open_receipts; /* times of receipts by barrier, until ENFORCED has the beginning */
+    json_t *not_ended;                           /* check-only points that may have kept open sessions, by ID */
+    json_t *exposed_points; /* IDs of the points whose unverified sessions are recorded as exposures */
+    json_t *exposures;      /* the open ones, by ID */
+    json_t *attestations;   /* the first exposures that were attested in the period */
+    json_t *doors;          /* by name, resource and prober: what was found in the period */
+    json_t *scans;          /* of standing access, by name: the last one, its findings, what has gone */
+    json_t *tested;         /* "PROBER RESOURCE": first_ms, last_ms, and rounds between them */
+    json_t *open_receipts;  /* times of receipts by barrier, until ENFORCED has the beginning */
 };
 
 bool report_in_period(const struct report *report, int64_t time_ms);

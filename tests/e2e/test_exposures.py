@@ -40,14 +40,19 @@ class Exposures(unittest.TestCase):
         exposure = self.abandon("listed")
         self.assertRegex(self.lapse("exposures", "--grant", grant.id, user="auditor").stdout,
                          rf"\n{exposure} +ABSENT +listed +listed/\* +user:dev1 .* ago\).*stopped without verifying.*"
-                         rf"restart the point at the same location; or .*lapse exposures resolve {exposure} ")
+                         rf"restart the point at the same location; or .*lapse exposures resolve --point listed --subject ")
         self.assertEqual(self.lapse("exposures", "--resource", "listed/*", "--output", "id").stdout, f"{exposure}\n")
         self.assertEqual(self.exposures("--resource", "other/*"), [])
 
         self.lapse("exposures", user="dev1", code=2)
         for user in ("dev1", "auditor"):
-            self.lapse("exposures", "resolve", exposure, "--reason", "checked", user=user, code=2)
-        self.assertIn(f"exposure {exposure} is attested", self.lapse("exposures", "resolve", exposure, "--reason", "checked").stdout)
+            self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked", user=user, code=2)
+        for whole in ([exposure], ["--point", "listed"]):
+            self.assertRegex(self.lapse("exposures", "resolve", *whole, "--reason", "checked", code=5).stderr,
+                             rf"(?s)active grant {grant.id} of user:dev1\n.*nothing was attested.*--subject.*--include-active")
+        self.assertRegex(self.lapse("points").stdout, r"\nlisted +listed/\* +- +0 +\w+ +absent ")
+        self.assertIn(f"exposure {exposure} is attested",
+                      self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked").stdout)
         self.assertEqual(self.exposures("--point", "listed"), [])
         self.lapse("exposures", "resolve", exposure, "--reason", "checked", code=3)
 
@@ -71,7 +76,7 @@ class Exposures(unittest.TestCase):
                               (["--subject", "user:dev1", "--resource", "kept/*"], "at most one of")):
             self.assertIn(message, self.lapse("exposures", "resolve", *args, "--reason", "checked", code=64).stderr)
         self.assertIn("--reason", self.lapse("exposures", "resolve", exposure, code=64).stderr)
-        self.lapse("exposures", "resolve", exposure, "--reason", "checked")
+        self.lapse("exposures", "resolve", exposure, "--include-active", "--reason", "checked")
 
     def test_every_command_reports_a_failed_session_until_the_point_verifies_it(self):
         grant = self.cluster.request_active(resource="stuck/db")
@@ -144,6 +149,36 @@ class Exposures(unittest.TestCase):
             self.assertRegex(revoking.communicate(timeout=60)[0], "ENFORCED\n  first outcome +NOT ENDED")
             self.assertEqual(revoking.returncode, 0)
 
+    def test_a_resolution_covers_the_session_of_a_crashed_point(self):
+        self.cluster = self.enterContext(Cluster(settings=LONG_LEASES))  # the report covers the whole cluster
+        for name, standing, how in (("scanned", "PRESENT", "verified by a scan"), ("destroyed", "ATTESTED", "attested")):
+            grant = self.cluster.request_active(resource=f"{name}/db")
+            with self.point(name, locations=["host1"]) as point:
+                point.send(session_began={"session": name.encode().ljust(16), "grant_id": grant.id, "description": "psql"})
+                eventually("the session is recorded", lambda: "psql" in self.lapse("sessions").stdout)
+                point.enforces = False
+                self.lapse("revoke", grant.id, "--until", "committed")
+                point.goodbye(not_ended=True)
+                eventually(f"{name} has ended", lambda: not point.reader.is_alive())
+            eventually("the barrier is complete", lambda: self.lapse("barrier", grant.id, code=None).returncode == 7)
+            self.lapse("report", code=7)
+            self.assertRegex(self.lapse("evidence", grant.id, code=5).stdout, "Sessions +MISSING")
+            if name == "scanned":
+                with self.point(name, locations=["host1"]):
+                    eventually("the scan has resolved the exposure", lambda: not self.exposures())
+            else:
+                self.lapse("exposures", "resolve", "--point", name, "--reason", "the host is off")
+            self.assertRegex(self.lapse("evidence", grant.id).stdout, rf"Sessions +{standing} .*terminated no later than .*, {how}")
+            self.lapse("evidence", grant.id, user="dev1")
+            report = self.lapse("report").stdout
+        self.assertRegex(report, "(?s)0 open, 1 resolved by evidence, 1 attested.*the host is off")
+
+        # Nothing verifies the sessions of a check-only point, even if it has the ID of a point whose exposure was resolved.
+        grant = self.cluster.request_active(resource="scanned/db")
+        with Point(self.cluster, "scanned", scope=["scanned/*"], ends="NOTHING"):
+            self.lapse("revoke", grant.id, code=7)
+        self.assertIn("outlived a revocation\n  scanned\n", self.lapse("report", code=7).stdout)
+
     def test_commands_without_a_point_in_scope_report_an_absent_point(self):
         policy = self.cluster.dir / "policy.yaml"
 
@@ -161,7 +196,7 @@ class Exposures(unittest.TestCase):
         for done in (apply_policy("other/*", 7),
                      self.lapse("lock", "subject", "user:dev2", "--reason", "test", code=7),
                      self.lapse("offboard", "user:dev2", "--reason", "test", code=7)):
-            self.assertRegex(done.stdout, rf"(?s)revocation \d+  NOT ENDED.*\n{exposure} +ABSENT")
+            self.assertRegex(done.stdout, rf"(?s)revocation \d+  NOT ENDED.*\n{exposure} +ABSENT +absent +absent/\* +see `lapse exposures` ")
             self.assertIn("NOT ENDED: ", done.stderr)
         self.lapse("exposures", "resolve", exposure, "--reason", "checked")
         self.lapse("offboard", "user:dev2", "--reason", "test")

@@ -270,15 +270,16 @@ static void add_point(struct output_table *table, const void *item, int64_t now_
 {
     static const char *const ends[] = {"nothing", "sessions", "always", "asks"};
     const struct lapse_point *point = item;
-    char lease[32];
+    char lease[32] = "-";
     (void)now_ms;
-    duration_format(point->lease_ms, lease, sizeof lease);
+    if (point->gone_ms == 0)
+        duration_format(point->lease_ms, lease, sizeof lease);
     output_table_texts(table, point->id, NULL);
     output_table_words(table, point->scope, point->n_scope, "");
     output_table_texts(table, lease, NULL);
     output_table_cell(table, "%" PRIu32, point->sessions);
     output_table_texts(table, (size_t)point->ends < ARRAY_LEN(ends) ? ends[point->ends] : "?",
-                       point->gone_ms != 0 ? "gone"
+                       point->gone_ms != 0 ? "absent"
                        : point->fenced     ? "fenced"
                                            : "registered",
                        point->principal, point->address, NULL);
@@ -322,5 +323,5 @@ const struct cli_command command_barrier = {
 EXAMPLES(points_examples) = {
     {"the enforcement points and what they guard", "lapse points", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_points = {
-    "points", "", 0, 0, "list the enforcement points that are registered", "An absent point is listed with the state gone for as long as it has an exposure. Requires the role operator or auditor.", NULL, points_examples, cmd_points, true, .reads = true};
+    "points", "", 0, 0, "list the enforcement points that are registered", "An absent point is listed with the state absent for as long as it has an exposure. Requires the role operator or auditor.", NULL, points_examples, cmd_points, true, .reads = true};
 /* clang-format on */

@@ -96,11 +96,67 @@ static void print_attestation(const struct cli *cli, uint64_t id, uint64_t revis
     fflush(cli->out);
 }
 
+struct active_search {
+    struct cli *cli;
+    const struct exposure_ids *list;
+    size_t n_active;
+};
+
+/* Prints the active grants of an exposure that is about to be attested. */
+static lapse_result print_active_grants(void *arg, const void *item, int64_t now_ms, struct lapse_error *error)
+{
+    struct active_search *search = arg;
+    const struct lapse_exposure *exposure = item;
+    bool is_selected = false;
+    (void)now_ms;
+    for (size_t i = 0; i < search->list->n; i++)
+        is_selected |= search->list->ids[i] == exposure->id;
+    /* The attestation of one session does not cover other uses of its grant. */
+    if (!is_selected || exposure->session.id.len > 0)
+        return lapse_ok();
+    for (size_t i = 0; i < exposure->n_grants; i++) {
+        const struct lapse_get_args args = {.grant_id = exposure->grants[i].grant_id};
+        struct lapse_grant_view view;
+        const lapse_result result = lapse_get(search->cli->client, &args, search->cli->timeout_ms, &view, error);
+        if (!lapse_is_ok(result) && error->code == LAPSE_NOT_FOUND)
+            continue;
+        if (!lapse_is_ok(result))
+            return result;
+        if (view.grant.state == LAPSE_STATE_ACTIVE) {
+            fprintf(stderr, "lapse: exposure %" PRIu64 " lists the active grant %s of ", exposure->id, args.grant_id);
+            output_text(stderr, view.grant.subject);
+            fputc('\n', stderr);
+            search->n_active++;
+        }
+        lapse_grant_view_free(&view);
+    }
+    return lapse_ok();
+}
+
+/* Fails if one of the exposures lists an active grant. Returns an exit code, and has printed the error. */
+static int refuse_active_grants(struct cli *cli, const struct exposure_ids *list, const char *point)
+{
+    const struct lapse_list_exposures_args args = {.selector.point = point, .page_token = cli->page_token};
+    struct active_search search = {cli, list, 0};
+    struct lapse_error error;
+    if (!lapse_is_ok(cli_list_each(cli, &cli_exposures, &args, print_active_grants, &search, &error)))
+        return cli_fail(&error);
+    if (search.n_active == 0)
+        return CLI_OK;
+    fputs("lapse: nothing was attested, because a later revocation of an active grant would succeed although its "
+          "session or role may remain. Select the access that you have verified with --grant or --subject instead. If "
+          "the access of the active grants has ended too, as on a destroyed machine, add --include-active\n",
+          stderr);
+    return CLI_CONFLICT;
+}
+
 /* Attests each exposure. Continues after an error that concerns only one of them. Returns the first error's exit code. */
 static int attest_each(struct cli *cli, const struct exposure_ids *list, const struct lapse_exposure_selector *selector)
 {
     const bool is_part = selector->grant_id != NULL || selector->subject != NULL || selector->resource != NULL;
-    int code = CLI_OK;
+    int code = is_part || cli_given(cli, "include-active") ? CLI_OK : refuse_active_grants(cli, list, selector->point);
+    if (code != CLI_OK)
+        return code;
     for (size_t i = 0; i < list->n; i++) {
         const struct lapse_resolve_exposure_args args = {
             .id = list->ids[i], .reason = cli_text(cli, "reason"), .selector = *selector};
@@ -183,13 +239,14 @@ const struct cli_command command_exposures = {
 
 static const struct cli_flag resolve_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "how you verified that the access has ended; the audit log records it"},
+    {.name = "include-active", .kind = CLI_SWITCH, .help = "with an ID or --point alone, also attest the grants that are still active"},
     SELECTOR_FLAGS, END};
 EXAMPLES(resolve_examples) = {
-    {"attest all exposures of a decommissioned host (exit code 6 if it has none)", "lapse exposures resolve --point bastion-3 --reason \"host destroyed, CHG-12\"", OPERATOR, NULL, CLI_NOBODY}, NO_EXAMPLES};
+    {"attest all exposures of a decommissioned host (exit code 6 if it has none)", "lapse exposures resolve --point bastion-3 --include-active --reason \"host destroyed, CHG-12\"", OPERATOR, NULL, CLI_NOBODY}, NO_EXAMPLES};
 const struct cli_command command_exposures_resolve = {
     "exposures resolve", "[ID...]", 0, CLI_OPERANDS_MAX, "attest that the access of exposures has ended",
     "Verify at the resource that the access has ended before you run this command: it terminates nothing. The audit log, the evidence and the report show the result as an attestation, with your name and the reason. Requires the role operator.\n\n"
-    "Give either IDs from `lapse exposures` or a selector. An ID or --point alone attests the whole exposure, including its grants that are still active: a later revocation of those grants succeeds without a check. With --grant, --subject or --resource, only the selected part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
-    "The exit code is 3 if an ID is not open, 5 if a matching exposure remains open, and 6 if the selector matches nothing.",
+    "Give either IDs from `lapse exposures` or a selector. An ID or --point alone attests the whole exposure. The command refuses that while the exposure lists active grants, because a later revocation of those grants would succeed without a check. Add --include-active if their access has ended too, as on a destroyed machine. The exposure of a single session does not need the flag. With --grant, --subject or --resource, only the selected part of each exposure is attested, and the rest stays open under a new ID. An exposure whose grants are unknown cannot be divided: verify its whole scope, and attest it by its ID.\n\n"
+    "The exit code is 3 if an ID is not open, 5 if an exposure lists active grants or a matching exposure remains open, and 6 if the selector matches nothing.",
     resolve_flags, resolve_examples, cmd_exposures_resolve, true};
 /* clang-format on */
