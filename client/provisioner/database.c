@@ -290,6 +290,8 @@ static void begin_all(struct database *database)
 static void take_notice(const struct notice *notice)
 {
     struct access *access = notice->access;
+    if (is_terminating(access)) /* it was adopted */
+        return;
     if (notice->reason != NULL) {
         access->phase = ENDING;
         access->reason = notice->reason;
@@ -326,6 +328,48 @@ static void take_away(struct database *database, const struct server_access *at)
     access->at.is_ours = true;
     access->reason = "NO_GRANT";
     log_access(LOG_WARN, "found a role that no grant allows: it is taken away", access, "");
+}
+
+/* Begins the guard session under `grant`. The session stays NULL if that grant still allows the access. */
+static void adopt_under(struct access *access, const char *subject, const char *grant)
+{
+    const struct provisioner_database *config = access->database->config;
+    struct lapse_guard_decision decision;
+    struct lapse_error error;
+    char description[LIMIT_SESSION_DESCRIPTION + 1];
+    const struct database_role *role = config->roles;
+    while (role < config->roles + config->n_roles - 1 && strcmp(role->name, access->at.role) != 0)
+        role++;
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = subject, .resource = config->resource, .action = role->action, .only_asks = true},
+        .grant = grant,
+        .description = description,
+        .data = access,
+        .unrecorded = true,
+        .adopts = true};
+    if (!origin_describe(&access->at, description) ||
+        !lapse_is_ok(
+            lapse_guard_session_begin(access->database->options.guard, &options, &decision, &access->session, &error)))
+        return;
+    if (decision.permit)
+        access_release(access, NULL);
+}
+
+void access_adopt(struct access *access)
+{
+    struct database *database = access->database;
+    struct lapse_guard_status status;
+    struct lapse_error error;
+    char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
+    lapse_guard_get_status(database->options.guard, &status);
+    if (status.state != LAPSE_GUARD_DECIDING || !provisioner_subject_of(database->config, access->at.account, subject))
+        return;
+    lapse_result result = origin_find_exposed_grant(&database->origin, database->config, subject, grant, &error);
+    origin_close(&database->origin);
+    if (lapse_is_ok(result))
+        adopt_under(access, subject, grant);
+    if (lapse_is_ok(result) && access->session == NULL)
+        adopt_under(access, subject, ORIGIN_UNKNOWN_GRANT);
 }
 
 /* An application may need the role that somebody else has given. */

@@ -183,8 +183,10 @@ static bool find_remaining(struct access *access, int64_t since_us, char found[E
     return lapse_is_ok(look_for_rest(access, found));
 }
 
-static void report_failure(const struct access *access, const char *reason)
+static void report_failure(struct access *access, const char *reason)
 {
+    if (access->session == NULL)
+        access_adopt(access);
     if (access->session != NULL)
         lapse_guard_session_failed(access->session, reason);
 }

@@ -76,6 +76,9 @@ struct database {
 
 /* Begins an access if the guard allows it. */
 void access_begin_if_allowed(struct database *database, const char *subject, const struct database_role *role);
+/* Gives a guard session to an access that was found at the server and could not be terminated. Its exposure then
+ * outlives this process, even if the server no longer lists the role. After a failure, `session` stays NULL. */
+void access_adopt(struct access *access);
 /* The guard hears that the access has ended. What it had said of it before is taken first. */
 void access_release(struct access *access, const struct lapse_guard_session_end *end);
 void access_forget(struct access *access);

@@ -5,7 +5,6 @@
 
 #include "client/include/lapse.h"
 #include "client/point/point.h"
-#include "proto/grant/grant.h"
 
 #define ASK_MS 2000
 #define PAGE 1000
@@ -98,8 +97,9 @@ static bool parse_description(const struct provisioner_database *database, const
     return false;
 }
 
-lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
-                                    server_access_cb each, void *arg, struct lapse_error *error)
+static lapse_result list_exposures(struct origin *origin, const struct provisioner_database *database,
+                                   void (*each)(void *arg, const struct lapse_exposure *exposure), void *arg,
+                                   struct lapse_error *error)
 {
     char *token = NULL;
     lapse_result result = open_client(origin, error);
@@ -110,18 +110,63 @@ lapse_result origin_list_unverified(struct origin *origin, const struct provisio
         result = lapse_list_exposures(origin->client, &args, ASK_MS, &list, error);
         if (!lapse_is_ok(result))
             break;
-        for (size_t i = 0; i < list.n_exposures; i++) {
-            const struct lapse_exposure *exposure = &list.exposures[i];
-            struct server_access access = {.is_ours = true};
-            if (exposure->kind == LAPSE_EXPOSURE_SESSION && exposure->revision != 0 && !exposure->session.abandoned &&
-                parse_description(database, exposure->session.description, &access))
-                each(arg, &access);
-        }
+        for (size_t i = 0; i < list.n_exposures; i++)
+            each(arg, &list.exposures[i]);
         free(token);
         token = mem_strdup(list.next_page_token);
         lapse_exposure_list_free(&list);
     }
     free(token);
+    return result;
+}
+
+struct unverified_search {
+    const struct provisioner_database *database;
+    server_access_cb each;
+    void *arg;
+};
+
+static void visit_unverified(void *arg, const struct lapse_exposure *exposure)
+{
+    const struct unverified_search *search = arg;
+    struct server_access access = {.is_ours = true};
+    if (exposure->kind == LAPSE_EXPOSURE_SESSION && exposure->revision != 0 && !exposure->session.abandoned &&
+        parse_description(search->database, exposure->session.description, &access))
+        search->each(search->arg, &access);
+}
+
+lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
+                                    server_access_cb each, void *arg, struct lapse_error *error)
+{
+    return list_exposures(origin, database, visit_unverified, &(struct unverified_search){database, each, arg}, error);
+}
+
+struct grant_search {
+    const char *subject;
+    char grant[GRANT_ID_TEXT_SIZE];
+    bool is_ambiguous;
+};
+
+static void visit_exposed_grants(void *arg, const struct lapse_exposure *exposure)
+{
+    struct grant_search *search = arg;
+    const char *subject = exposure->session.subject;
+    search->is_ambiguous |= exposure->widened && (*subject == '\0' || strcmp(subject, search->subject) == 0);
+    for (size_t i = 0; i < exposure->n_grants; i++) {
+        const struct lapse_exposed_grant *exposed = &exposure->grants[i];
+        if (strcmp(exposed->subject, search->subject) != 0)
+            continue;
+        search->is_ambiguous |= search->grant[0] != '\0' && strcmp(search->grant, exposed->grant_id) != 0;
+        (void)snprintf(search->grant, sizeof search->grant, "%s", exposed->grant_id);
+    }
+}
+
+lapse_result origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database,
+                                       const char *subject, char grant[GRANT_ID_TEXT_SIZE], struct lapse_error *error)
+{
+    struct grant_search search = {.subject = subject};
+    lapse_result result = list_exposures(origin, database, visit_exposed_grants, &search, error);
+    strcpy(grant, search.is_ambiguous || search.grant[0] == '\0' ? ORIGIN_UNKNOWN_GRANT : search.grant);
     return result;
 }
 

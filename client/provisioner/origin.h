@@ -4,6 +4,10 @@
 #define LAPSE_CLIENT_PROVISIONER_ORIGIN_H
 
 #include "client/provisioner/server.h"
+#include "proto/grant/grant.h"
+
+/* An ID that no grant has. The cluster widens the exposure of a session that names it. */
+#define ORIGIN_UNKNOWN_GRANT "7ZZZZZZZZZZZZZZZZZZZZZZZZZ"
 
 /* How the cluster is asked. Zeroed, but for the first two. */
 struct origin {
@@ -21,6 +25,11 @@ lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_d
  * origin_is_a_grant. */
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
+/* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none, or
+ * there may be several. Blocks and fails like origin_is_a_grant. */
+lapse_result origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database,
+                                       const char *subject, char grant[GRANT_ID_TEXT_SIZE],
+                                       struct lapse_error *error) LAPSE_MUST_USE;
 /* Writes the description of the guard session for `access`, from which origin_list_unverified reads the role and the
  * account. Returns false if they do not fit. */
 bool origin_describe(const struct server_access *access, char description[LIMIT_SESSION_DESCRIPTION + 1]);

@@ -285,6 +285,25 @@ role.write = orders_write
             self.assertEqual(self.server.backends("dev1"), [])
 
     @starts_its_own
+    def test_G5_access_that_a_scan_could_not_terminate_is_an_exposure_across_a_second_restart(self):
+        self.provisioner = self.start_provisioner("twice").wait_settled()
+        grant, unrelated = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"], subject=principal("dev2"))
+        self.provisioner.stop()
+        self.server.sql("CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1")
+        self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS deputy")
+        self.revoke(grant, code=ABSENT)
+        for starts in (1, 2):
+            self.provisioner.start()
+            eventually("the scan has found the second GRANT", lambda: self.provisioner.log().count("is still usable") == starts)
+            eventually("the absence is resolved", lambda: "ABSENT" not in self.cluster.lapse("operator", "exposures", "--resource", self.resource).stdout, pause_s=0.2)
+            self.assertEqual(outcome(self.cluster, grant), FAILED)
+            if starts == 1:
+                self.revoke(unrelated)
+                self.provisioner.stop()
+        self.server.sql("DROP ROLE deputy")
+        wait_enforced(self.cluster, grant)
+
+    @starts_its_own
     def test_G5_a_locked_provisioner_removes_its_roles_and_a_replaced_one_keeps_them(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))  # the exposure would match other tests' locks
         replaced = self.start_provisioner("locked")
