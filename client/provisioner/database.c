@@ -411,6 +411,21 @@ static void on_listed(void *arg, const struct server_access *at)
     }
 }
 
+/* Terminates the connections that may still use a role which the server no longer lists, for example after a manual
+ * REVOKE. An account that would have been refused the role is left alone. */
+static void terminate_if_admitted(struct database *database, struct server_access at)
+{
+    struct lapse_error error;
+    if (access_find_listed(database, &at) != NULL || database->is_unsure)
+        return;
+    at.is_known = has_from_here(database, at.account, NULL);
+    lapse_result result = database->servers.kind->admit(database->servers.all[0].server, &at, &error);
+    if (lapse_is_ok(result))
+        take_away(database, &at);
+    else
+        database->is_unsure = result.code != LAPSE_FAILED_PRECONDITION;
+}
+
 /* Terminates a role again whose termination an ended instance could not verify. */
 static void on_unverified(void *arg, const struct server_access *at)
 {
@@ -420,7 +435,10 @@ static void on_unverified(void *arg, const struct server_access *at)
         if (is_terminating(access) && access->at.is_ours && strcmp(access->at.account, at->account) == 0 &&
             strcmp(access->at.role, at->role) == 0)
             return;
-    take_away(database, at);
+    if (at->is_ours)
+        take_away(database, at);
+    else
+        terminate_if_admitted(database, *at);
 }
 
 static bool list_unverified(struct database *database)
@@ -430,7 +448,7 @@ static bool list_unverified(struct database *database)
     if (!lapse_is_ok(result))
         log_warn("cannot list the exposures of earlier instances; retrying",
                  LOG_STR("database", database->config->name), LOG_STR("error", error.message));
-    return lapse_is_ok(result);
+    return lapse_is_ok(result) && !database->is_unsure;
 }
 
 static bool reconcile(struct database *database)

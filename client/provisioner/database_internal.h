@@ -71,7 +71,7 @@ struct database {
     enum scan_phase scan;
     bool sees_lock; /* which keeps a grant from counting: nobody is told when it is lifted */
     bool is_away;   /* the server, as the log has been told */
-    bool is_unsure; /* the cluster didn't say whether a role is from here */
+    bool is_unsure; /* the cluster or the server did not report whether a role is from here */
 };
 
 /* Begins an access if the guard allows it. */

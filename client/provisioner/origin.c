@@ -121,24 +121,58 @@ static lapse_result list_exposures(struct origin *origin, const struct provision
 }
 
 struct unverified_search {
+    const struct origin *origin;
     const struct provisioner_database *database;
     server_access_cb each;
     void *arg;
+    lapse_result result;
+    struct lapse_error *error;
 };
+
+/* Visits the roles that an absent instance may have given for this grant. */
+static void visit_roles_of(struct unverified_search *search, const struct lapse_exposed_grant *exposed)
+{
+    const struct provisioner_database *database = search->database;
+    struct server_access access = {.began_before_ms = INT64_MAX};
+    struct lapse_grant_view view;
+    struct lapse_error ignored;
+    if (!lapse_is_ok(provisioner_account_of(database, exposed->subject, access.account, &ignored)))
+        return;
+    lapse_result result = lapse_get(search->origin->client, &(struct lapse_get_args){.grant_id = exposed->grant_id},
+                                    ASK_MS, &view, search->error);
+    /* The exposure may name a grant for a resource that this principal no longer guards. */
+    if (result.code != LAPSE_NOT_FOUND && result.code != LAPSE_PERMISSION_DENIED)
+        search->result = result;
+    if (!lapse_is_ok(result))
+        return;
+    for (uint32_t i = 0; i < database->n_roles; i++) {
+        memcpy(access.role, database->roles[i].name, sizeof access.role);
+        if (allowed(database, &view.grant, &access))
+            search->each(search->arg, &access);
+    }
+    lapse_grant_view_free(&view);
+}
 
 static void visit_unverified(void *arg, const struct lapse_exposure *exposure)
 {
-    const struct unverified_search *search = arg;
+    struct unverified_search *search = arg;
     struct server_access access = {.is_ours = true};
     if (exposure->kind == LAPSE_EXPOSURE_SESSION && exposure->revision != 0 && !exposure->session.abandoned &&
         parse_description(search->database, exposure->session.description, &access))
         search->each(search->arg, &access);
+    /* A program can refuse an account only when it gives the role, so a role that it does not list must stay untouched. */
+    if (exposure->kind != LAPSE_EXPOSURE_ABSENT || search->database->kind == PROVISIONER_EXEC)
+        return;
+    for (size_t i = 0; i < exposure->n_grants && lapse_is_ok(search->result); i++)
+        visit_roles_of(search, &exposure->grants[i]);
 }
 
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error)
 {
-    return list_exposures(origin, database, visit_unverified, &(struct unverified_search){database, each, arg}, error);
+    struct unverified_search search = {origin, database, each, arg, lapse_ok(), error};
+    lapse_result result = list_exposures(origin, database, visit_unverified, &search, error);
+    return lapse_is_ok(result) ? search.result : result;
 }
 
 struct grant_search {

@@ -20,9 +20,9 @@ struct origin {
 lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_database *database,
                                const struct server_access *found, bool *is_a_grant,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Calls `each` for the roles that an ended instance reported as not terminated in this database. The server's list of
- * members does not show a role that was revoked while its connections or a second GRANT remained. Blocks and fails like
- * origin_is_a_grant. */
+/* Calls `each` for the roles that an ended instance reported as not terminated in this database, and, without
+ * `is_ours`, for the roles that an absent instance may have given. The server's list of members does not show a role that
+ * was revoked while its connections or a second GRANT remained. Blocks and fails like origin_is_a_grant. */
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none, or

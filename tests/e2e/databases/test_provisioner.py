@@ -304,6 +304,21 @@ role.write = orders_write
         wait_enforced(self.cluster, grant)
 
     @starts_its_own
+    def test_G5_a_scan_terminates_the_connections_of_a_role_that_was_revoked_by_hand(self):
+        self.provisioner = self.start_provisioner("manual").wait_settled()
+        grant, refused = self.grant(), self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:app")
+        with self.server.session("dev1", "orders") as session, self.server.session("app", "orders") as application:
+            session.ask("SET ROLE orders_read")
+            self.provisioner.stop()
+            self.revoke(grant, code=ABSENT)
+            self.revoke(refused, code=ABSENT)
+            self.server.sql("SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
+            self.provisioner.start()
+            wait_enforced(self.cluster, grant)
+            self.assertEqual(self.server.backends("dev1"), [])
+            self.assertEqual(application.ask("SELECT 1"), "1")
+
+    @starts_its_own
     def test_G5_a_locked_provisioner_removes_its_roles_and_a_replaced_one_keeps_them(self):
         self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))  # the exposure would match other tests' locks
         replaced = self.start_provisioner("locked")
