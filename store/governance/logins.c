@@ -268,8 +268,10 @@ static void end_with_barrier(struct apply *apply, const struct which *which)
     uint32_t n = end_logins(apply, which, false);
     if (n == 0)
         return;
+    /* A person's logout also covers the sessions of logins that have ended earlier. */
+    const bool names_one = n == 1 && (which->name.len > 0 || which->token.len > 0 || which->account != NULL);
     for (uint32_t i = first_of(apply->store, which->subject);
-         n == 1 && login_at(apply->store, i, which->subject, &login); i++)
+         names_one && login_at(apply->store, i, which->subject, &login); i++)
         if (is_one(which, &login) && lives(apply->store, &login))
             selector.login = login.key;
     barrier_announce(apply, apply->store->revision + n, everywhere);

@@ -723,9 +723,26 @@ Test(store_exposures, E7_a_logout_does_not_cover_the_sessions_of_another_login)
 {
     struct store *store = store_with_logins();
     struct unverified_session session = fixture_unverified(1, 1);
-    session.login_key = key(2);
+    struct command command = log_out("user:ops", NULL);
+    char name[LOGIN_NAME_SIZE];
+    command.name = login_name(S("user:dev1"), key(1), name);
+    session.login_key = key(3);
+    run(store, log_in("user:dev1", 3, NULL));
     report(store, 1, 2, &session);
-    expect_eq(enforce(store, log_out("user:ops", "user:dev1")), OUTCOME_ENFORCED);
+    expect_eq(enforce(store, command), OUTCOME_ENFORCED);
+    expect_eq(enforce(store, log_out("user:ops", "user:dev2")), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
+Test(store_exposures, E7_a_person_s_second_logout_covers_the_sessions_that_the_first_did_not_terminate)
+{
+    struct store *store = store_with_logins();
+    struct unverified_session session = fixture_unverified(1, 1);
+    session.login_key = key(1);
+    report(store, 1, 2, &session);
+    expect_eq(enforce(store, log_out("user:ops", "user:dev1")), OUTCOME_FAILED);
+    run(store, log_in("user:dev1", 3, NULL));
+    expect_eq(enforce(store, log_out("user:ops", "user:dev1")), OUTCOME_FAILED);
     points_finish(store);
 }
 
