@@ -2,8 +2,9 @@
  *
  * A task whose root was revoked by another command than its own end is *stopped*: it has its last state and no
  * `ended_ms`, and is due at once. That command may be in the middle of a barrier's events, so the end is emitted and the
- * other grants are revoked afterwards. REVOKE and bulk revocations do that before they finish their barrier
- * (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
+ * other grants are revoked afterwards. REVOKE, COMPLETE and bulk revocations do that before they finish their
+ * barrier (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does
+ * it. */
 #include "store/governance/tasks.h"
 
 #include "base/check.h"

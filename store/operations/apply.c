@@ -96,9 +96,9 @@ static lapse_result apply_end(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     tasks_note_denial(apply, slot);
-    const struct slice task_scope =
-        apply->command->type == COMMAND_REVOKE ? tasks_scope_below(apply, slot) : (struct slice){0};
-    if (apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE)
+    const bool ends_access = apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE;
+    const struct slice task_scope = ends_access ? tasks_scope_below(apply, slot) : (struct slice){0};
+    if (ends_access)
         end_extensions(apply, slot);
     if (task_scope.len > 0)
         transition_end_family_and_tasks(apply, slot, transition, apply->command->text, task_scope);

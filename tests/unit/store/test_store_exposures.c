@@ -910,6 +910,20 @@ Test(store_exposures, revoking_the_ancestor_of_a_task_s_root_waits_for_the_task_
     }
 }
 
+Test(store_exposures, completing_the_ancestor_of_a_task_s_root_waits_for_the_task_s_helpers)
+{
+    struct store *store = store_with_task(true);
+    struct command command = revocation(5);
+    command.type = COMMAND_COMPLETE;
+    command.principal = S(AGENT);
+    report_grant(store, 2, 2, 3);
+    const uint64_t id = run(store, command);
+    expect_eq(fixture_state(store, 3), GRANT_REVOKED);
+    store = tasks_restored(store);
+    expect_eq(confirm(store, id), OUTCOME_FAILED);
+    points_finish(store);
+}
+
 Test(store_exposures, revoking_the_ancestor_of_a_task_s_root_covers_an_absent_point_of_a_helper)
 {
     for (int is_bulk = 0; is_bulk <= 1; is_bulk++) {
