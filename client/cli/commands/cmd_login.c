@@ -270,6 +270,12 @@ static int log_out_issuer(struct cli *cli)
         free(ending.barriers);
         return cli_fail(&error);
     }
+    if (ending.n == 0) { /* Without a barrier, nothing shows that the sessions of earlier logins are closed. */
+        (void)lapse_fail(&error, LAPSE_NOT_FOUND,
+                         "issuer %s has no logins; `lapse exposures` lists the sessions that may still be open",
+                         cli_text(cli, "issuer"));
+        return cli_fail(&error);
+    }
     if (cli_output(cli) == CLI_JSON)
         output_json_line(cli->out, json_pack("{s:s, s:i}", "issuer", cli_text(cli, "issuer"), "logins", (int)ending.n));
     else
@@ -363,7 +369,7 @@ static const struct cli_flag logout_flags[] = {
     UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, {.name = "yes", .kind = CLI_SWITCH, .help = "even if nobody with that name is known"}, END};
 EXAMPLES(logout_examples) = {
     {"a laptop was stolen", "lapse logout user:dev1 --reason \"laptop stolen\"", OPERATOR, NULL, 3},
-    {"an issuer has reached its limit of logins", "lapse logout --issuer kubernetes --reason \"made-up service accounts\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"an issuer has reached its limit of logins", "lapse logout --issuer kubernetes --reason \"made-up service accounts\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
 const struct cli_command command_logout = {
     "logout", "[PRINCIPAL]", 0, 1, "end logins at once, everywhere",
     "Ends your logins or, for operators, somebody else's. The keys of those logins are denied from then on, and their connections end. Grants and their tokens stay, and the person can log in again: to keep somebody out use lock subject or offboard. Where no certificate is used (sudo, ssh) a logout ends nothing.",

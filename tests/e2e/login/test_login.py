@@ -463,6 +463,7 @@ rules:
         person = self.person("dev33")
         person.log_in("--issuer", "corp")
         self.assertIn("by ci ended", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "made-up repositories"))
+        self.assertIn("has no logins", self.cluster.said("operator", "logout", "--issuer", "ci", "--reason", "once more", code=3))
         self.assertIn("log in again", job.lapse("whoami", code=REFUSED))
         person.lapse("whoami")
 

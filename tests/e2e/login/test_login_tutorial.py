@@ -123,7 +123,7 @@ class Tutorial(unittest.TestCase):
         self.assertIn("somebody here already", self.person(first, "newcomer", code=None))
         reader.does("lapse issuer free")
         self.assertIn("You are user:dev2", self.person(first, "newcomer"))
-        reader.does("lapse logout --issuer kubernetes")
+        reader.does("lapse logout --issuer kubernetes", code=3)  # no service account has logged in
 
 
 if __name__ == "__main__":
