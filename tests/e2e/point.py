@@ -84,7 +84,7 @@ class Point:
         with self.lock:
             self.unverified[session.id] = session
             self.version += 1
-            self.report()
+            self.send_exposures()
         return session.id
 
     def terminate(self, session):
@@ -92,20 +92,20 @@ class Point:
         with self.lock:
             del self.unverified[session]
             self.version += 1
-            self.report()
+            self.send_exposures()
 
     def scan(self):
         """Completes a scan now, and every later one at once."""
         with self.lock:
             self.scans = self.wants_report = True
-            self.report()
+            self.send_exposures()
 
     def is_reported(self):
         """Returns true if the cluster has committed the current set, and no other report is due."""
         with self.lock:
             return self.committed.version == self.version and self.in_flight is None and not self.wants_report
 
-    def report(self):
+    def send_exposures(self):
         with self.lock:
             has_evidence = self.wants_report and self.settled == self.seen
             if self.ends == "NOTHING" or self.in_flight is not None or not (has_evidence or self.committed.version != self.version):
@@ -122,7 +122,7 @@ class Point:
                 self.settled = self.seen if self.enforces else self.settled
                 enforced = self.settled if self.committed.version == self.version else self.committed.revision
                 self.send(ack=self.m.Ack(received=self.seen, enforced=enforced if self.enforces else 0))
-            self.report()
+            self.send_exposures()
 
     def promised(self):
         return time.monotonic() < self.promised_until
@@ -137,7 +137,7 @@ class Point:
                 sequence += 1
                 self.sent[sequence] = time.monotonic()
                 self.send(ping=self.m.Ping(sequence=sequence))
-                self.report()  # retries a report that failed
+                self.send_exposures()  # retries a report that failed
             time.sleep(PING_S)
             if not self.reader.is_alive():
                 return
