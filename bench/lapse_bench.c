@@ -112,7 +112,7 @@ static const struct {
     {"fault", FAULT, "KIND", "kill or freeze; failover: partition, none; points: stop"},
     {"victim", VICTIM, "NODE", "leader or follower"},
     {"brief", BRIEF, NULL, "a short form, for function: its figures mean nothing"},
-    {"system", SYSTEM, "NAME", "lapse (default), etcd, redis, zookeeper, nats"},
+    {"system", SYSTEM, "NAME", "lapse (default), etcd, redis, nats"},
     {"tuning", TUNING, "NAME", "of the system; see --list"},
     {"program", PROGRAM, "FILE", "the server's; otherwise lapsed of this build, or what PATH has"},
     {"lapsed", PROGRAM, "FILE", "the same"},

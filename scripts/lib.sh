@@ -25,7 +25,7 @@ test_packages=(nginx haproxy pamtester sudo openssh-client openssh-server etcd-s
 # What scripts/site makes pages with.
 site_packages=(furo mandoc python3-myst-parser python3-sphinx python3-sphinx-copybutton)
 # What scripts/bench-peers measures Lapse beside, and draws with; without hiredis Lapse is built without the Redis kind.
-bench_packages=(nginx postgresql pgbouncer etcd-server redis-server libhiredis-dev zookeeper default-jre-headless nats-server gnuplot-nox)
+bench_packages=(nginx postgresql pgbouncer etcd-server redis-server libhiredis-dev nats-server gnuplot-nox)
 
 die() {
   printf '%s: %s\n' "$(basename "$0")" "$*" >&2

@@ -24,7 +24,7 @@ suite e2e        default 'build npm'   'Real clusters with real clients, proxies
 suite fault      default 'build'       'Attacks, partitions and failing disks against real clusters'
 suite chaos      default 'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
 suite house      default 'build'       'Formatting, includes, links, documents and the test runner'
-suite peers      --all   'bench build' 'The benchmark against NATS and ZooKeeper'
+suite peers      --all   'bench build' 'The benchmark against NATS'
 suite threads    --all   'build'       'Real nodes under ThreadSanitizer' tests/e2e/test_threads.sh
 suite monitoring --all   'build'       'Alerts and dashboard queries in a real Prometheus' tests/e2e/test_monitoring.py
 suite console    --all   'build npm'   'The console in Chromium' tests/e2e/pages/run.sh

@@ -1,4 +1,4 @@
-/* A system under test: a cluster of one kind (Lapse, etcd, Redis, ZooKeeper, NATS), as scenarios see it. Every scenario
+/* A system under test: a cluster of one kind (Lapse, etcd, Redis, NATS), as scenarios see it. Every scenario
  * runs the same code on all of them.
  *
  * What is compared: an *item* is a record whose end others must learn of: a grant that is revoked or expires, a key
@@ -120,10 +120,6 @@ struct system_kind {
                                   system_gone gone, void *args, size_t size, struct system_watcher **watchers,
                                   struct lapse_error *error);
     void (*watchers_close)(struct system_watcher *watchers);
-    /* NULL, or: items [first, first + n) will end next; returns when every watcher would be told. For systems whose
-     * watches are one-shot or by item. */
-    lapse_result (*watchers_arm)(struct system_watcher *watchers, uint32_t first, uint32_t n,
-                                 struct lapse_error *error);
 };
 
 /* All kinds that this build knows, NULL-terminated; Lapse first. A peer whose client library is missing at build time

@@ -96,17 +96,6 @@ void watcher_times_close(struct watcher_times *times)
     free(times);
 }
 
-lapse_result watcher_times_arm(struct watcher_times *times, uint32_t first, uint32_t n, struct lapse_error *error)
-{
-    lapse_result result = lapse_ok();
-    if (times->system->kind->watchers_arm == NULL)
-        return result;
-    for (uint32_t i = 0; i < times->system->n_nodes && lapse_is_ok(result); i++)
-        if (times->places[i].watchers != NULL)
-            result = times->system->kind->watchers_arm(times->places[i].watchers, first, n, error);
-    return result;
-}
-
 /* --- waiting ------------------------------------------------------------------------------------------------------ */
 
 struct look {

@@ -21,9 +21,6 @@ lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node,
                                    struct lapse_error *error) LAPSE_MUST_USE;
 /* Nobody waits for the watchers of `node` until it is awaited again; they stay open. */
 void watcher_times_await(struct watcher_times *times, uint32_t node, bool awaited);
-/* Items [first, first + n) will end next: for systems whose watches are set by item. */
-lapse_result watcher_times_arm(struct watcher_times *times, uint32_t first, uint32_t n,
-                               struct lapse_error *error) LAPSE_MUST_USE;
 
 /* Waits until every awaited watcher was told of all items [first, first + n): 0. Otherwise returns how many (watcher,
  * item) pairs are missing, when nothing has come for `patience_ms` or a signal came. */

@@ -203,8 +203,7 @@ static lapse_result writer_open(struct system *system, struct bench_loop *loop, 
 {
     struct system_writer *one = mem_calloc(1, sizeof *one);
     one->system = system;
-    lapse_result result =
-        peer_writer_open(&one->base, loop, peer_of(system)->address[node - 1], &nats_protocol, 0, error);
+    lapse_result result = peer_writer_open(&one->base, loop, peer_of(system)->address[node - 1], &nats_protocol, error);
     if (lapse_is_ok(result))
         *writer = one;
     else
@@ -238,7 +237,7 @@ static void subscribe(struct peer_link *link)
     nats_watch(link, 0);
 }
 
-static const struct peer_link_watchers_options watching = {&nats_protocol, 0, 0, subscribe};
+static const struct peer_link_watchers_options watching = {&nats_protocol, subscribe};
 
 static lapse_result watchers_open(struct system *system, struct bench_loop *loop, uint32_t n, uint32_t node,
                                   system_gone gone, void *args, size_t size, struct system_watcher **watchers,

@@ -228,4 +228,4 @@ static size_t take(struct peer_link *link, struct slice bytes)
     return len + 2;
 }
 
-const struct peer_link_protocol nats_protocol = {greet, take, NULL};
+const struct peer_link_protocol nats_protocol = {greet, take};

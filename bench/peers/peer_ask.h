@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 
-/* Connects to `address` ("127.0.0.1:2181"), sends `request`, and reads into `answer` (NUL-terminated) until it contains
+/* Connects to `address` ("127.0.0.1:4222"), sends `request`, and reads into `answer` (NUL-terminated) until it contains
  * `enough` (NULL: until the other side closes) or is full. UNAVAILABLE when nobody listens, or when nothing comes for a
  * second; then `answer` has what came before. */
 lapse_result peer_ask(const char *address, const char *request, const char *enough, char *answer, size_t size,

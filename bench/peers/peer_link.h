@@ -1,4 +1,4 @@
-/* A plain TCP connection to a peer whose protocol is messages on one ordered stream (ZooKeeper, NATS), on a bench loop.
+/* A plain TCP connection to a peer whose protocol is messages on one ordered stream (NATS), on a bench loop.
  *
  *   closed --peer_link_open--> connecting --> greeting --peer_link_ready--> ready
  *      \_______________________|_____________|_______________________/
@@ -20,8 +20,6 @@ struct peer_link_protocol {
     /* Takes one message from the front: its length, 0 as long as it isn't whole. May call peer_link_ready,
      * peer_link_break and the user's functions. */
     size_t (*take)(struct peer_link *link, struct slice bytes);
-    /* NULL, or called every few seconds: what keeps an idle session alive. */
-    void (*keep)(struct peer_link *link);
 };
 
 /* Never called on the stack of a call into the link, but for peer_link_ready and from within `take`. */
@@ -45,7 +43,6 @@ struct peer_link {
     enum peer_link_state state;
     bool ending;
     uint64_t id;        /* unique in this process */
-    int32_t session_ms; /* the protocol's: asked for, then given */
     struct buf rest;    /* a message that isn't whole yet */
     struct buf waiting; /* written before it was ready */
 };

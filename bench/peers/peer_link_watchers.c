@@ -6,9 +6,7 @@
 #include "bench/peers/peer_link_clients.h"
 
 #define PATIENCE_MS 120000u
-/* How often the first link at each node is kept alive; the others a tenth as often. */
-#define KEEP_MS 1000u
-/* ZooKeeper's backlog is 50. */
+#define RECHECK_MS 1000u
 #define OPENING_MAX 32u
 #define RETRY_MS 50u
 /* A watcher that isn't confirmed within this time starts again: NATS sometimes doesn't answer a consumer's creation. */
@@ -27,8 +25,8 @@ struct system_watcher {
     struct bench_loop *loop;
     struct bench_gate *gate; /* all told; then, all closed */
     system_gone gone;
-    uv_timer_t keep, retry;
-    uint32_t n, n_nodes, started, n_told, n_kept;
+    uv_timer_t recheck, retry;
+    uint32_t n, started, n_told;
     bool closing;
     struct lapse_error error; /* why one could not be opened */
     struct peer_link_watcher list[];
@@ -108,24 +106,18 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
 
 static const struct peer_link_user user = {on_ready, on_answer, on_gone, on_closed};
 
-static void keep(struct peer_link_watcher *watcher, int64_t now_ns)
-{
-    if (watcher->link.state != LINK_READY)
-        return;
-    watcher->again = !watcher->told && now_ns - watcher->asked_ns > AGAIN_AFTER_NS;
-    if (watcher->again)
-        peer_link_close(&watcher->link);
-    else if (watcher->link.protocol->keep != NULL)
-        watcher->link.protocol->keep(&watcher->link);
-}
-
-static void on_keep(uv_timer_t *timer)
+/* Reconnects the watchers whose subscription has not been confirmed in time. */
+static void on_recheck(uv_timer_t *timer)
 {
     struct system_watcher *all = timer->data;
-    bool each = ++all->n_kept % 10 == 0 || all->n_told < all->n || all->started < all->n_nodes;
-    uint32_t n = each ? all->started : all->n_nodes;
-    for (uint32_t i = 0; i < n; i++)
-        keep(&all->list[i], bench_now_ns());
+    for (uint32_t i = 0; i < all->started && all->n_told < all->n; i++) {
+        struct peer_link_watcher *watcher = &all->list[i];
+        if (watcher->link.state != LINK_READY)
+            continue;
+        watcher->again = !watcher->told && bench_now_ns() - watcher->asked_ns > AGAIN_AFTER_NS;
+        if (watcher->again)
+            peer_link_close(&watcher->link);
+    }
 }
 
 /* --- opening ------------------------------------------------------------------------------------------------------ */
@@ -133,10 +125,10 @@ static void on_keep(uv_timer_t *timer)
 static void open_on_loop(void *arg)
 {
     struct system_watcher *all = arg;
-    CHECK(uv_timer_init(bench_loop_uv(all->loop), &all->keep) == 0);
+    CHECK(uv_timer_init(bench_loop_uv(all->loop), &all->recheck) == 0);
     CHECK(uv_timer_init(bench_loop_uv(all->loop), &all->retry) == 0);
-    all->keep.data = all->retry.data = all;
-    CHECK(uv_timer_start(&all->keep, on_keep, KEEP_MS, KEEP_MS) == 0);
+    all->recheck.data = all->retry.data = all;
+    CHECK(uv_timer_start(&all->recheck, on_recheck, RECHECK_MS, RECHECK_MS) == 0);
     for (uint32_t i = 0; i < OPENING_MAX; i++)
         start_next(all);
 }
@@ -148,12 +140,10 @@ static struct system_watcher *watchers_new(const struct peer_link_watchers_optio
     all->options = options;
     all->loop = loop;
     all->n = n;
-    all->n_nodes = system->n_nodes;
     all->gate = bench_gate_new();
     for (uint32_t i = 0; i < n; i++) {
         const char *address = peer_of(system)->address[(node != 0 ? node - 1 : i % system->n_nodes)];
         peer_link_init(&all->list[i].link, bench_loop_uv(loop), address, options->protocol, &user);
-        all->list[i].link.session_ms = i < system->n_nodes ? options->first_session_ms : options->session_ms;
         all->list[i].all = all;
     }
     return all;
@@ -201,7 +191,7 @@ static void close_on_loop(void *arg)
     for (uint32_t i = 0; i < all->started; i++)
         open += all->list[i].link.state != LINK_CLOSED;
     bench_gate_expect(all->gate, open + 2);
-    uv_close((uv_handle_t *)&all->keep, on_timer_closed);
+    uv_close((uv_handle_t *)&all->recheck, on_timer_closed);
     uv_close((uv_handle_t *)&all->retry, on_timer_closed);
     for (uint32_t i = 0; i < all->started; i++)
         peer_link_close(&all->list[i].link);

@@ -2,7 +2,6 @@
 #include "bench/peers/peer_link_clients.h"
 
 #define PATIENCE_MS 60000u
-#define KEEP_MS 1000u
 
 static struct peer_link_writer *of_link(struct peer_link *link)
 {
@@ -47,33 +46,20 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
 
 static const struct peer_link_user user = {on_ready, on_answer, on_gone, on_closed};
 
-static void on_keep(uv_timer_t *timer)
-{
-    struct peer_link_writer *writer = timer->data;
-    if (writer->link.state == LINK_READY)
-        writer->link.protocol->keep(&writer->link);
-}
-
 /* --- opening ------------------------------------------------------------------------------------------------------ */
 
 static void open_on_loop(void *arg)
 {
     struct peer_link_writer *writer = arg;
-    uv_loop_t *loop = bench_loop_uv(writer->loop);
-    writer->link.loop = loop;
-    CHECK(uv_timer_init(loop, &writer->keep) == 0);
-    writer->keep.data = writer;
-    if (writer->link.protocol->keep != NULL)
-        CHECK(uv_timer_start(&writer->keep, on_keep, KEEP_MS, KEEP_MS) == 0);
+    writer->link.loop = bench_loop_uv(writer->loop);
     peer_link_open(&writer->link);
 }
 
 lapse_result peer_writer_open(struct peer_link_writer *writer, struct bench_loop *loop, const char *address,
-                              const struct peer_link_protocol *protocol, int32_t session_ms, struct lapse_error *error)
+                              const struct peer_link_protocol *protocol, struct lapse_error *error)
 {
     *writer = (struct peer_link_writer){.loop = loop, .gate = bench_gate_new(), .opening = true};
     peer_link_init(&writer->link, NULL, address, protocol, &user);
-    writer->link.session_ms = session_ms;
     bench_gate_expect(writer->gate, 1);
     bench_loop_call(loop, open_on_loop, writer);
     if (!bench_gate_wait(writer->gate, PATIENCE_MS))
@@ -96,12 +82,6 @@ uint32_t peer_writer_number(struct peer_link_writer *writer, system_done done, v
 
 /* --- closing ------------------------------------------------------------------------------------------------------ */
 
-static void on_timer_closed(uv_handle_t *handle)
-{
-    struct peer_link_writer *writer = handle->data;
-    bench_gate_step(writer->gate);
-}
-
 static void close_on_loop(void *arg)
 {
     struct peer_link_writer *writer = arg;
@@ -109,8 +89,7 @@ static void close_on_loop(void *arg)
     writer->closing = true;
     opened(writer, &cancelled);
     peer_pending_finish_all(&writer->pending, &cancelled);
-    bench_gate_expect(writer->gate, writer->link.state == LINK_CLOSED ? 1 : 2);
-    uv_close((uv_handle_t *)&writer->keep, on_timer_closed);
+    bench_gate_expect(writer->gate, writer->link.state == LINK_CLOSED ? 0 : 1);
     peer_link_close(&writer->link);
 }
 

@@ -100,15 +100,12 @@ static lapse_result single(struct expiry *x, struct lapse_error *error)
     struct writer_pool_write *make = &x->alone;
     *make = (struct writer_pool_write){
         .item = x->next++, .verb = WRITER_POOL_MAKE, .ttl_ms = ttl_allowed(x->bench->system->kind, SINGLE_TTL_MS)};
-    lapse_result result = watcher_times_arm(x->times, make->item, 1, error);
-    if (!lapse_is_ok(result))
-        return result;
     x->random ^= x->random << 13;
     x->random ^= x->random >> 7;
     x->random ^= x->random << 17;
     bench_pause_ms((uint32_t)(x->random >> 32) % 500);
     writer_pool_send_closed(x->pool, make, 1, 1, NULL, NULL);
-    result = writer_pool_wait(x->pool, PATIENCE_MS, error);
+    lapse_result result = writer_pool_wait(x->pool, PATIENCE_MS, error);
     if (lapse_is_ok(result))
         result = events_wait(x, make->item, 1, error);
     if (lapse_is_ok(result))
@@ -173,11 +170,8 @@ static lapse_result burst_make(struct expiry *x, struct lapse_error *error)
     x->next += x->n;
     for (uint32_t i = 0; i < x->n; i++)
         x->makes[i] = (struct writer_pool_write){.item = x->first + i, .verb = WRITER_POOL_MAKE};
-    result = watcher_times_arm(x->times, x->first, x->n, error);
     int64_t making_ns = (int64_t)(SLOWER * 1e9 * x->n / per_s);
     x->window_ns = bench_now_ns() + making_ns + (ttl_allowed(bench->system->kind, 1) + SPARE_MS) * 1000000;
-    if (!lapse_is_ok(result))
-        return result;
     writer_pool_send_closed(x->pool, x->makes, x->n, IN_FLIGHT, aim, x);
     return writer_pool_wait(x->pool, PATIENCE_MS, error);
 }

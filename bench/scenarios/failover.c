@@ -233,8 +233,6 @@ static lapse_result one_round(struct failover *f, struct lapse_error *error)
     if (lapse_is_ok(result))
         result = writer_pool_open(f->bench->system, f->bench->writers, &f->pool, error);
     if (lapse_is_ok(result))
-        result = watcher_times_arm(f->times, f->next, f->stream, error);
-    if (lapse_is_ok(result))
         result = victim_choose(f, error);
     if (!lapse_is_ok(result))
         return result;

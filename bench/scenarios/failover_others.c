@@ -61,7 +61,7 @@ static lapse_result prepare(struct others *o, struct lapse_error *error)
         result = writer_pool_open(bench->system, bench->writers, &o->pool, error);
     if (lapse_is_ok(result))
         result = watcher_times_open(bench->system, bench->watchers, 1, o->n, &o->times, error);
-    return lapse_is_ok(result) ? watcher_times_arm(o->times, 0, o->n, error) : result;
+    return result;
 }
 
 static void start(struct others *o)

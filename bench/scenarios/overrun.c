@@ -97,9 +97,7 @@ static lapse_result make(struct overrun *o, struct lapse_error *error)
 {
     struct writer_pool *pool = NULL;
     uint32_t n = o->bench->settings.items;
-    lapse_result result = watcher_times_arm(o->times, o->first, n, error);
-    if (lapse_is_ok(result))
-        result = writer_pool_open(o->bench->system, o->bench->writers, &pool, error);
+    lapse_result result = writer_pool_open(o->bench->system, o->bench->writers, &pool, error);
     if (!lapse_is_ok(result))
         return result;
     for (uint32_t i = 0; i < n; i++)

@@ -158,22 +158,11 @@ static lapse_result wait_for(struct spread *spread, int64_t patience_ms, struct 
     return result;
 }
 
-static lapse_result arm(struct spread *spread, uint32_t first, uint32_t n, struct lapse_error *error)
-{
-    const struct system_kind *kind = spread->bench->system->kind;
-    if (kind->watchers_arm == NULL || spread->options.watchers == 0)
-        return lapse_ok();
-    return kind->watchers_arm(spread->watchers, first, n, error);
-}
-
 static lapse_result run_closed(struct spread *spread, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < spread->n && lapse_is_ok(result); i++) {
         progress("ending items", i, spread->n);
-        result = arm(spread, i, 1, error);
-        if (!lapse_is_ok(result))
-            break;
         bench_gate_expect(spread->gate, steps_of_one(spread));
         bench_loop_call(spread->bench->writers, send_next, spread);
         result = wait_for(spread, PATIENCE_MS, error);
@@ -184,13 +173,10 @@ static lapse_result run_closed(struct spread *spread, struct lapse_error *error)
 static lapse_result run_open(struct spread *spread, struct lapse_error *error)
 {
     int64_t length_ms = (int64_t)spread->n * 1000 / spread->options.rate;
-    lapse_result result = arm(spread, 0, spread->n, error);
-    if (!lapse_is_ok(result))
-        return result;
     progress("ending items at a rate", 0, 0);
     bench_gate_expect(spread->gate, spread->n * steps_of_one(spread));
     bench_loop_call(spread->bench->writers, begin_paced, spread);
-    result = wait_for(spread, length_ms + PATIENCE_MS, error);
+    lapse_result result = wait_for(spread, length_ms + PATIENCE_MS, error);
     bench_loop_call(spread->bench->writers, end_paced, spread);
     return result;
 }
@@ -246,9 +232,6 @@ static lapse_result run_others_closed(struct spread *spread, struct lapse_error 
     lapse_result result = lapse_ok();
     for (uint32_t i = 0; i < spread->n && lapse_is_ok(result); i++) {
         progress("ending items", i, spread->n);
-        result = arm(spread, i, 1, error);
-        if (!lapse_is_ok(result))
-            break;
         writer_pool_send_closed(spread->pool, &spread->writes[i], 1, 1, NULL, NULL);
         result = writer_pool_wait(spread->pool, OTHERS_PATIENCE_MS, error);
         if (lapse_is_ok(result))
@@ -261,15 +244,12 @@ static lapse_result run_others_closed(struct spread *spread, struct lapse_error 
 
 static lapse_result run_others_open(struct spread *spread, struct lapse_error *error)
 {
-    lapse_result result = arm(spread, 0, spread->n, error);
-    if (!lapse_is_ok(result))
-        return result;
     progress("ending items at a rate", 0, 0);
     spread->begin_ns = bench_now_ns();
     for (uint32_t i = 0; i < spread->n; i++)
         spread->writes[i].due_ns = due_of(spread, i);
     writer_pool_send_paced(spread->pool, spread->writes, spread->n);
-    result = writer_pool_wait(spread->pool, OTHERS_PATIENCE_MS, error);
+    lapse_result result = writer_pool_wait(spread->pool, OTHERS_PATIENCE_MS, error);
     return lapse_is_ok(result) ? await_told(spread, 0, spread->n, error) : result;
 }
 

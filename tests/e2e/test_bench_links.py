@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""lapse-bench beside real ZooKeeper and NATS servers, by its own clients of their protocols: what they measure, a node that
+"""lapse-bench with real NATS servers, through its own client of their protocol: what it measures, a node that
 dies in the middle, a cluster that was there before."""
 
 import json
@@ -28,8 +28,8 @@ def children(pid):
     return [int(child) for child in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
 
 
-class Peer:
-    """What must hold for each; the subclasses name the system."""
+class Nats(unittest.TestCase):
+    system = "nats"
 
     def setUp(self):
         if not is_here(self.system):
@@ -73,24 +73,6 @@ class Peer:
         self.assertEqual(process.returncode, 1, out + err)
         self.assertRegex(err, self.system + " [123] ended with signal 9")
         self.assertIsNotNone(json.loads(self.json.read_text())["partial"])
-
-
-class ZooKeeper(Peer, unittest.TestCase):
-    system = "zookeeper"
-
-    def test_deadlines_are_those_of_sessions(self):
-        report = self.measure("expiry")
-        self.assertGreaterEqual(report["samples"]["burst_lateness"]["n"], 100)
-        self.assertGreater(report["samples"]["burst_lateness"]["min"], 0, "none ends before its deadline")
-
-    def test_the_tuning_is_in_the_report(self):
-        report = self.measure("revocation", "--tuning", "tuned")
-        self.assertIn("tickTime=200 ", report["system"]["flags"])
-        self.assertEqual(report["system"]["version"][:2], "3.")
-
-
-class Nats(Peer, unittest.TestCase):
-    system = "nats"
 
     def test_it_can_not_do_deadlines_and_says_so(self):
         process = self.start("expiry", "--brief")

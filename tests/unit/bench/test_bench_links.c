@@ -1,11 +1,10 @@
-/* How the benchmark's clients of ZooKeeper and NATS read a server's bytes, however these are cut, and how they match
+/* How the benchmark's NATS client reads a server's bytes, however these are cut, and how it matches
  * answers to requests. tests/e2e/test_bench_peers.py uses real servers. */
 #include <stdio.h>
 
 #include "bench/peers/nats_link.h"
 #include "bench/peers/peer_link.h"
 #include "bench/peers/peer_pending.h"
-#include "bench/peers/zookeeper_link.h"
 #include "tests/unit/unit.h"
 
 static struct {
@@ -40,12 +39,11 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
 static const struct peer_link_user user = {on_ready, on_answer, on_gone, on_closed};
 
 /* A link in its first state, without a stream: what it writes is lost. */
-static struct peer_link fresh(const struct peer_link_protocol *protocol, int32_t session_ms)
+static struct peer_link fresh(const struct peer_link_protocol *protocol)
 {
     struct peer_link link;
     peer_link_init(&link, NULL, "127.0.0.1:1", protocol, &user);
     link.state = LINK_GREETING;
-    link.session_ms = session_ms;
     memset(&seen, 0, sizeof seen);
     return link;
 }
@@ -61,72 +59,6 @@ static void feed_cut(struct peer_link *link, struct slice bytes, size_t cut)
 {
     peer_link_feed(link, slice_of(bytes.data, cut));
     peer_link_feed(link, slice_of(bytes.data + cut, bytes.len - cut));
-}
-
-/* --- ZooKeeper ---------------------------------------------------------------------------------------------------- */
-
-#define GREETING(b1, b0)                                                                                               \
-    "\0\0\0\x25\0\0\0\0\0\0" b1 b0 "\1\2\3\4\5\6\7\x8\0\0\0\x10"                                                       \
-    "0123456789abcdef\0"
-#define ANSWER(n, e3, e0) "\0\0\0\x10\0\0\0" n "\0\0\0\0\0\0\0\x9" e3 e3 e3 e0
-#define EVENT(type, path)                                                                                              \
-    "\0\0\0\x2b\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\0\0\0\0\0\0\0" type "\0\0\0\3\0\0\0\xf" path
-
-static struct slice zookeeper_talk(void)
-{
-    static const char bytes[] = GREETING("\x27", "\x10") ANSWER("\5", "\0", "\0") EVENT("\2", "/items/00000042")
-        EVENT("\1", "/items/00000043") ANSWER("\6", "\xff", "\x9b") ANSWER("\7", "\xff", "\xfc");
-    return slice_of(bytes, sizeof bytes - 1);
-}
-
-Test(zookeeper_link, takes_messages_apart_wherever_they_are_cut)
-{
-    struct slice talk = zookeeper_talk();
-    for (size_t cut = 0; cut <= talk.len; cut++) {
-        struct peer_link link = fresh(&zookeeper_protocol, 30000);
-        feed_cut(&link, talk, cut);
-        expect(seen.ready == 1 && link.session_ms == 10000, "cut at %zu", cut);
-        expect(seen.gone == 1 && seen.items[0] == 42, "only deletions count: cut at %zu", cut);
-        expect(seen.answers == 3 && seen.numbers[0] == 5 && seen.numbers[2] == 7);
-        expect(seen.failures == 1, "no such node means that it was deleted before: cut at %zu", cut);
-        expect(link.rest.len == 0);
-        finish(&link);
-    }
-}
-
-Test(zookeeper_link, a_deadline_must_be_given_as_it_was_asked_for)
-{
-    static const char given[] = GREETING("\x27", "\x10");
-    struct peer_link link = fresh(&zookeeper_deadline_protocol, 9999);
-    peer_link_feed(&link, slice_of(given, sizeof given - 1));
-    expect(seen.ready == 0 && link.ending);
-    finish(&link);
-    link = fresh(&zookeeper_deadline_protocol, 10000);
-    peer_link_feed(&link, slice_of(given, sizeof given - 1));
-    expect(seen.ready == 1 && !link.ending);
-    finish(&link);
-}
-
-Test(zookeeper_link, refuses_a_session_that_is_over_and_messages_that_are_none)
-{
-    static const char over[] = GREETING("\0", "\0"), negative[] = "\xff\xff\xff\xff", shorter[] = "\0\0\0\2ab";
-    const struct slice bad[] = {slice_of(over, sizeof over - 1), slice_of(negative, 4), slice_of(shorter, 6)};
-    for (size_t i = 0; i < 3; i++) {
-        struct peer_link link = fresh(&zookeeper_protocol, 30000);
-        peer_link_feed(&link, bad[i]);
-        expect(link.ending && seen.ready == 0, "case %zu", i);
-        finish(&link);
-    }
-}
-
-Test(zookeeper_link, an_event_whose_path_is_cut_short_names_no_item)
-{
-    static const char event[] = GREETING("\x27", "\x10") "\0\0\0\x2a\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\0"
-                                                         "\0\0\0\0\0\0\2\0\0\0\3\0\0\0\xf/items/0000004";
-    struct peer_link link = fresh(&zookeeper_protocol, 30000);
-    peer_link_feed(&link, slice_of(event, sizeof event - 1));
-    expect(seen.ready == 1 && seen.gone == 0);
-    finish(&link);
 }
 
 /* --- NATS --------------------------------------------------------------------------------------------------------- */
@@ -146,7 +78,7 @@ Test(nats_link, takes_messages_apart_wherever_they_are_cut)
 {
     struct slice talk = slice_str(nats_talk);
     for (size_t cut = 0; cut <= talk.len; cut++) {
-        struct peer_link link = fresh(&nats_protocol, 0);
+        struct peer_link link = fresh(&nats_protocol);
         feed_cut(&link, talk, cut);
         expect(!link.ending && link.rest.len == 0, "cut at %zu", cut);
         expect(seen.ready == 1 && seen.gone == 1 && seen.items[0] == 42, "cut at %zu", cut);
@@ -161,7 +93,7 @@ Test(nats_link, refuses_messages_that_are_none)
     static const char *const bad[] = {"MSG a 1\r\n", "MSG a b 4\r\nabcd\r\n", "HMSG a 1 9 4\r\nabcd\r\n",
                                       "MSG a 1 99999999999\r\n", "-ERR 'Authorization Violation'\r\n"};
     for (size_t i = 0; i < 5; i++) {
-        struct peer_link link = fresh(&nats_protocol, 0);
+        struct peer_link link = fresh(&nats_protocol);
         peer_link_feed(&link, slice_str("PONG\r\n"));
         peer_link_feed(&link, slice_str(bad[i]));
         expect(link.ending, "%s", bad[i]);
