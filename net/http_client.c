@@ -108,8 +108,11 @@ void http_client_open(struct http_client *client, const char *ca_file, size_t an
     SET(client, CURLOPT_NOPROGRESS, 0L);
     SET(client, CURLOPT_XFERINFOFUNCTION, on_progress);
     SET(client, CURLOPT_XFERINFODATA, client);
-    if (ca_file[0] != '\0')
+    if (ca_file[0] != '\0') {
         SET(client, CURLOPT_CAINFO, ca_file);
+        /* Otherwise libcurl also trusts the system's directory of CA certificates. */
+        SET(client, CURLOPT_CAPATH, NULL);
+    }
 }
 
 CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status)

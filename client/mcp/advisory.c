@@ -54,8 +54,10 @@ static void ask(uv_work_t *work)
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, refuse_body);
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, ANSWER_MS);
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    if (probe->config->authorities[0] != '\0')
+    if (probe->config->authorities[0] != '\0') {
         (void)curl_easy_setopt(curl, CURLOPT_CAINFO, probe->config->authorities);
+        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+    }
     (void)curl_easy_perform(curl);
     probe->status = 0;
     (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &probe->status);

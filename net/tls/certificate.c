@@ -99,6 +99,14 @@ bool certificate_is_login_authority(const X509 *authority)
     return find_extension(authority, CERTIFICATE_OID_LOGIN_AUTHORITY, &value) > 0;
 }
 
+bool certificate_is_login_signer(X509 *certificate)
+{
+    char domain[LIMIT_PRINCIPAL + 1];
+    return X509_check_ca(certificate) == 1 && X509_self_signed(certificate, 0) == 0 &&
+           X509_get_pathlen(certificate) == 0 && X509_get_extended_key_usage(certificate) == XKU_SSL_CLIENT &&
+           certificate_authority_domain(certificate, domain);
+}
+
 bool certificate_set_login_end(X509 *certificate, int64_t end_s)
 {
     unsigned char *der = NULL;

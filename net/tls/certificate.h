@@ -23,6 +23,9 @@ bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINC
 
 bool certificate_mark_login_authority(X509 *authority);
 bool certificate_is_login_authority(const X509 *authority);
+/* Returns whether the certificate has the profile of `lapse pki login-signer`: an intermediate CA that names a trust
+ * domain and can issue only client certificates. The issuer is not checked. */
+bool certificate_is_login_signer(X509 *certificate);
 bool certificate_set_login_end(X509 *certificate, int64_t end_s);
 /* Returns the login's end in Unix seconds; 0 if it is missing or unreadable. */
 int64_t certificate_login_end(const X509 *certificate);

@@ -12,6 +12,7 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
 
 #include "net/tls/certificate.h"
 #include "net/tls/login_uri.h"
@@ -56,26 +57,62 @@ static lapse_result load_key(SSL_CTX *context, const struct tls_files *files, st
     return result;
 }
 
+static bool has_issuer_in(const STACK_OF(X509) * certificates, X509 *certificate)
+{
+    for (int i = 0; i < sk_X509_num(certificates); i++) {
+        X509 *issuer = sk_X509_value(certificates, i);
+        if (X509_check_issued(issuer, certificate) == X509_V_OK &&
+            X509_verify(certificate, X509_get0_pubkey(issuer)) == 1)
+            return true;
+    }
+    return false;
+}
+
+/* Returns whether a chain may end at `certificate`, which is one of the CA file's `certificates`. An intermediate CA
+ * qualifies only if its issuer is absent from the file, so that the constraints of a configured issuer always apply.
+ * A login signer never qualifies: without the login CA above it, it could issue any identity. */
+static bool is_trust_anchor(const STACK_OF(X509) * certificates, X509 *certificate)
+{
+    if (X509_self_signed(certificate, 0) == 1)
+        return true;
+    return X509_check_ca(certificate) == 1 && !certificate_is_login_signer(certificate) &&
+           !has_issuer_in(certificates, certificate);
+}
+
+/* Adds the trust anchors to the context's store, and keeps the other certificates for building chains. */
+static void add_trust_anchors(struct tls_identity *identity, const STACK_OF(X509) * certificates)
+{
+    identity->intermediates = sk_X509_new_null();
+    CHECK(identity->intermediates != NULL);
+    for (int i = 0; i < sk_X509_num(certificates); i++) {
+        X509 *certificate = sk_X509_value(certificates, i);
+        if (is_trust_anchor(certificates, certificate))
+            CHECK(X509_STORE_add_cert(SSL_CTX_get_cert_store(identity->context), certificate) == 1);
+        else
+            CHECK(X509_add_cert(identity->intermediates, certificate, X509_ADD_FLAG_UP_REF) == 1);
+    }
+}
+
 static lapse_result use_authorities(struct tls_identity *identity, const struct buf *bytes, const char *path,
                                     struct lapse_error *error)
 {
-    int count = 0;
-    bool usable = true;
+    STACK_OF(X509) *certificates = sk_X509_new_null();
+    CHECK(certificates != NULL);
     BIO *bio = pem_bio(bytes);
     X509 *certificate;
-    while (usable && (certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
-        usable = X509_STORE_add_cert(SSL_CTX_get_cert_store(identity->context), certificate) == 1;
+    while ((certificate = PEM_read_bio_X509(bio, NULL, pem_no_passphrase, NULL)) != NULL) {
+        CHECK(sk_X509_push(certificates, certificate) > 0);
         /* One that is over already harms nobody: its successor is in the file, or nothing works anyway. */
         struct validity validity = certificate_validity(certificate);
         bool over = validity.until_s * 1000 < tls_time_ms();
         if (!over && (identity->authority.until_s == 0 || validity.until_s < identity->authority.until_s))
             identity->authority = validity;
-        X509_free(certificate);
-        count++;
     }
     /* The loop ends at the end of the file, or at a block that does not parse: that one must not go unnoticed. */
-    if (usable && count > 0)
-        usable = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+    bool usable = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+    int count = sk_X509_num(certificates);
+    add_trust_anchors(identity, certificates);
+    sk_X509_pop_free(certificates, X509_free);
     BIO_free(bio);
     ERR_clear_error();
     if (count == 0)
@@ -227,12 +264,16 @@ static lapse_result check_own_certificate(struct tls_identity *identity, const c
 /* What is sent along with our certificate is decided once, not in each handshake: its file's chain, or else the
  * intermediate authorities among those that we trust. Never the root: a peer that trusts it has it, and would spend a
  * quarter of the handshake on parsing it. */
-static void settle_chain(SSL_CTX *context)
+static void settle_chain(const struct tls_identity *identity)
 {
+    SSL_CTX *context = identity->context;
     STACK_OF(X509) *above = NULL;
     (void)SSL_CTX_get0_chain_certs(context, &above);
-    if (sk_X509_num(above) <= 0)
-        (void)SSL_CTX_build_cert_chain(context, SSL_BUILD_CHAIN_FLAG_NO_ROOT | SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR);
+    if (sk_X509_num(above) <= 0) {
+        (void)SSL_CTX_set1_chain(context, identity->intermediates); /* The candidates for the next call. */
+        (void)SSL_CTX_build_cert_chain(context, SSL_BUILD_CHAIN_FLAG_UNTRUSTED | SSL_BUILD_CHAIN_FLAG_NO_ROOT |
+                                                    SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR);
+    }
     (void)SSL_CTX_set_mode(context, SSL_MODE_NO_AUTO_CHAIN);
 }
 
@@ -305,7 +346,7 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     if (lapse_is_ok(result))
         result = load_deny_list(loaded, files->deny_list, error);
     if (lapse_is_ok(result))
-        settle_chain(loaded->context);
+        settle_chain(loaded);
     ERR_clear_error();
 
     if (lapse_is_ok(result))
@@ -385,6 +426,7 @@ void tls_identity_unref(struct tls_identity *identity)
     for (size_t i = 0; i < identity->denied_count; i++)
         free(identity->denied[i]);
     free(identity->denied);
+    sk_X509_pop_free(identity->intermediates, X509_free);
     sk_X509_CRL_pop_free(identity->revoked, X509_CRL_free);
     free(identity);
 }

@@ -32,7 +32,9 @@ struct tls_identity {
     size_t denied_count;
     struct validity authority;    /* of the authority that expires first */
     STACK_OF(X509_CRL) * revoked; /* the authorities' lists */
-    uint8_t files_sha256[4][32];  /* of what tls_identity_renew has read; else zero */
+    /* The certificates of the CA file that are not trust anchors. They only complete chains. */
+    STACK_OF(X509) * intermediates;
+    uint8_t files_sha256[4][32]; /* of what tls_identity_renew has read; else zero */
 };
 
 struct tls_settings {

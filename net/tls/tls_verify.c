@@ -264,18 +264,27 @@ static int has_begun(int holds, X509_STORE_CTX *store)
     return 1;
 }
 
-static void judge_by_time(X509_STORE_CTX *store, int64_t now_s)
+/* Returns whether the peer's certificate chains to a trust anchor at the time `now_s`. The store contains only trust
+ * anchors (is_trust_anchor in tls_identity.c), which need not be self-signed. */
+static bool verify_chain(X509_STORE_CTX *store, const struct tls_identity *identity, int64_t now_s)
 {
+    STACK_OF(X509) *received = X509_STORE_CTX_get0_untrusted(store), *candidates = sk_X509_dup(identity->intermediates);
+    CHECK(candidates != NULL && X509_add_certs(candidates, received, X509_ADD_FLAG_DEFAULT) == 1);
+    X509_STORE_CTX_set0_untrusted(store, candidates);
+    X509_STORE_CTX_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
     X509_STORE_CTX_set_time(store, 0, (time_t)now_s);
     X509_STORE_CTX_set_verify_cb(store, has_begun);
+    bool verified = X509_verify_cert(store) == 1;
+    X509_STORE_CTX_set0_untrusted(store, received);
+    sk_X509_free(candidates);
+    return verified;
 }
 
 static lapse_result judge(X509_STORE_CTX *store, const struct tls_identity *identity, struct tls_stream *stream)
 {
     struct lapse_error *error = &stream->why;
     bool server = SSL_is_server(stream->ssl) == 0; /* the other side's role */
-    judge_by_time(store, tls_time_ms() / 1000);
-    if (X509_verify_cert(store) != 1)
+    if (!verify_chain(store, identity, tls_time_ms() / 1000))
         return explain_chain(X509_STORE_CTX_get_error(store), stream->peer.address, error);
     lapse_result result = check_chain(identity, X509_STORE_CTX_get0_chain(store), server, &stream->peer, error);
     if (lapse_is_ok(result) && server)
@@ -311,8 +320,7 @@ static bool still_verifies(const struct tls_stream *stream, const struct tls_ide
         X509_STORE_CTX_set_default(store, server ? "ssl_server" : "ssl_client") != 1)
         return false;
     X509_STORE_CTX_set_depth(store, LIMIT_TLS_CHAIN_DEPTH);
-    judge_by_time(store, judged_at(stream, leaf));
-    return X509_verify_cert(store) == 1 &&
+    return verify_chain(store, identity, judged_at(stream, leaf)) &&
            lapse_is_ok(check_chain(identity, X509_STORE_CTX_get0_chain(store), server, &peer, NULL)) &&
            peer.login == stream->peer.login;
 }

@@ -69,7 +69,7 @@ is_key_of() {
 install_certificate() {
   local key=/etc/lapse/$1.key
   [ -e "$1.pem" ] || die "$1.pem is missing; have $state/$1.csr signed first"
-  openssl verify -CAfile ca.pem -untrusted "$1.pem" "$1.pem" >/dev/null || die "$1.pem is not valid under ca.pem; get another one"
+  openssl verify -partial_chain -CAfile ca.pem -untrusted "$1.pem" "$1.pem" >/dev/null || die "$1.pem is not valid under ca.pem; get another one"
   [ -z "${3:-}" ] || has_name "$1.pem" "$3" || die "$1.pem lacks the name $3; get one that has all names of the request"
   if ! is_key_of "$key" "$1.pem"; then
     is_key_of "$state/$1.key" "$1.pem" || die "$1.pem is for a key that this machine doesn't have; get a new one: run.sh renew $part"

@@ -402,6 +402,21 @@ Test(login_certificate, a_login_authority_that_another_one_signed_stays_one)
     refuse_crafted(leaf(NODE1, "marked"), "signed by a node's signer");
 }
 
+Test(login_certificate, a_signer_in_the_ca_file_is_not_a_trust_anchor)
+{
+    expect_eq(rename(fixture_path(dir, SIGNER ".pem"), fixture_path(dir, "ca.pem")), 0);
+    fixture_append(dir, SIGNER ".pem", "ca.pem");
+    refuse_crafted(leaf(NODE1, SIGNER), "doesn't trust");
+}
+
+Test(login_certificate, the_login_rules_apply_when_the_ca_file_also_contains_the_signer)
+{
+    craft_bare_authority("bare", true);
+    craft_bare_signer("signer", "bare", false);
+    fixture_append(dir, "ca.pem", "signer.pem");
+    refuse_crafted(leaf(NODE1, "signer"), "can't vouch for");
+}
+
 Test(login_certificate, a_stolen_signer_is_denied_by_its_thumbprint)
 {
     struct end client = {0};
