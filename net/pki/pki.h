@@ -38,7 +38,8 @@ lapse_result pki_init_logins(const char *dir, const char *domain, uint32_t days,
 lapse_result pki_issue_login_signer(const char *dir, uint64_t node, const struct pki_request *request,
                                     struct lapse_error *error) LAPSE_MUST_USE;
 /* Puts the certificate in the file `path` on the list of revoked ones in DIR/ca.pem. NOT_FOUND: no certificate there;
- * FAILED_PRECONDITION: another authority issued it; ALREADY_EXISTS: it is on the list. */
+ * FAILED_PRECONDITION: another authority issued it; ALREADY_EXISTS: it is on the list. A login signer is revoked with
+ * DIR/login-ca.key, and any other certificate with DIR/ca.key. */
 lapse_result pki_revoke(const char *dir, const char *path, const char *passphrase,
                         struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -1,5 +1,6 @@
 /* pki_revoke: the list of revoked certificates (a CRL) is stored beside the authority's certificate in DIR/ca.pem. So
- * whoever trusts the authority also has the list, and only one file must be copied to all machines. */
+ * whoever trusts the authority also has the list, and only one file must be copied to all machines. The
+ * login CA's list, which revokes login signers, is stored in the same file. */
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -12,6 +13,7 @@
 #include "net/pki/pki.h"
 #include "net/pki/pki_authority.h"
 #include "net/pki/pki_file.h"
+#include "net/tls/certificate.h"
 
 /* All that stands in DIR/ca.pem: while an authority is replaced, its successor does, too. NULL when it can't be read. */
 static STACK_OF(X509_INFO) * read_all(const char *path)
@@ -91,9 +93,7 @@ static lapse_result check_issued(const struct pki_authority *authority, X509_CRL
                                  const char *path, struct lapse_error *error)
 {
     X509_REVOKED *entry;
-    if (certificate == NULL)
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s holds no PEM certificate", path);
-    if (X509_check_ca(certificate) != 0)
+    if (X509_check_ca(certificate) != 0 && !certificate_is_login_signer(certificate))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "%s is an authority's: take it out of the file of authorities everywhere instead", path);
     if (X509_verify(certificate, X509_get0_pubkey(authority->certificate)) != 1) {
@@ -106,21 +106,22 @@ static lapse_result check_issued(const struct pki_authority *authority, X509_CRL
     return lapse_ok();
 }
 
-static bool write_others(BIO *bio, const struct pki_authority *authority, STACK_OF(X509_INFO) * all)
+/* Writes `list` in place of the CA's previous CRL, then the other CRLs, then the certificates in their original order. */
+static bool write_ca_file(BIO *bio, const struct pki_authority *authority, X509_CRL *list, STACK_OF(X509_INFO) * all)
 {
-    bool done = true;
+    bool done = PEM_write_bio_X509_CRL(bio, list) == 1;
     for (int i = 0; i < sk_X509_INFO_num(all) && done; i++) {
-        const X509_INFO *one = sk_X509_INFO_value(all, i);
-        if (one->x509 != NULL && X509_cmp(one->x509, authority->certificate) != 0)
-            done = PEM_write_bio_X509(bio, one->x509) == 1;
-        if (done && one->crl != NULL && !is_own(one->crl, authority))
-            done = PEM_write_bio_X509_CRL(bio, one->crl) == 1;
+        X509_CRL *other = sk_X509_INFO_value(all, i)->crl;
+        done = other == NULL || is_own(other, authority) || PEM_write_bio_X509_CRL(bio, other) == 1;
+    }
+    for (int i = 0; i < sk_X509_INFO_num(all) && done; i++) {
+        X509 *certificate = sk_X509_INFO_value(all, i)->x509;
+        done = certificate == NULL || PEM_write_bio_X509(bio, certificate) == 1;
     }
     return done;
 }
 
-/* Beside it first: a file that is half written would leave everybody without an authority. The list stands before its
- * authority, so that who takes the others out, which stand behind it, keeps both. */
+/* Replaces the CA file atomically, because a partial file would contain no trust anchor. */
 static lapse_result replace(const char *path, const struct pki_authority *authority, X509_CRL *list,
                             STACK_OF(X509_INFO) * all, struct lapse_error *error)
 {
@@ -129,8 +130,7 @@ static lapse_result replace(const char *path, const struct pki_authority *author
     BIO *bio = BIO_new(BIO_s_mem());
     (void)snprintf(fresh, sizeof fresh, "%s.new", path);
     (void)unlink(fresh);
-    if (bio == NULL || PEM_write_bio_X509_CRL(bio, list) != 1 || PEM_write_bio_X509(bio, authority->certificate) != 1 ||
-        !write_others(bio, authority, all))
+    if (bio == NULL || !write_ca_file(bio, authority, list, all))
         result = pki_failed(error, "cannot encode the list of revoked certificates");
     else
         result = pki_file_create(fresh, 0644, bio, error);
@@ -140,19 +140,20 @@ static lapse_result replace(const char *path, const struct pki_authority *author
     return result;
 }
 
-static lapse_result revoke_in(const char *ca, const struct pki_authority *authority, const char *path,
-                              struct lapse_error *error)
+static lapse_result revoke_in(const char *ca, const struct pki_authority *authority, X509 *certificate,
+                              const char *path, struct lapse_error *error)
 {
     STACK_OF(X509_INFO) *all = read_all(ca);
+    if (all == NULL)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "cannot add the CRL to %s: the file is missing or damaged; copy it from a node", ca);
     X509_CRL *list = list_of(authority, all);
-    X509 *certificate = read_certificate(path);
     lapse_result result = list == NULL ? pki_failed(error, "cannot make a list of revoked certificates")
                                        : check_issued(authority, list, certificate, path, error);
     if (lapse_is_ok(result) && !sign_with(list, certificate, authority))
         result = pki_failed(error, "cannot sign the list of revoked certificates");
     if (lapse_is_ok(result))
         result = replace(ca, authority, list, all, error);
-    X509_free(certificate);
     X509_CRL_free(list);
     sk_X509_INFO_pop_free(all, X509_INFO_free);
     return result;
@@ -162,11 +163,16 @@ lapse_result pki_revoke(const char *dir, const char *path, const char *passphras
 {
     char ca[PKI_PATH_SIZE];
     struct pki_authority authority = {0};
-    lapse_result result = pki_authority_load(dir, &pki_general, passphrase, &authority, error);
+    X509 *certificate = read_certificate(path);
+    if (certificate == NULL)
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s holds no PEM certificate", path);
+    const struct pki_kind *kind = certificate_is_login_signer(certificate) ? &pki_logins : &pki_general;
+    lapse_result result = pki_authority_load(dir, kind, passphrase, &authority, error);
     if (lapse_is_ok(result))
         result = pki_file_path(dir, "ca", ".pem", ca, error);
     if (lapse_is_ok(result))
-        result = revoke_in(ca, &authority, path, error);
+        result = revoke_in(ca, &authority, certificate, path, error);
     pki_authority_release(&authority);
+    X509_free(certificate);
     return result;
 }

@@ -112,6 +112,65 @@ class Plan(unittest.TestCase):
         self.assertIn("not a PKCS #10 certificate request", refused.stderr)
 
 
+class Replacement(unittest.TestCase):
+    """The step `revoke` after node 2 was replaced. In place of ssh, a script unpacks the files for each machine into a directory."""
+
+    def setUp(self):
+        self.work = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.dir, self.pki = self.work / "prod", self.work / "prod/pki"
+        run(LAPSE, "cluster", "plan", "--out", self.dir, *HOSTS, *MORE)
+        run(LAPSE, "pki", "init", "--dir", self.pki, "--domain", "example.org")
+        run(LAPSE, "pki", "login-authority", "--dir", self.pki, "--domain", "example.org")
+        with open(self.pki / "ca.pem", "a") as ca:
+            ca.write((self.pki / "login-ca.pem").read_text())
+        self.issue(2)
+        (self.pki / "before").mkdir()  # As after `run.sh renew`.
+        for name in "node2", "login-signer-2":
+            (self.pki / f"{name}.pem").rename(self.pki / f"before/{name}.pem.~1~")
+            (self.pki / f"{name}.key").unlink()
+        for node in 1, 2, 22:
+            self.issue(node)
+        run(LAPSE, "cluster", "plan", "--out", self.dir, "--replace", HOSTS[1], "lapse4.example.org")
+        (self.work / "ssh").write_text(f'mkdir -p {self.work}/machines/$1 && tar -xC {self.work}/machines/$1\n')
+
+    def issue(self, node):
+        run(LAPSE, "pki", "issue", f"lapse/node/{node}", "--dir", self.pki, "--name", f"node{node}")
+        run(LAPSE, "pki", "login-signer", node, "--dir", self.pki)
+
+    def revoke(self, code):
+        env = os.environ | {"PATH": f"{pathlib.Path(LAPSE).parent}:{os.environ['PATH']}", "SSH": f"sh {self.work}/ssh"}
+        done = run("bash", "-c", f"LAPSE_PASSPHRASE_FILE=<(echo a long passphrase) {self.dir}/run.sh revoke", env=env, check=False)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done
+
+    def revoked(self):
+        """Returns the certificates that OpenSSL reports as revoked under the CA file that all machines have received."""
+        received = {file.parent.name: file.read_text() for file in self.work.glob("machines/*/ca.pem")}
+        hosts = HOSTS[0], HOSTS[2], "lapse4.example.org", "db1.example.org", "backup.example.org"
+        self.assertEqual(received, dict.fromkeys(hosts, (self.pki / "ca.pem").read_text()))
+        return {str(file.relative_to(self.pki)) for file in self.pki.rglob("*.pem*")
+                if "certificate revoked" in run("openssl", "verify", "-crl_check", "-CAfile", self.pki / "ca.pem", file, check=False).stderr}
+
+    CERTIFICATES = {"node2.pem", "before/node2.pem.~1~"}
+    SIGNERS = {"login-signer-2.pem", "before/login-signer-2.pem.~1~"}
+
+    def test_every_machine_receives_crls_with_exactly_the_certificates_of_the_replaced_node(self):
+        self.revoke(0)
+        self.assertEqual(self.revoked(), self.CERTIFICATES | self.SIGNERS)
+        for key in "ca.key", "login-ca.key":  # A later run needs no CA key.
+            (self.pki / key).unlink()
+        self.revoke(0)
+
+    def test_a_certificate_whose_ca_key_is_offline_is_reported_until_it_is_revoked(self):
+        (self.pki / "ca.key").rename(self.work / "ca.key")
+        pending = self.revoke(3).stderr
+        self.assertEqual(set(re.findall(r"(?m)^  pki/(\S+)$", pending)), self.CERTIFICATES)
+        self.assertEqual(self.revoked(), self.SIGNERS)
+        (self.work / "ca.key").rename(self.pki / "ca.key")
+        self.revoke(0)
+        self.assertEqual(self.revoked(), self.CERTIFICATES | self.SIGNERS)
+
+
 class Machine(unittest.TestCase):
     """run.sh with one node, whose machine is a directory. Its packages are there, and nothing is started."""
 

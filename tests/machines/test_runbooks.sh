@@ -175,6 +175,12 @@ in_plan <<<'lapse cluster plan --out . --packages new' >/dev/null
 runbook docs/operations/replace-node.md "Do it" | sed 's/lapse2.example.org/lapse2.example.net/' >"$work/replace" # it has moved
 while_revoking eval 'in_plan <"$work/replace"'
 follow replace-node.md "See that it worked"
+for file in lapse1:/etc/lapse/authorities.pem lapse4:/etc/lapse/authorities.pem db1:/etc/lapse/ca.pem backup:/etc/lapse/ca.pem; do
+  in_plan <<END || die "$file does not revoke the certificates of the replaced node"
+scp $file ../installed.pem
+[ "\$(openssl verify -crl_check -CAfile ../installed.pem pki/node2.pem pki/login-signer-2.pem 2>&1 | grep -c 'certificate revoked')" = 2 ]
+END
+done
 while_revoking follow replace-node.md "Add nodes"
 in_plan <<<'lapse cluster status --voters 5'
 

@@ -201,7 +201,7 @@ EXAMPLES(pki_login_signer_examples) = {
     {"for node 1", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_login_signer = {
     "pki login-signer", "NODE", 1, 1, "make a node's key for signing the certificates of logins",
-    "NODE is the node's id. Each node has its own signer: when a node is stolen, put the SHA-256 of its signer's certificate on the deny list, and the other nodes keep working.",
+    "NODE is the node's id. Each node has its own signer: when a node is stolen, revoke its signer with `lapse pki revoke`, and the other nodes keep working.",
     pki_login_signer_flags, pki_login_signer_examples, cmd_pki_login_signer, false};
 
 static const struct cli_flag pki_revoke_flags[] = {
@@ -211,7 +211,7 @@ EXAMPLES(pki_revoke_examples) = {
     {"a laptop was stolen", "lapse pki issue user/dev3 && lapse pki revoke pki/dev3.pem", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_revoke = {
     "pki revoke", "FILE", 1, 1, "revoke a certificate before it expires",
-    "FILE has the certificate. DIR/ca.pem holds the list of revoked certificates beside the authority's own: copy that file to everything that trusts the authority. With another authority, add its list (a CRL, PEM) to the file of authorities.", pki_revoke_flags, pki_revoke_examples, cmd_pki_revoke, false};
+    "FILE contains the certificate. If it is a login signer, the login CA revokes it, which invalidates all certificates that the signer has issued. DIR/ca.pem holds the list of revoked certificates beside the authority's own: copy that file to everything that trusts the authority. With another authority, add its list (a CRL, PEM) to the file of authorities.", pki_revoke_flags, pki_revoke_examples, cmd_pki_revoke, false};
 
 static const struct cli_flag pki_recovery_key_flags[] = {
     {.name = "dir", .value = "DIR", .kind = CLI_DIRECTORY, .fallback = "recovery", .help = "where recovery.key and recovery.pub go"},

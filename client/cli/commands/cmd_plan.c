@@ -201,7 +201,7 @@ static const struct cli_flag plan_flags[] = {
     {.name = "backup", .value = "HOST", .kind = CLI_TEXT, .help = "the machine that makes a backup each night; it gets an operator's key"},
     {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "send the machines the packages from here; otherwise they use their own apt sources"},
     {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the plan, as new nodes"},
-    {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, and add one on HOST, which may be the same"},
+    {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same"},
     {.name = "authority", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of the company's authority, PEM: run.sh then stops until it has signed the requests"},
     {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the cluster's name; otherwise the directory's"},
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .help = "the SPIFFE trust domain; otherwise the first host's domain"},

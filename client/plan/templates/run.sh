@@ -9,11 +9,12 @@
 #   sign      the certificates. With the company's authority it stops until they are there
 #   nodes     data directories and services; lost nodes go, new ones join
 #   others    backups and proxies, with their roles
+#   revoke    revokes the certificates and login signers of replaced nodes, and sends the CRLs to all machines
 #   check     lapse cluster check
 #   adopt     only when you name it: takes over nodes that were installed by hand, with their lapsed.conf
 #
 # It reaches the machines by your ssh, as root or with sudo. SSH="ssh -a -l admin" gives it options. The passphrase is asked once,
-# or read from the file $LAPSE_PASSPHRASE_FILE. Exit codes: 0 done, 3 it waits for certificates, others: failed.
+# or read from the file $LAPSE_PASSPHRASE_FILE. Exit codes: 0 done, 3 it waits for certificates or CRLs, others: failed.
 # `lapse cluster plan` writes this file anew.
 set -euo pipefail
 passphrase_file=${LAPSE_PASSPHRASE_FILE:+$(realpath -s "$LAPSE_PASSPHRASE_FILE")}
@@ -216,6 +217,45 @@ step_others() {
   done
 }
 
+# certificates_of ID: prints the files of a node's certificates and login signers, including those that `renew` has superseded.
+certificates_of() { find pki -maxdepth 2 -regextype posix-extended -regex "pki/(before/)?(node|login-signer-)$1\.pem(\.~[0-9]+~)?" | sort; }
+
+# needs_revocation FILE: succeeds if the certificate is valid under pki/ca.pem, and no CRL in that file lists it.
+needs_revocation() {
+  local serial crls
+  serial=$(openssl x509 -in "$1" -noout -serial) || die "$1 contains no certificate; restore the file from a copy of the plan"
+  crls=$(openssl storeutl -noout -text -crls pki/ca.pem) || die "pki/ca.pem is damaged; restore the file from a copy of the plan"
+  openssl verify -partial_chain -CAfile pki/ca.pem -untrusted "$1" "$1" &>/dev/null && ! grep -qx " *Serial Number: ${serial#*=}" <<<"$crls"
+}
+
+# This step runs last, so that a node that is still running leaves the cluster before its peers reject it, and so that a
+# missing CA key does not delay the replacement.
+step_revoke() {
+  local node file files key part pending=()
+  [ -n "$removed" ] || return 0
+  for node in ${removed//,/ }; do
+    files=$(certificates_of "${node%%=*}")
+    [ -n "$files" ] || echo "run.sh: warning: pki/ contains no certificate of the replaced node ${node%%=*}, so none was revoked" >&2
+    for file in $files; do
+      needs_revocation "$file" || continue
+      key=pki/ca.key
+      [[ $file != */login-signer-* ]] || key=pki/login-ca.key
+      [ ! -e $key ] || { say "revoking $file" && with_passphrase lapse pki revoke "$file" >/dev/null; } || true # Checked on the next line.
+      ! needs_revocation "$file" || pending+=("$file")
+    done
+  done
+  for part in "${parts[@]}"; do
+    say "$part: installing the CRLs"
+    cp pki/ca.pem "$part"
+    on "$part" start
+  done
+  [ ${#pending[@]} -gt 0 ] || return 0
+  printf '%s\n' "These certificates of replaced nodes are still valid, because the key of their CA is not available here:" "${pending[@]/#/  }" \
+    "Run 'lapse pki revoke FILE' where the key is, or append your CA's CRL (PEM) to pki/ca.pem. Then run this script again." \
+    "If your CA publishes no CRL, delete the file: the certificate then remains valid until it expires." >&2
+  exit 3
+}
+
 step_adopt() {
   local id
   [ -e pki/ca.pem ] || die "move the cluster's pki/ and recovery/ into $PWD first"
@@ -258,6 +298,6 @@ if [ "${1:-}" = renew ] || [ "${1:-}" = reinstall ]; then
   fi
   set --
 fi
-[ $# -gt 0 ] || set -- keys prepare sign nodes others check
+[ $# -gt 0 ] || set -- keys prepare sign nodes others revoke check
 for step in "$@"; do declare -F "step_$step" >/dev/null || die "no step is called $step; see: run.sh --help"; done
 for step in "$@"; do "step_$step" 9>&-; done

@@ -440,6 +440,17 @@ Test(login_certificate, a_stolen_signer_is_denied_by_its_thumbprint)
                   "which signed it, is on the deny list");
 }
 
+Test(login_certificate, a_revoked_signer_invalidates_the_certificates_that_it_has_issued)
+{
+    struct lapse_error error = {0};
+    log_in_as("user:dev1", HOUR_MS, HOUR_MS);
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, SIGNER ".pem"), NULL, &error)), "%s", error.message);
+    /* This rewrites the CA file, and must keep the login CA's CRL. */
+    expect(lapse_is_ok(pki_revoke(dir, fixture_path(dir, "user.pem"), NULL, &error)), "%s", error.message);
+    listen_as("node", NULL);
+    refuse_client((struct raw){.certificate = "login", .alpn = ALPN}, LAPSE_UNAUTHENTICATED, "was revoked");
+}
+
 /* ---- Time ---- */
 
 Test(login_certificate, a_connection_outlives_its_certificate_but_not_its_login)
