@@ -33,17 +33,17 @@ e2e_tests = e2e_long + [
   'main_job', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'barrier', 'exposures', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
   'apply', 'migration', 'preview_releases', 'nobody', 'plan', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
   'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'why',
-  'cluster_check', 'movers', 'responsible', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
+  'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
 e2e_folders = {
   'governance': ['agents', 'apply', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'migration', 'nobody',
     'offboard', 'policies', 'power', 'provenance', 'review', 'tokens'],
   'databases': ['connect', 'offers', 'probe_databases', 'provisioner', 'proxy', 'proxy_attacks', 'proxy_proof', 'standing', 'tutorial'],
-  'login': ['after_backup', 'cluster_check', 'console_company', 'login', 'login_renewal', 'login_tutorial', 'movers', 'responsible'],
+  'login': ['after_backup', 'cluster_check', 'console_company', 'intermediate_ca', 'login', 'login_renewal', 'login_tutorial', 'movers', 'responsible'],
   'records': ['audit', 'doors', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
 }
 # What runs in these runs in others, too: sanitizers would see nothing new in minutes. Who may do what is decided by the store, which the
 # simulator and its unit tests run with them. faketime must be loaded before all else, and so must they.
-e2e_once = ['bench', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
+e2e_once = ['bench', 'certificates', 'console', 'console_company', 'documents', 'doors', 'evidence', 'guarantee', 'incidents', 'intermediate_ca', 'json', 'login_tutorial', 'patience', 'plan', 'profiles', 'programs', 'report', 'tutorial', 'use', 'who', 'words', 'wrong_clocks'] + e2e_folders['governance']
 # With -v, unittest prints the reason for each skipped case, which tests/run.py reports.
 foreach name : e2e_tests
   folder = ''
