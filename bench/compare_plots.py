@@ -11,12 +11,12 @@ DISTRIBUTIONS = (
     ("fanout", "other_ack", "another write acknowledged while 3,000 are told"),
     ("expiry", "single_lateness", "one deadline at a time: late by"),
     ("expiry", "burst_lateness", "10,000 deadlines in one second: late by"),
-    ("failover-kill", "around", "revocations around kill -9 of the leader"),
+    ("failover-kill", "committed_after", "revocations committed after kill -9 of the leader"),
 )
 # Run, series, title.
 SERIES = (
-    ("failover-kill", "acknowledgement", "revocations acknowledged around kill -9 of the leader"),
-    ("failover-freeze", "acknowledgement", "revocations acknowledged around SIGSTOP of the leader"),
+    ("failover-kill", "committed", "revocations committed around kill -9 of the leader"),
+    ("failover-freeze", "committed", "revocations committed around SIGSTOP of the leader"),
 )
 
 

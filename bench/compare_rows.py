@@ -80,12 +80,16 @@ DEADLINES = (
 )
 
 FAILURE = (
-    Row("kill -9 of the leader → next acknowledged write, median", "failover-kill", "gap", "p50", aims=(Aim(200),)),
+    Row("kill -9 of the leader → next commit, median", "failover-kill", "gap", "p50", aims=(Aim(200),)),
     Row("… longest", "failover-kill", "gap", "max", aims=(Aim(400),)),
-    Row("SIGSTOP of the leader → next acknowledged write, median", "failover-freeze", "gap", "p50", aims=(Aim(100),)),
+    Row("… a revocation at that moment → last subscriber, median", "failover-kill", "subscriber", "p50"),
+    Row("… → enforced, median", "failover-kill", "enforced", "p50"),
+    Row("SIGSTOP of the leader → next commit, median", "failover-freeze", "gap", "p50", aims=(Aim(100),)),
     Row("… longest", "failover-freeze", "gap", "max"),
-    Row("the leader cut off → next acknowledged write, median", "failover-partition", "gap", "p50", aims=(Aim(100),)),
-    Row("kill -9 of a follower → next acknowledged write, median", "failover-follower", "gap", "p50"),
+    Row("… a revocation at that moment → last subscriber, median", "failover-freeze", "subscriber", "p50"),
+    Row("… → enforced, median", "failover-freeze", "enforced", "p50"),
+    Row("the leader cut off → next commit, median", "failover-partition", "gap", "p50", aims=(Aim(100),)),
+    Row("kill -9 of a follower → next commit, median", "failover-follower", "gap", "p50"),
     Row("the leader killed before a deadline: outlived by, longest", "overrun", "outlived", "max"),
     Row("… permitted after the deadline", "overrun", "permits_after_deadline", unit="", aims=(Aim(0),)),
 )

@@ -5,21 +5,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
-#include "bench/harness/progress.h"
 #include "bench/lapse/points_host.h"
 #include "bench/scenarios/scenario.h"
 #include "client/include/lapse.h"
 
 #define EXIT_USAGE 64
-/* How long it may take until a node is seen to have died. */
-#define DEATH_NS 1000000000
 #define NODE_FLAGS_MAX 16
 /* How long items last in a running cluster, where a killed run leaves them. The minimum allows for nodes that die, and
  * some elections. */
@@ -35,8 +31,8 @@ static const struct scenario *const scenarios[] = {
 
 struct command_line {
     const struct scenario *scenario;
-    const struct system_kind *kind;
     struct bench bench;
+    uint64_t given; /* A bit for each flag that was given, by its index in `numbers` and then `words`. */
     const char *json, *plots;
     char *node_flags[NODE_FLAGS_MAX + 1];
     int n_node_flags;
@@ -77,7 +73,7 @@ static const struct number_flag numbers[] = {
     {"rounds", NUMBER(rounds), 1, 10000, "how often"},
     {"items", NUMBER(items), 1, 2000000, "grants, keys"},
     {"in-flight", NUMBER(in_flight), 1, 4096, "writes at one time"},
-    {"seconds", NUMBER(seconds), 1, 86400, "how long"},
+    {"seconds", NUMBER(seconds), 1, 86400, "how long; failover: after the fault"},
     {"rate", NUMBER(rate), 1, 1000000, "a second, started at even distances whatever became of the earlier ones"},
     {"background", NUMBER(background), 1, 1000000, "other writes a second meanwhile"},
     {"beside", NUMBER(beside), 0, 8000000, "other items with deadlines far away"},
@@ -119,7 +115,7 @@ static const struct {
     {"node-flag", NODE_FLAG, "FLAG", "for every node, as --node-flag=--raft-election-timeout-ms=300; may be repeated"},
     {"endpoints", ENDPOINTS, "LIST", "a running cluster instead: host:port, separated by commas"},
     {"credentials", CREDENTIALS, "DIR", "for it: ca.pem and the .pem and .key of operator, dev1, oncall and proxy1"},
-    {"metrics", METRICS, "LIST", "revocation: each endpoint's HTTP port (listen.http), in the same order"},
+    {"metrics", METRICS, "LIST", "each endpoint's HTTP port (listen.http), in the same order"},
     {"keep", KEEP, NULL, "leave the nodes' directory with data and logs"},
     {"json", JSON, "FILE", "the report; - for standard output"},
     {"plots", PLOTS, "DIR", "SVG plots (gnuplot)"},
@@ -128,11 +124,20 @@ static const struct {
     {"help", HELP, NULL, NULL},
 };
 
+static void print_scenario(const struct scenario *scenario)
+{
+    printf("  %-11s  %s\n", scenario->name, scenario->summary);
+    if (scenario->flags != NULL)
+        printf("%15s%s\n", "", scenario->flags);
+    if (scenario->endpoint_flags != NULL)
+        printf("%15swith --endpoints: %s\n", "", scenario->endpoint_flags);
+}
+
 static void print_help(void)
 {
     puts("Usage: lapse-bench SCENARIO [FLAGS]\n\nScenarios:");
     for (size_t i = 0; i < ARRAY_LEN(scenarios); i++)
-        printf("  %-11s  %s\n%15s%s\n", scenarios[i]->name, scenarios[i]->summary, "", scenarios[i]->flags);
+        print_scenario(scenarios[i]);
     puts("\nFlags of scenarios:");
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
         printf("  --%-11s N  %s\n", numbers[i].name, numbers[i].help);
@@ -140,7 +145,7 @@ static void print_help(void)
         char name[40];
         snprintf(name, sizeof name, "%s %s", words[i].name, words[i].argument == NULL ? "" : words[i].argument);
         if (words[i].id == SYSTEM)
-            puts("\nFlags of all:");
+            puts("\nOther flags (a flag that would have no effect is rejected):");
         if (words[i].help != NULL)
             printf("  --%-19s %s\n", name, words[i].help);
     }
@@ -185,6 +190,7 @@ static int take_number(struct bench_settings *settings, const struct number_flag
     unsigned long value = strtoul(text, &end, 10);
     if (*text < '0' || *text > '9' || *end != '\0' || value < flag->low || value > flag->high)
         return usage_error("--%s \"%s\" is not a number from %u to %u", flag->name, text, flag->low, flag->high);
+    settings->has_warmup |= flag->offset == NUMBER(warmup);
     *(uint32_t *)((char *)settings + flag->offset) = (uint32_t)value;
     return 0;
 }
@@ -215,8 +221,8 @@ static int take_node_flag(struct command_line *line, char *value)
 
 static int take_system(struct command_line *line, const char *value)
 {
-    line->kind = system_find(value);
-    return line->kind != NULL ? 0 : usage_error("no system \"%s\"; lapse-bench --list names them", value);
+    line->bench.kind = system_find(value);
+    return line->bench.kind != NULL ? 0 : usage_error("no system \"%s\"; lapse-bench --list names them", value);
 }
 
 /* 0, or the exit code. */
@@ -274,9 +280,9 @@ static int take_word(struct command_line *line, int id, char *value)
 static int take_flags(struct command_line *line, int argc, char **argv)
 {
     struct option options[ARRAY_LEN(numbers) + ARRAY_LEN(words) + 1];
-    int id, failed = 0;
+    int id, index = 0, failed = 0;
     options_make(options);
-    while (failed == 0 && (id = getopt_long(argc, argv, "h", options, NULL)) != -1) {
+    while (failed == 0 && (id = getopt_long(argc, argv, "h", options, &index)) != -1) {
         if (id == HELP || id == 'h') {
             print_help();
             return EXIT_SUCCESS;
@@ -289,6 +295,9 @@ static int take_flags(struct command_line *line, int argc, char **argv)
             printf("lapse-bench %s\n", lapse_version());
             return EXIT_SUCCESS;
         }
+        if (id != '?' && id != NODE_FLAG && (line->given & UINT64_C(1) << index) != 0)
+            return usage_error("--%s is given more than once", options[index].name);
+        line->given |= UINT64_C(1) << index;
         bool number = id >= 1 && (size_t)id <= ARRAY_LEN(numbers);
         failed = number ? take_number(&line->bench.settings, &numbers[id - 1], optarg) : take_word(line, id, optarg);
     }
@@ -297,16 +306,62 @@ static int take_flags(struct command_line *line, int argc, char **argv)
 
 /* --- what goes together ------------------------------------------------------------------------------------------- */
 
+static const char *flag_name(size_t index)
+{
+    return index < ARRAY_LEN(numbers) ? numbers[index].name : words[index - ARRAY_LEN(numbers)].name;
+}
+
+/* Returns whether `list`, such as "--writes --rate", contains the flag. Accepts NULL. */
+static bool lists_flag(const char *list, const char *name)
+{
+    size_t len = strlen(name);
+    for (const char *at = list; at != NULL && (at = strstr(at, "--")) != NULL; at += 2)
+        if (strncmp(at + 2, name, len) == 0 && (at[2 + len] == ' ' || at[2 + len] == '\0'))
+            return true;
+    return false;
+}
+
+/* Returns whether the flag takes effect in the scenario, with or without --endpoints. */
+static bool takes_effect(const struct scenario *scenario, bool has_endpoints, const char *name)
+{
+    const char *own = has_endpoints ? scenario->endpoint_flags : scenario->flags;
+    const char *of_system =
+        has_endpoints ? "--system --credentials" : "--system --tuning --nodes --program --lapsed --node-flag --keep";
+    if (own == NULL)
+        return false;
+    return lists_flag(own, name) || lists_flag("--endpoints --brief --json", name) ||
+           ((scenario->needs & NEEDS_NO_SYSTEM) == 0 && lists_flag(of_system, name));
+}
+
+static int check_flags(const struct command_line *line)
+{
+    const struct scenario *scenario = line->scenario;
+    bool has_endpoints = line->bench.options.endpoints != NULL;
+    if (has_endpoints && scenario->endpoint_flags == NULL)
+        return usage_error("%s cannot measure a running cluster: remove --endpoints", scenario->name);
+    for (size_t i = 0; i < ARRAY_LEN(numbers) + ARRAY_LEN(words); i++) {
+        const char *name = flag_name(i);
+        if ((line->given & UINT64_C(1) << i) == 0)
+            continue;
+        if (!takes_effect(scenario, has_endpoints, name))
+            return usage_error("--%s has no effect on %s%s", name, scenario->name,
+                               !takes_effect(scenario, !has_endpoints, name) ? ""
+                               : has_endpoints                               ? " with --endpoints"
+                                                                             : " without --endpoints");
+        if (line->bench.kind != system_kinds[0] && lists_flag("--wait --points --lease --credentials --metrics", name))
+            return usage_error("--%s applies only to Lapse, not to %s", name, line->bench.kind->name);
+    }
+    return 0;
+}
+
 static int check_system(const struct command_line *line)
 {
-    const struct system_kind *kind = line->kind;
+    const struct system_kind *kind = line->bench.kind;
     const struct system_options *options = &line->bench.options;
     unsigned needs = line->scenario->needs;
     const char *name = line->scenario->name;
     if ((needs & NEEDS_LAPSE) != 0 && kind != system_kinds[0])
         return usage_error("%s is about Lapse alone", name);
-    if (line->bench.settings.wait != NULL && kind != system_kinds[0])
-        return usage_error("--wait is about Lapse alone");
     if (((needs & NEEDS_EXPIRY) != 0 && (kind->can & SYSTEM_CAN_EXPIRE) == 0) ||
         ((needs & NEEDS_FAIL_OVER) != 0 && (kind->can & SYSTEM_CAN_FAIL_OVER) == 0) ||
         ((needs & NEEDS_WATCH) != 0 && (kind->can & SYSTEM_CAN_WATCH) == 0))
@@ -315,13 +370,6 @@ static int check_system(const struct command_line *line)
         return usage_error("%s needs at least 3 nodes", name);
     if (!is_one_of(options->tuning, kind->tunings))
         return usage_error("%s has no tuning \"%s\"; lapse-bench --list names them", kind->name, options->tuning);
-    if (options->credentials != NULL && options->endpoints == NULL)
-        return usage_error("--credentials goes with --endpoints");
-    if (options->metrics != NULL && options->endpoints == NULL)
-        return usage_error("--metrics goes with --endpoints: of its own cluster it knows them");
-    if (options->endpoints != NULL && (line->bench.settings.fault != NULL || line->bench.settings.victim != NULL))
-        return usage_error(
-            "--fault and --victim are for clusters that lapse-bench starts: in yours, kill what you like");
     return 0;
 }
 
@@ -344,12 +392,14 @@ static int check_all(struct command_line *line)
         bench->settings.nodes = 3;
     bench->options.nodes = bench->settings.nodes;
     if (bench->options.tuning == NULL)
-        bench->options.tuning = line->kind->tunings[0];
+        bench->options.tuning = line->bench.kind->tunings[0];
     bench->options.flags = line->node_flags;
-    int failed = (line->scenario->needs & NEEDS_NO_SYSTEM) != 0 ? 0 : check_system(line);
+    int failed = check_flags(line);
+    if (failed == 0 && (line->scenario->needs & NEEDS_NO_SYSTEM) == 0)
+        failed = check_system(line);
     if (failed != 0)
         return failed;
-    if (line->scenario->check != NULL && !lapse_is_ok(line->scenario->check(&bench->settings, &error)))
+    if (line->scenario->check != NULL && !lapse_is_ok(line->scenario->check(bench, &error)))
         return usage_error("%s", error.message);
     bench->options.item_ms = items_last_ms(&bench->settings);
     return 0;
@@ -381,66 +431,6 @@ static lapse_result descriptors_raise(uint32_t need, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result system_start(struct command_line *line, struct lapse_error *error)
-{
-    struct bench *bench = &line->bench;
-    if ((line->scenario->needs & NEEDS_NO_SYSTEM) != 0)
-        return lapse_ok();
-    if (!line->kind->is_here())
-        return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not here: install %s", line->kind->name, line->kind->package);
-    progress("starting nodes", 0, 0);
-    lapse_result result = line->kind->start(&bench->options, &bench->system, error);
-    progress_end();
-    return result;
-}
-
-/* A node's death explains a failure better than the call that noticed it. The node's connections close a moment before
- * its process can be waited for. */
-static bool has_died(struct bench *bench, struct lapse_error *death)
-{
-    const struct timespec pause = {.tv_nsec = 10 * 1000000};
-    for (int64_t until_ns = bench_now_ns() + DEATH_NS; bench_now_ns() < until_ns; nanosleep(&pause, NULL))
-        if (!lapse_is_ok(system_check(bench->system, death)))
-            return true;
-    return false;
-}
-
-/* A figure that shows the effect of a limit must not be taken for the cluster's speed. */
-static void note_limits(struct report *report, const struct system *system)
-{
-    const struct system_limited *limited = system == NULL ? &(struct system_limited){0} : &system->limited;
-    if (limited->waited > 0)
-        report_note(
-            report,
-            "this is a limit of the cluster, not what it can do: %llu writes waited for their turn, %.0f ms each "
-            "on average (limits.writes-per-second, for one principal)",
-            (unsigned long long)limited->waited, (double)limited->waited_ms / (double)limited->waited);
-    if (limited->refused > 0)
-        report_note(report,
-                    "this is a limit of the cluster, not what it can do: it refused %llu calls, the first with: %s",
-                    (unsigned long long)limited->refused, limited->refusal);
-}
-
-static lapse_result scenario_run(struct command_line *line, struct lapse_error *error)
-{
-    struct bench *bench = &line->bench;
-    struct lapse_error death;
-    if (bench->system != NULL) { /* floor forks, for which it must be alone */
-        bench->writers = bench_loop_start("writers");
-        bench->watchers = bench_loop_start("watchers");
-    }
-    lapse_result result = line->scenario->run(bench, error);
-    progress_end();
-    bench_loop_stop(bench->writers);
-    bench_loop_stop(bench->watchers);
-    note_limits(bench->report, bench->system);
-    if (!lapse_is_ok(result) && result.code != LAPSE_CANCELLED && bench->system != NULL && has_died(bench, &death))
-        *error = death;
-    if (!lapse_is_ok(result))
-        report_partial(bench->report, error->message);
-    return result;
-}
-
 static bool outputs_write(struct command_line *line)
 {
     struct lapse_error error;
@@ -465,16 +455,14 @@ static int run(struct command_line *line)
                                                                                      : bench->settings.connections;
     uint32_t points = bench->settings.points < POINTS_HOST_MAX ? bench->settings.points : POINTS_HOST_MAX;
     lapse_result result = descriptors_raise(connections + DESCRIPTORS_POINT * points + 512, &error);
-    if (lapse_is_ok(result))
-        result = system_start(line, &error);
+    if (lapse_is_ok(result) && (line->scenario->needs & NEEDS_NO_SYSTEM) == 0)
+        result = bench_start_system(bench, &error);
     if (lapse_is_ok(result)) {
-        bench->report = report_new(line->scenario->name, bench->system);
-        result = scenario_run(line, &error);
+        result = bench_run_scenario(bench, line->scenario, &error);
         report_print(bench->report, line->json != NULL && strcmp(line->json, "-") == 0 ? stderr : stdout);
         written = outputs_write(line);
     }
-    if (bench->system != NULL)
-        line->kind->stop(bench->system);
+    bench_stop_system(bench);
     report_free(bench->report);
     if (!lapse_is_ok(result)) {
         fprintf(stderr, "lapse-bench: %s (%s)\n", error.message, lapse_code_name(error.code));
@@ -489,7 +477,7 @@ int main(int argc, char **argv)
     static struct command_line line;
     if (argc > 1 && strcmp(argv[1], POINTS_HOST_COMMAND) == 0)
         return points_host_main(argc, argv);
-    line.kind = system_kinds[0];
+    line.bench.kind = system_kinds[0];
     int code = take_flags(&line, argc, argv);
     if (code >= 0)
         return code;

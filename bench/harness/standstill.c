@@ -1,8 +1,11 @@
 #include "bench/harness/standstill.h"
 
+#include <stdbool.h>
 #include <stdlib.h>
 
 #include "base/minmax.h"
+
+#define RECOVERED_NS 1000000000
 
 /* Items that were never done come first. */
 static int by_done(const void *a, const void *b)
@@ -12,32 +15,35 @@ static int by_done(const void *a, const void *b)
 }
 
 /* Goes from the last item done to the first: so at each of them the oldest one that still waits is known. */
-void standstill_each(struct standstill_item *items, size_t n, void (*found)(void *arg, int64_t from_ns, int64_t to_ns),
-                     void *arg)
-{
-    int64_t oldest_ns = INT64_MAX;
-    qsort(items, n, sizeof items[0], by_done);
-    for (size_t i = n; i > 0 && items[i - 1].done_ns != 0; i--) {
-        int64_t before_ns = i > 1 ? items[i - 2].done_ns : 0;
-        oldest_ns = min_i64(items[i - 1].due_ns, oldest_ns);
-        found(arg, max_i64(before_ns, oldest_ns), items[i - 1].done_ns);
-    }
-}
-
-struct longest {
-    int64_t from_ns, to_ns, lasted_ns;
-};
-
-static void on_found(void *arg, int64_t from_ns, int64_t to_ns)
-{
-    struct longest *longest = arg;
-    if (to_ns >= longest->from_ns && to_ns < longest->to_ns && to_ns - from_ns > longest->lasted_ns)
-        longest->lasted_ns = to_ns - from_ns;
-}
-
 int64_t standstill_longest(struct standstill_item *items, size_t n, int64_t from_ns, int64_t to_ns)
 {
-    struct longest longest = {from_ns, to_ns, 0};
-    standstill_each(items, n, on_found, &longest);
-    return longest.lasted_ns;
+    int64_t oldest_ns = INT64_MAX, longest_ns = 0;
+    qsort(items, n, sizeof items[0], by_done);
+    for (size_t i = n; i > 0 && items[i - 1].done_ns != 0; i--) {
+        int64_t done_ns = items[i - 1].done_ns, before_ns = i > 1 ? items[i - 2].done_ns : 0;
+        oldest_ns = min_i64(items[i - 1].due_ns, oldest_ns);
+        if (done_ns >= from_ns && done_ns < to_ns)
+            longest_ns = max_i64(longest_ns, done_ns - max_i64(before_ns, oldest_ns));
+    }
+    return longest_ns;
+}
+
+static bool is_slow(const struct standstill_item *item, int64_t slow_ns)
+{
+    return item->done_ns == 0 ? item->due_ns != 0 : item->done_ns - item->due_ns >= slow_ns;
+}
+
+size_t standstill_next_incident(const struct standstill_item *items, size_t n, int64_t slow_ns, size_t *first)
+{
+    while (*first < n && !is_slow(&items[*first], slow_ns))
+        ++*first;
+    size_t count = 0;
+    int64_t end_ns = 0;
+    for (size_t i = *first; i < n && (count == 0 || items[i].due_ns <= end_ns + RECOVERED_NS); i++) {
+        if (!is_slow(&items[i], slow_ns))
+            continue;
+        end_ns = max_i64(end_ns, max_i64(items[i].due_ns, items[i].done_ns));
+        count = i + 1 - *first;
+    }
+    return count;
 }

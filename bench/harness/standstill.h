@@ -16,11 +16,12 @@ struct standstill_item {
     int64_t due_ns, done_ns;
 };
 
-/* Calls `found` for each interval, the latest first: from when something waited until something was done. Sorts the
- * items. */
-void standstill_each(struct standstill_item *items, size_t n, void (*found)(void *arg, int64_t from_ns, int64_t to_ns),
-                     void *arg);
 /* The longest interval, in nanoseconds, that ended in [from_ns, to_ns); 0: nothing was done then. Sorts the items. */
 int64_t standstill_longest(struct standstill_item *items, size_t n, int64_t from_ns, int64_t to_ns);
+
+/* Finds the next incident from index *first on, in items that are sorted by due_ns. An incident is a sequence of slow
+ * items, which took at least `slow_ns` or were never done, without a second of normal operation between them. Sets
+ * *first to its first item and returns its number of items, or 0 if there is none. */
+size_t standstill_next_incident(const struct standstill_item *items, size_t n, int64_t slow_ns, size_t *first);
 
 #endif

@@ -53,6 +53,7 @@ struct system {
 
 struct system_writer; /* each kind's own */
 struct system_watcher;
+struct system_subscriber;
 
 struct system_options {
     uint32_t nodes;          /* 1 to SYSTEM_NODES_MAX */
@@ -120,6 +121,12 @@ struct system_kind {
                                   system_gone gone, void *args, size_t size, struct system_watcher **watchers,
                                   struct lapse_error *error);
     void (*watchers_close)(struct system_watcher *watchers);
+
+    /* Opens one watcher that starts at `node`, and moves to another node without losing events when that node fails.
+     * It calls `gone` on any thread. NULL if the kind's ordinary watchers move like this. */
+    lapse_result (*subscriber_open)(struct system *system, uint32_t node, system_gone gone, void *arg,
+                                    struct system_subscriber **subscriber, struct lapse_error *error);
+    void (*subscriber_close)(struct system_subscriber *subscriber);
 };
 
 /* All kinds that this build knows, NULL-terminated; Lapse first. A peer whose client library is missing at build time

@@ -1,5 +1,6 @@
 #include "bench/harness/watcher_times.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -11,12 +12,13 @@
 
 struct told {
     struct watcher_times *times;
-    int64_t *at_ns; /* by item; 0: not told */
+    _Atomic int64_t *at_ns; /* by item; 0: not told */
 };
 
 struct place {
-    struct system_watcher *watchers; /* NULL: left out */
-    bool awaited;
+    struct system_watcher *watchers;
+    struct system_subscriber *subscriber; /* In place of `watchers`. */
+    bool is_open, awaited;
 };
 
 struct watcher_times {
@@ -25,7 +27,8 @@ struct watcher_times {
     uint32_t per_node, n_items, n_watchers;
     struct place places[SYSTEM_NODES_MAX];
     struct told told[WATCHERS_MAX]; /* those of node 1 first */
-    uint64_t events;                /* the watchers' loop's */
+    bool has_subscribers;
+    _Atomic uint64_t events;
 };
 
 static void on_gone(void *arg, uint32_t item)
@@ -39,13 +42,15 @@ static void on_gone(void *arg, uint32_t item)
 
 lapse_result watcher_times_take_in(struct watcher_times *times, uint32_t node, struct lapse_error *error)
 {
+    struct system *system = times->system;
     struct place *place = &times->places[node - 1];
-    CHECK(place->watchers == NULL);
-    lapse_result result = times->system->kind->watchers_open(times->system, times->loop, times->per_node, node, on_gone,
-                                                             &times->told[(node - 1) * times->per_node],
-                                                             sizeof(struct told), &place->watchers, error);
-    if (lapse_is_ok(result))
-        place->awaited = true;
+    struct told *told = &times->told[(node - 1) * times->per_node];
+    CHECK(!place->is_open);
+    lapse_result result = times->has_subscribers
+                              ? system->kind->subscriber_open(system, node, on_gone, told, &place->subscriber, error)
+                              : system->kind->watchers_open(system, times->loop, times->per_node, node, on_gone, told,
+                                                            sizeof *told, &place->watchers, error);
+    place->is_open = place->awaited = lapse_is_ok(result);
     return result;
 }
 
@@ -54,17 +59,19 @@ void watcher_times_leave_out(struct watcher_times *times, uint32_t node)
     struct place *place = &times->places[node - 1];
     if (place->watchers != NULL)
         times->system->kind->watchers_close(place->watchers);
+    if (place->subscriber != NULL)
+        times->system->kind->subscriber_close(place->subscriber);
     *place = (struct place){0};
 }
 
 void watcher_times_await(struct watcher_times *times, uint32_t node, bool awaited)
 {
     struct place *place = &times->places[node - 1];
-    place->awaited = awaited && place->watchers != NULL;
+    place->awaited = awaited && place->is_open;
 }
 
-lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
-                                struct watcher_times **out, struct lapse_error *error)
+static lapse_result open_all(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
+                             bool has_subscribers, struct watcher_times **out, struct lapse_error *error)
 {
     struct watcher_times *times = mem_calloc(1, sizeof *times);
     lapse_result result = lapse_ok();
@@ -73,6 +80,7 @@ lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, 
     times->loop = loop;
     times->per_node = per_node;
     times->n_items = n_items;
+    times->has_subscribers = has_subscribers;
     times->n_watchers = system->n_nodes * per_node;
     for (uint32_t i = 0; i < times->n_watchers; i++)
         times->told[i] = (struct told){times, mem_calloc(n_items, sizeof(int64_t))};
@@ -83,6 +91,18 @@ lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, 
     else
         watcher_times_close(times);
     return result;
+}
+
+lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
+                                struct watcher_times **times, struct lapse_error *error)
+{
+    return open_all(system, loop, per_node, n_items, false, times, error);
+}
+
+lapse_result watcher_times_subscribe(struct system *system, struct bench_loop *loop, uint32_t n_items,
+                                     struct watcher_times **times, struct lapse_error *error)
+{
+    return open_all(system, loop, 1, n_items, system->kind->subscriber_open != NULL, times, error);
 }
 
 void watcher_times_close(struct watcher_times *times)
@@ -188,18 +208,4 @@ int64_t watcher_times_last_ns(const struct watcher_times *times, uint32_t item)
             last_ns = at_ns;
     }
     return last_ns;
-}
-
-int64_t watcher_times_most_ns(const struct watcher_times *times, uint32_t item)
-{
-    int64_t most_ns = 0;
-    for (uint32_t i = 0; i < times->n_watchers; i++) {
-        int64_t at_ns = times->told[i].at_ns[item];
-        uint32_t by_then = 0;
-        for (uint32_t k = 0; k < times->n_watchers; k++)
-            by_then += times->told[k].at_ns[item] != 0 && times->told[k].at_ns[item] <= at_ns;
-        if (at_ns != 0 && by_then > times->n_watchers / 2 && (most_ns == 0 || at_ns < most_ns))
-            most_ns = at_ns;
-    }
-    return most_ns;
 }

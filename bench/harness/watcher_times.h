@@ -11,6 +11,9 @@ struct watcher_times;
 /* Opens `per_node` watchers at every node, for items 0 to n_items - 1; n_nodes * per_node up to 64 of them. */
 lapse_result watcher_times_open(struct system *system, struct bench_loop *loop, uint32_t per_node, uint32_t n_items,
                                 struct watcher_times **times, struct lapse_error *error) LAPSE_MUST_USE;
+/* The same with one subscriber at every node, which moves to another node when its node fails. */
+lapse_result watcher_times_subscribe(struct system *system, struct bench_loop *loop, uint32_t n_items,
+                                     struct watcher_times **times, struct lapse_error *error) LAPSE_MUST_USE;
 /* Accepts NULL. */
 void watcher_times_close(struct watcher_times *times);
 
@@ -29,7 +32,5 @@ lapse_result watcher_times_wait(struct watcher_times *times, uint32_t first, uin
 /* When the first and the last awaited watcher was told; 0: not all of them were. For items that were waited for. */
 int64_t watcher_times_first_ns(const struct watcher_times *times, uint32_t item);
 int64_t watcher_times_last_ns(const struct watcher_times *times, uint32_t item);
-/* When more than half of all were told, awaited or not; 0: they never were. */
-int64_t watcher_times_most_ns(const struct watcher_times *times, uint32_t item);
 
 #endif

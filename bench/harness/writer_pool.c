@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/minmax.h"
 #include "bench/harness/pacer.h"
 
 /* How long a node may take to answer before the next one is asked, too. */
@@ -17,7 +18,7 @@ struct operation;
 
 struct attempt {
     struct operation *operation;
-    bool open; /* its outcome has not come */
+    uint32_t n_open; /* Calls to this node whose outcome has not arrived. */
 };
 
 /* A write that isn't finished: in the list until it is acknowledged, freed after its last attempt. */
@@ -44,6 +45,7 @@ struct writer_pool {
     uv_timer_t tick;
     bool closing, stays; /* stays: `turn` is the place of the node where writes begin */
     bool pinned;         /* a write is repeated at its first node only */
+    bool resends;        /* See writer_pool_resend(). */
 
     struct writer_pool_write *writes;
     uint32_t n, next, turn;
@@ -53,8 +55,7 @@ struct writer_pool {
 
     struct operation *under_way;
     struct progress_made made;
-    struct lapse_error refusal;      /* the first that no other attempt mends; until then the last one */
-    int64_t from_ns, first_acked_ns; /* writer_pool_wait_first */
+    struct lapse_error refusal; /* the first that no other attempt mends; until then the last one */
 };
 
 /* --- one write ---------------------------------------------------------------------------------------------------- */
@@ -80,9 +81,9 @@ static void ask(struct operation *operation, int64_t now_ns)
     for (uint32_t i = 0; i < (pool->pinned ? 1 : pool->system->n_nodes); i++) {
         uint32_t node = (operation->node + i) % pool->system->n_nodes;
         struct attempt *attempt = &operation->attempts[node];
-        if (attempt->open)
+        if (attempt->n_open > 0 && !pool->resends)
             continue;
-        attempt->open = true;
+        attempt->n_open++;
         operation->n_open++;
         operation->node = pool->pinned ? node : node + 1;
         operation->asked_ns = now_ns;
@@ -135,8 +136,6 @@ static void acknowledged(struct writer_pool *pool, struct operation *operation)
     operation_unlink(operation);
     write->acked_ns = bench_now_ns();
     pool->made.acked++;
-    if (pool->first_acked_ns == 0 && pool->from_ns != 0 && write->due_ns >= pool->from_ns)
-        pool->first_acked_ns = write->acked_ns;
     if (pool->in_flight > 0)
         pump(pool);
 }
@@ -165,8 +164,8 @@ static void on_done(void *arg, const struct lapse_error *error)
     struct attempt *attempt = arg;
     struct operation *operation = attempt->operation;
     struct writer_pool *pool = operation->pool;
-    CHECK(attempt->open && operation->n_open > 0);
-    attempt->open = false;
+    CHECK(attempt->n_open > 0 && operation->n_open > 0);
+    attempt->n_open--;
     operation->n_open--;
     if (operation->link != NULL && !pool->closing) {
         if (error == NULL && pool->stays)
@@ -180,13 +179,18 @@ static void on_done(void *arg, const struct lapse_error *error)
         free(operation);
 }
 
+static int64_t retry_interval_ns(const struct operation *operation, int64_t now_ns)
+{
+    return operation->pool->resends ? max_i64(HEDGE_NS, (now_ns - operation->write->sent_ns) / 10) : HEDGE_NS;
+}
+
 /* Repeats a write that has waited too long or has failed at all nodes. */
 static void on_tick(uv_timer_t *tick)
 {
     struct writer_pool *pool = tick->data;
     int64_t now_ns = bench_now_ns();
     for (struct operation *operation = pool->under_way; operation != NULL; operation = operation->next)
-        if (operation->n_open == 0 || now_ns - operation->asked_ns >= HEDGE_NS) {
+        if (operation->n_open == 0 || now_ns - operation->asked_ns >= retry_interval_ns(operation, now_ns)) {
             operation->failures = 0;
             ask(operation, now_ns);
         }
@@ -278,6 +282,11 @@ void writer_pool_pin(struct writer_pool *pool)
     pool->pinned = true;
 }
 
+void writer_pool_resend(struct writer_pool *pool)
+{
+    pool->resends = true;
+}
+
 uint32_t writer_pool_stays_at(const struct writer_pool *pool)
 {
     return pool->turn + 1;
@@ -303,7 +312,6 @@ static void take_order(void *arg)
     pool->prepare = order->prepare;
     pool->arg = order->arg;
     pool->made = (struct progress_made){0};
-    pool->from_ns = pool->first_acked_ns = 0;
     pump(pool);
 }
 
@@ -339,47 +347,33 @@ struct view {
     struct writer_pool *pool;
     struct progress_made made;
     bool all;
-    int64_t from_ns, first_acked_ns;
 };
 
 static void look(void *arg)
 {
     struct view *view = arg;
     struct writer_pool *pool = view->pool;
-    if (view->from_ns != pool->from_ns) {
-        pool->from_ns = view->from_ns;
-        pool->first_acked_ns = 0;
-        /* The acknowledgement may have come before anybody asked. */
-        for (uint32_t i = 0; i < pool->next && view->from_ns != 0; i++) {
-            const struct writer_pool_write *write = &pool->writes[i];
-            bool counts = write->due_ns >= view->from_ns && write->acked_ns != 0;
-            if (counts && (pool->first_acked_ns == 0 || write->acked_ns < pool->first_acked_ns))
-                pool->first_acked_ns = write->acked_ns;
-        }
-    }
     view->made = pool->made;
     view->all = pool->next == pool->n && pool->made.acked == pool->made.sent;
-    view->first_acked_ns = pool->first_acked_ns;
 }
 
-/* `view->from_ns` 0: waits for all of them. */
-static lapse_result wait_for(struct view *view, uint32_t patience_ms, struct lapse_error *error)
+lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error)
 {
-    struct writer_pool *pool = view->pool;
+    struct view view = {.pool = pool};
     uint32_t acked = 0;
     int64_t since_ns = bench_now_ns(), checked_ns = since_ns;
     for (;;) {
-        bench_loop_call(pool->loop, look, view);
+        bench_loop_call(pool->loop, look, &view);
         int64_t now_ns = bench_now_ns();
-        if (view->made.refused)
+        if (view.made.refused)
             return lapse_fail(error, LAPSE_INTERNAL, "a write was refused: %s", pool->refusal.message);
-        if (view->from_ns != 0 ? view->first_acked_ns != 0 : view->all)
+        if (view.all)
             return lapse_ok();
         if (bench_interrupted())
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
-        if (view->made.acked != acked)
+        if (view.made.acked != acked)
             since_ns = now_ns;
-        acked = view->made.acked;
+        acked = view.made.acked;
         if (now_ns - since_ns > (int64_t)patience_ms * 1000000)
             return lapse_fail(error, LAPSE_UNAVAILABLE, "no write was acknowledged for %u s%s%s", patience_ms / 1000,
                               pool->refusal.message[0] != '\0' ? "; the last one failed: " : "", pool->refusal.message);
@@ -391,20 +385,4 @@ static lapse_result wait_for(struct view *view, uint32_t patience_ms, struct lap
         }
         bench_pause_ms(POLL_MS);
     }
-}
-
-lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error)
-{
-    struct view view = {.pool = pool};
-    return wait_for(&view, patience_ms, error);
-}
-
-lapse_result writer_pool_wait_first(struct writer_pool *pool, int64_t from_ns, uint32_t patience_ms, int64_t *acked_ns,
-                                    struct lapse_error *error)
-{
-    struct view view = {.pool = pool, .from_ns = from_ns};
-    lapse_result result = wait_for(&view, patience_ms, error);
-    if (lapse_is_ok(result))
-        *acked_ns = view.first_acked_ns;
-    return result;
 }

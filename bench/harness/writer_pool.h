@@ -40,6 +40,10 @@ void writer_pool_close(struct writer_pool *pool);
 void writer_pool_stay_at(struct writer_pool *pool, uint32_t node);
 /* From now on a write is repeated only at the node where it began. Call it only between sets of writes. */
 void writer_pool_pin(struct writer_pool *pool);
+/* From now on a write is sent again while earlier attempts are unanswered: after 100 ms, and later after a tenth of its
+ * age. A request that a failed leader has lost then does not cost a client's timeout. Call it only between sets of
+ * writes. */
+void writer_pool_resend(struct writer_pool *pool);
 /* The node where the next write begins. Call it after writer_pool_wait(). */
 uint32_t writer_pool_stays_at(const struct writer_pool *pool);
 
@@ -55,9 +59,5 @@ uint32_t writer_pool_stop(struct writer_pool *pool);
 /* Waits until everything that was or will be sent is acknowledged. UNAVAILABLE: there was no acknowledgement for
  * `patience_ms`, or a node has ended that nobody killed; INTERNAL: a write was refused; CANCELLED: by a signal. */
 lapse_result writer_pool_wait(struct writer_pool *pool, uint32_t patience_ms, struct lapse_error *error) LAPSE_MUST_USE;
-/* Waits until a paced write is acknowledged that was due at or after `from_ns`, and returns when that was. Errors as
- * above. */
-lapse_result writer_pool_wait_first(struct writer_pool *pool, int64_t from_ns, uint32_t patience_ms, int64_t *acked_ns,
-                                    struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -10,6 +10,9 @@
 #include "bench/lapse/cluster_internal.h"
 
 #define LATE_US 100000
+#define STATUS_MS 1000
+/* The first search for the leader is short, so that a silent node delays it little. */
+#define FIRST_STATUS_MS 200
 
 static bool is_here(void)
 {
@@ -82,9 +85,10 @@ void cluster_user(const struct system *system, const char *name, uint32_t node, 
     *user = (struct cluster_user){0};
     for (uint32_t i = 0; i < system->n_nodes; i++) {
         size_t len = strlen(user->endpoints);
+        bool is_ipv6 = strchr(cluster->host[i], ':') != NULL;
         if (node == 0 || node == i + 1)
-            snprintf(user->endpoints + len, sizeof user->endpoints - len, "%s%s:%u", len == 0 ? "" : ",",
-                     cluster->host[i], cluster->client_port[i]);
+            snprintf(user->endpoints + len, sizeof user->endpoints - len, "%s%s%s%s:%u", len == 0 ? "" : ",",
+                     is_ipv6 ? "[" : "", cluster->host[i], is_ipv6 ? "]" : "", cluster->client_port[i]);
     }
     file_name(user->certificate, cluster->pki, name, "pem");
     file_name(user->key, cluster->pki, name, "key");
@@ -148,7 +152,7 @@ static lapse_result start(const struct system_options *options, struct system **
         result = identities_load(cluster, error);
     if (lapse_is_ok(result))
         result = cluster_client(cluster, "operator", 0, &cluster->admin, error);
-    for (uint32_t i = 0; i < cluster->system.n_nodes && !cluster->is_ours && lapse_is_ok(result); i++)
+    for (uint32_t i = 0; i < cluster->system.n_nodes && lapse_is_ok(result); i++)
         result = cluster_client(cluster, "operator", i + 1, &cluster->places[i], error);
     if (lapse_is_ok(result))
         result = cluster_set_up(cluster, error);
@@ -163,31 +167,22 @@ static lapse_result start(const struct system_options *options, struct system **
 
 static lapse_result status_of(struct lapse_client *client, struct lapse_cluster_status *status)
 {
-    return lapse_cluster_status(client, NULL, 1000, status, NULL);
+    return lapse_cluster_status(client, NULL, STATUS_MS, status, NULL);
 }
 
-/* The leader of a cluster that we started: there node ids are our numbers. 0: none is known. */
-static uint32_t leader_of_ours(struct cluster *cluster)
-{
-    struct lapse_cluster_status status = {0};
-    uint64_t id = lapse_is_ok(status_of(cluster->admin, &status)) ? status.leader_id : 0;
-    lapse_cluster_status_free(&status);
-    if (id < 1 || id > cluster->system.n_nodes)
-        return 0;
-    const struct process *process = &cluster->system.nodes[id - 1];
-    return process->pid != 0 && !process->frozen ? (uint32_t)id : 0;
-}
-
-/* The endpoint of a running cluster's leader. Its node id doesn't tell: after a node was replaced, another id may be
- * there. A leader that was cut off may believe that it still leads: the later term counts. */
-static uint32_t leader_of_others(struct cluster *cluster)
+/* Returns the position of the leader among the endpoints, or 0. Node IDs do not help, because a replaced node has a new
+ * one. A partitioned leader may still report that it leads, so the higher term counts. */
+static uint32_t find_leader(struct cluster *cluster, uint32_t timeout_ms)
 {
     uint64_t term = 0;
     uint32_t place = 0;
     for (uint32_t i = 0; i < cluster->system.n_nodes; i++) {
+        const struct process *process = &cluster->system.nodes[i];
         struct lapse_cluster_status status = {0};
-        if (lapse_is_ok(status_of(cluster->places[i], &status)) && status.leader_id == status.node_id &&
-            status.term > term) {
+        if (cluster->is_ours && (process->pid == 0 || process->frozen))
+            continue;
+        if (lapse_is_ok(lapse_cluster_status(cluster->places[i], NULL, timeout_ms, &status, NULL)) &&
+            status.leader_id == status.node_id && status.term > term) {
             term = status.term;
             place = i + 1;
         }
@@ -201,8 +196,8 @@ static lapse_result leader(struct system *system, uint32_t *node, struct lapse_e
     struct cluster *cluster = cluster_of(system);
     struct cluster_wait wait = cluster_wait_begin(cluster->is_ours ? "a leader" : "a leader among --endpoints");
     lapse_result result = lapse_ok();
-    while (lapse_is_ok(result)) {
-        uint32_t found = cluster->is_ours ? leader_of_ours(cluster) : leader_of_others(cluster);
+    for (uint32_t timeout_ms = FIRST_STATUS_MS; lapse_is_ok(result); timeout_ms = STATUS_MS) {
+        uint32_t found = find_leader(cluster, timeout_ms);
         if (found != 0) {
             *node = found;
             return result;
@@ -262,6 +257,11 @@ void cluster_set_wait(struct system *system, enum lapse_wait wait)
     cluster_of(system)->wait = wait;
 }
 
+void cluster_set_waiting_calls(struct system *system, uint32_t n)
+{
+    cluster_of(system)->waiting_calls = n;
+}
+
 static const char *const tunings[] = {"default", NULL};
 
 const struct system_kind kind_lapse = {
@@ -283,4 +283,6 @@ const struct system_kind kind_lapse = {
     .item_end = cluster_item_end,
     .watchers_open = cluster_watchers_open,
     .watchers_close = cluster_watchers_close,
+    .subscriber_open = cluster_subscriber_open,
+    .subscriber_close = cluster_subscriber_close,
 };

@@ -26,7 +26,7 @@ extern const struct system_kind kind_lapse;
 /* Where a user connects, and as whom. `options` points into the struct. `node` 0: all nodes. For the users see
  * above. */
 struct cluster_user {
-    char endpoints[SYSTEM_NODES_MAX * 48];
+    char endpoints[SYSTEM_NODES_MAX * 64];
     char certificate[PROCESS_PATH_SIZE], key[PROCESS_PATH_SIZE], authorities[PROCESS_PATH_SIZE];
     struct lapse_client_options options; /* points into the rest: don't copy it */
 };
@@ -46,5 +46,10 @@ const char *cluster_item_id(const struct system *system, uint32_t item);
 
 /* What item_end waits for from now on. Call it only while nothing is under way. */
 void cluster_set_wait(struct system *system, enum lapse_wait wait);
+/* Gives each writer that is opened from now on enough connections for `n` concurrent revocations. */
+void cluster_set_waiting_calls(struct system *system, uint32_t n);
+
+/* Followers use their shortest timeout for a silent leader only after they have run for a minute. */
+#define CLUSTER_SETTLE_S 65
 
 #endif

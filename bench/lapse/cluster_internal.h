@@ -30,13 +30,14 @@ struct cluster {
     uint16_t client_port[SYSTEM_NODES_MAX], peer_port[SYSTEM_NODES_MAX], http_port[SYSTEM_NODES_MAX];
     struct socket_target http[SYSTEM_NODES_MAX]; /* a running cluster's: only with --metrics */
     struct lapse_client *admin;
-    struct lapse_client *places[SYSTEM_NODES_MAX]; /* a running cluster's: as operator, at each endpoint alone */
+    struct lapse_client *places[SYSTEM_NODES_MAX]; /* as operator, at each endpoint alone */
     struct ssl_ctx_st *tls[CLUSTER_ROLES];         /* one identity may have several roles: then they are one */
     /* The writers of a cluster that we started, in turn: the memory for one requester's grants is limited. The first
      * one is in `tls`, too. */
     struct ssl_ctx_st *writers[CLUSTER_WRITERS];
     char run[9]; /* of this run, in tickets and request ids */
     enum lapse_wait wait;
+    uint32_t waiting_calls;
     uint32_t item_ms; /* a running cluster's: no item lasts longer */
     uint32_t n_items;
     cluster_id *ids[CLUSTER_CHUNKS_MAX];
@@ -70,6 +71,19 @@ lapse_result cluster_client(struct cluster *cluster, const char *user, uint32_t 
                             struct lapse_error *error) LAPSE_MUST_USE;
 lapse_result cluster_set_up(struct cluster *cluster, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Like cluster_user() for all nodes, with the client library's default timeouts. */
+void cluster_default_client(const struct cluster *cluster, const char *name, struct cluster_user *user);
+/* Returns the node, from 1, at an endpoint that a client of cluster_user() reports. */
+uint32_t cluster_node_at(const struct cluster *cluster, const char *endpoint);
+/* A client selects its node at random, so it is restarted until it has reached the intended one. */
+struct cluster_placement {
+    uint32_t attempts;
+    bool accepts_any_node; /* Set when a node of a running cluster is not reached, because it may be distant or down. */
+};
+/* Counts a failed attempt. Fails after too many attempts on a cluster that was started here. */
+lapse_result cluster_placement_retry(struct cluster *cluster, struct cluster_placement *placement, const char *what,
+                                     struct lapse_error *error) LAPSE_MUST_USE;
+
 /* cluster_metrics.c */
 static inline bool cluster_has_metrics(const struct cluster *cluster)
 {
@@ -101,5 +115,10 @@ lapse_result cluster_watchers_open(struct system *system, struct bench_loop *loo
                                    system_gone gone, void *args, size_t size, struct system_watcher **watchers,
                                    struct lapse_error *error);
 void cluster_watchers_close(struct system_watcher *watchers);
+
+/* cluster_subscriber.c */
+lapse_result cluster_subscriber_open(struct system *system, uint32_t node, system_gone gone, void *arg,
+                                     struct system_subscriber **subscriber, struct lapse_error *error);
+void cluster_subscriber_close(struct system_subscriber *subscriber);
 
 #endif

@@ -11,6 +11,10 @@
 
 #define POLL_US 10000
 #define CALL_MS 2000
+/* A node that was just repaired may reject clients for a few seconds. */
+#define ATTEMPTS_PER_NODE 500
+/* A healthy node is missed with a probability below e^-12. */
+#define ATTEMPTS_PER_RUNNING_NODE 12
 #define WRITERS "spiffe://bench.lapse/workload/writer*"
 
 struct cluster_wait cluster_wait_begin(const char *what)
@@ -37,6 +41,39 @@ lapse_result cluster_client(struct cluster *cluster, const char *user, uint32_t 
     struct cluster_user as;
     cluster_user(&cluster->system, user, node, &as);
     return lapse_client_new(&as.options, client, error);
+}
+
+void cluster_default_client(const struct cluster *cluster, const char *name, struct cluster_user *user)
+{
+    cluster_user(&cluster->system, name, 0, user);
+    user->options.backoff_max_ms = 0;
+}
+
+uint32_t cluster_node_at(const struct cluster *cluster, const char *endpoint)
+{
+    struct cluster_user user;
+    for (uint32_t node = 1;; node++) {
+        CHECK(node <= cluster->system.n_nodes);
+        cluster_user(&cluster->system, "", node, &user);
+        if (strcmp(user.endpoints, endpoint) == 0)
+            return node;
+    }
+}
+
+lapse_result cluster_placement_retry(struct cluster *cluster, struct cluster_placement *placement, const char *what,
+                                     struct lapse_error *error)
+{
+    uint32_t attempts_max =
+        cluster->system.n_nodes * (cluster->is_ours ? ATTEMPTS_PER_NODE : ATTEMPTS_PER_RUNNING_NODE);
+    if (bench_interrupted())
+        return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
+    if (++placement->attempts < attempts_max)
+        return lapse_ok();
+    if (cluster->is_ours)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot connect %s to each node: gave up after %u attempts", what,
+                          attempts_max);
+    placement->accepts_any_node = true;
+    return lapse_ok();
 }
 
 /* One attempt at a step. */

@@ -11,6 +11,7 @@
 #include "base/wire.h"
 #include "bench/lapse/cluster_internal.h"
 #include "client/lib/schema.h"
+#include "net/grpc/limits.h"
 
 #define ITEM_MS (24LL * 3600 * 1000)
 #define MESSAGE_MAX 4096
@@ -30,6 +31,9 @@ struct system_writer {
     struct cluster *cluster;
     struct bench_loop *loop;
     struct grpc_link *links[CLUSTER_ROLES]; /* equal where one identity does both */
+    /* Further connections of the operator. A node limits the concurrent calls of each one. */
+    struct grpc_link **revokers;
+    uint32_t n_revokers;
     struct buf message;
     struct write *spare;
 };
@@ -166,6 +170,22 @@ void cluster_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_
 
 /* --- ending ------------------------------------------------------------------------------------------------------- */
 
+/* A successful call is no evidence of enforcement: only the outcome of its barrier is. */
+static void check_enforced(struct write *write, struct slice answer)
+{
+    struct lapse_mutation mutation = {0};
+    struct lapse_error error;
+    lapse_result result = codec_decode(&schema_mutation, answer, &mutation, &error);
+    enum lapse_outcome outcome = mutation.barrier.outcome;
+    if (lapse_is_ok(result) && outcome == LAPSE_OUTCOME_PENDING)
+        result = lapse_fail(&error, LAPSE_UNAVAILABLE, "a revocation was not enforced within its call's timeout");
+    else if (lapse_is_ok(result) && outcome != LAPSE_OUTCOME_ENFORCED)
+        result = lapse_fail(&error, LAPSE_INTERNAL, "the revocation of %s is not enforced: see \"lapse exposures\"",
+                            mutation.grant.id);
+    lapse_mutation_free(&mutation);
+    write_done(write, lapse_is_ok(result) ? NULL : &error);
+}
+
 /* In a running cluster deadlines are near: an item that reached its deadline first doesn't count as revoked. */
 static void on_ended(void *arg, struct slice answer, const struct lapse_error *error)
 {
@@ -174,8 +194,12 @@ static void on_ended(void *arg, struct slice answer, const struct lapse_error *e
     struct write *write = arg;
     if (error != NULL && error->code == LAPSE_FAILED_PRECONDITION && !write->writer->cluster->is_ours)
         write_done(write, &late);
-    else
+    else if (write->writer->cluster->wait != LAPSE_WAIT_ENFORCED)
         on_settled(arg, answer, error);
+    else if (error != NULL)
+        write_failed(write, error);
+    else
+        check_enforced(write, answer);
 }
 
 void cluster_item_end(struct system_writer *writer, uint32_t item, system_done done, void *arg)
@@ -186,8 +210,10 @@ void cluster_item_end(struct system_writer *writer, uint32_t item, system_done d
     snprintf(request_id, sizeof request_id, "e%s-%u", writer->cluster->run, item);
     struct lapse_end_args args = {
         .request_id = request_id, .grant_id = id, .reason = "measured", .wait = writer->cluster->wait};
-    grpc_link_call(writer->links[CLUSTER_OPERATOR], "/lapse.v1.Grants/Revoke", encode(writer, &schema_end_args, &args),
-                   CLUSTER_CALL_MS, on_ended, write_new(writer, item, done, arg));
+    uint32_t turn = item % (writer->n_revokers + 1);
+    struct grpc_link *link = turn == 0 ? writer->links[CLUSTER_OPERATOR] : writer->revokers[turn - 1];
+    grpc_link_call(link, "/lapse.v1.Grants/Revoke", encode(writer, &schema_end_args, &args), CLUSTER_CALL_MS, on_ended,
+                   write_new(writer, item, done, arg));
 }
 
 /* --- opening and closing ------------------------------------------------------------------------------------------ */
@@ -220,6 +246,17 @@ static lapse_result link_open(const struct cluster *cluster, struct bench_loop *
     return lapse_ok();
 }
 
+static lapse_result revokers_open(struct system_writer *writer, uint32_t node, struct lapse_error *error)
+{
+    struct socket_target target;
+    uint32_t n = writer->cluster->waiting_calls / LIMIT_STREAMS_PER_CONNECTION;
+    lapse_result result = cluster_target(writer->cluster, node, CLUSTER_OPERATOR, &target, error);
+    writer->revokers = mem_calloc(n + 1, sizeof(struct grpc_link *));
+    while (writer->n_revokers < n && lapse_is_ok(result))
+        result = link_open(writer->cluster, writer->loop, &target, &writer->revokers[writer->n_revokers++], error);
+    return result;
+}
+
 lapse_result cluster_writer_open(struct system *system, struct bench_loop *loop, uint32_t node,
                                  struct system_writer **out, struct lapse_error *error)
 {
@@ -244,6 +281,8 @@ lapse_result cluster_writer_open(struct system *system, struct bench_loop *loop,
             grpc_link_count_waits(writer->links[i], &system->limited);
     }
     if (lapse_is_ok(result))
+        result = revokers_open(writer, node, error);
+    if (lapse_is_ok(result))
         *out = writer;
     else
         cluster_writer_close(writer);
@@ -260,6 +299,9 @@ void cluster_writer_close(struct system_writer *writer)
         if (!again)
             grpc_link_close(writer->loop, writer->links[i]);
     }
+    for (uint32_t i = 0; i < writer->n_revokers; i++)
+        grpc_link_close(writer->loop, writer->revokers[i]);
+    free(writer->revokers);
     while (writer->spare != NULL) {
         struct write *next = writer->spare->next;
         free(writer->spare);

@@ -237,7 +237,8 @@ static void subscribe(struct peer_link *link)
     nats_watch(link, 0);
 }
 
-static const struct peer_link_watchers_options watching = {&nats_protocol, subscribe};
+/* An ordered consumer is replaced after two missed heartbeats. */
+static const struct peer_link_watchers_options watching = {&nats_protocol, 2 * NATS_HEARTBEAT_NS, subscribe};
 
 static lapse_result watchers_open(struct system *system, struct bench_loop *loop, uint32_t n, uint32_t node,
                                   system_gone gone, void *args, size_t size, struct system_watcher **watchers,

@@ -76,15 +76,17 @@ void nats_delete(struct peer_link *link, uint32_t number, uint32_t item, bool qu
 /* The same request as from a client library's ordered consumer. */
 void nats_watch(struct peer_link *link, uint32_t number)
 {
-    char inbox[INBOX_SIZE], config[640];
+    char inbox[INBOX_SIZE], config[640], policy[64] = "\"new\"";
     inbox_name(link, inbox);
-    int n =
-        snprintf(config, sizeof config,
-                 "{\"stream_name\":\"" STREAM "\",\"config\":{\"deliver_subject\":\"%s.changes.x\","
-                 "\"deliver_policy\":\"new\",\"ack_policy\":\"none\",\"max_deliver\":1,\"replay_policy\":\"instant\","
-                 "\"filter_subject\":\"" SUBJECT_PREFIX "*\",\"flow_control\":true,"
-                 "\"idle_heartbeat\":5000000000,\"num_replicas\":1,\"mem_storage\":true}}",
-                 inbox);
+    if (link->position > 0)
+        snprintf(policy, sizeof policy, "\"by_start_sequence\",\"opt_start_seq\":%llu",
+                 (unsigned long long)link->position + 1);
+    int n = snprintf(config, sizeof config,
+                     "{\"stream_name\":\"" STREAM "\",\"config\":{\"deliver_subject\":\"%s.changes.x\","
+                     "\"deliver_policy\":%s,\"ack_policy\":\"none\",\"max_deliver\":1,\"replay_policy\":\"instant\","
+                     "\"filter_subject\":\"" SUBJECT_PREFIX "*\",\"flow_control\":true,"
+                     "\"idle_heartbeat\":%lld,\"num_replicas\":1,\"mem_storage\":true}}",
+                     inbox, policy, NATS_HEARTBEAT_NS);
     CHECK(n > 0 && (size_t)n < sizeof config);
     write_text(link, "SUB %s.changes.x %d\r\n", inbox, SUBSCRIPTION_CHANGES);
     write_text(link, "PUB $JS.API.CONSUMER.CREATE." STREAM " %s.%u %d\r\n%s\r\n", inbox, number, n, config);
@@ -159,10 +161,25 @@ static void on_answer(struct peer_link *link, const struct message *message)
     link->user->on_answer(link, number, &error);
 }
 
+/* Stores the sequence number from a reply subject: $JS.ACK.STREAM.CONSUMER.DELIVERIES.SEQUENCE.MORE */
+static void store_position(struct peer_link *link, struct slice reply)
+{
+    enum { SEQUENCE_TOKEN = 5 };
+    uint64_t sequence;
+    for (size_t start = 0, end = 0, token = 0; end < reply.len; end++) {
+        if (reply.data[end] != '.')
+            continue;
+        if (token++ == SEQUENCE_TOKEN && parse_number(slice_of(reply.data + start, end - start), &sequence))
+            link->position = sequence;
+        start = end + 1;
+    }
+}
+
 static void on_change(struct peer_link *link, const struct message *message)
 {
     uint32_t item;
     if (slice_starts_with(message->subject, slice_str(SUBJECT_PREFIX))) {
+        store_position(link, message->reply);
         if (contains(message->header, "KV-Operation: DEL") && last_number(message->subject, &item))
             link->user->on_gone(link, item);
     } else if (contains(message->header, "NATS/1.0 100") && message->reply.len > 0) {

@@ -45,7 +45,9 @@ static void on_open(struct stream *stream, const struct stream_peer *peer)
 
 static void on_data(struct stream *stream, struct slice bytes)
 {
-    peer_link_feed(stream->owner, bytes);
+    struct peer_link *link = stream->owner;
+    link->received_ns = bench_now_ns();
+    peer_link_feed(link, bytes);
 }
 
 static void on_close(struct stream *stream, const struct lapse_error *why)
@@ -72,6 +74,7 @@ void peer_link_open(struct peer_link *link)
     CHECK(link->state == LINK_CLOSED);
     link->state = LINK_CONNECTING;
     link->ending = false;
+    link->received_ns = bench_now_ns();
     /* Addresses were looked at when the system was started. */
     lapse_result result = tcp_connect(link->loop, link->address, &options, handler, link, &link->stream, &error);
     CHECK(lapse_is_ok(result));

@@ -42,9 +42,11 @@ struct peer_link {
     struct stream *stream;
     enum peer_link_state state;
     bool ending;
-    uint64_t id;        /* unique in this process */
-    struct buf rest;    /* a message that isn't whole yet */
-    struct buf waiting; /* written before it was ready */
+    uint64_t id;         /* unique in this process */
+    uint64_t position;   /* The protocol's: the last change that a watch has received; 0: none. */
+    int64_t received_ns; /* When bytes arrived last. */
+    struct buf rest;     /* a message that isn't whole yet */
+    struct buf waiting;  /* written before it was ready */
 };
 
 /* A closed link. `address` outlives it. */

@@ -30,6 +30,7 @@ uint32_t peer_writer_number(struct peer_link_writer *writer, system_done done, v
 
 struct peer_link_watchers_options {
     const struct peer_link_protocol *protocol;
+    int64_t silence_timeout_ns; /* After this silence a watcher resumes at the next node. */
     /* The link is ready: ask to be told. Its on_answer, whatever the number, says that it will be. */
     void (*subscribe)(struct peer_link *link);
 };

@@ -6,7 +6,7 @@
 #include "bench/peers/peer_link_clients.h"
 
 #define PATIENCE_MS 120000u
-#define RECHECK_MS 1000u
+#define RECHECK_MS 200u
 #define OPENING_MAX 32u
 #define RETRY_MS 50u
 /* A watcher that isn't confirmed within this time starts again: NATS sometimes doesn't answer a consumer's creation. */
@@ -16,12 +16,14 @@ struct peer_link_watcher {
     struct peer_link link;
     struct system_watcher *all;
     void *arg;
+    uint32_t node;
     int64_t asked_ns;
     bool told, again;
 };
 
 struct system_watcher {
     const struct peer_link_watchers_options *options;
+    const struct peer *peer;
     struct bench_loop *loop;
     struct bench_gate *gate; /* all told; then, all closed */
     system_gone gone;
@@ -73,15 +75,16 @@ static void on_gone(struct peer_link *link, uint32_t item)
     watcher->all->gone(watcher->arg, item);
 }
 
-/* Like client libraries, a watcher that is cut off connects to the same node again, and misses what happened
- * meanwhile. */
+/* Like client libraries, a disconnected watcher resumes at the next node. */
 static void on_retry(uv_timer_t *timer)
 {
     struct system_watcher *all = timer->data;
-    for (uint32_t i = 0; i < all->n; i++)
-        if (all->list[i].told && all->list[i].link.state == LINK_CLOSED) {
-            peer_link_renew(&all->list[i].link);
-            peer_link_open(&all->list[i].link);
+    for (struct peer_link_watcher *watcher = all->list; watcher < all->list + all->n; watcher++)
+        if (watcher->told && watcher->link.state == LINK_CLOSED) {
+            watcher->node = watcher->node % all->peer->system.n_nodes + 1;
+            watcher->link.address = all->peer->address[watcher->node - 1];
+            peer_link_renew(&watcher->link);
+            peer_link_open(&watcher->link);
         }
 }
 
@@ -106,16 +109,16 @@ static void on_closed(struct peer_link *link, const struct lapse_error *why)
 
 static const struct peer_link_user user = {on_ready, on_answer, on_gone, on_closed};
 
-/* Reconnects the watchers whose subscription has not been confirmed in time. */
+/* Reconnects the watchers whose subscription has not been confirmed in time, or whose node is silent. */
 static void on_recheck(uv_timer_t *timer)
 {
     struct system_watcher *all = timer->data;
-    for (uint32_t i = 0; i < all->started && all->n_told < all->n; i++) {
+    int64_t now_ns = bench_now_ns();
+    for (uint32_t i = 0; i < all->started; i++) {
         struct peer_link_watcher *watcher = &all->list[i];
-        if (watcher->link.state != LINK_READY)
-            continue;
-        watcher->again = !watcher->told && bench_now_ns() - watcher->asked_ns > AGAIN_AFTER_NS;
-        if (watcher->again)
+        watcher->again =
+            watcher->link.state == LINK_READY && !watcher->told && now_ns - watcher->asked_ns > AGAIN_AFTER_NS;
+        if (watcher->again || (watcher->told && now_ns - watcher->link.received_ns > all->options->silence_timeout_ns))
             peer_link_close(&watcher->link);
     }
 }
@@ -139,10 +142,12 @@ static struct system_watcher *watchers_new(const struct peer_link_watchers_optio
     struct system_watcher *all = mem_calloc(1, sizeof *all + n * sizeof all->list[0]);
     all->options = options;
     all->loop = loop;
+    all->peer = peer_of(system);
     all->n = n;
     all->gate = bench_gate_new();
     for (uint32_t i = 0; i < n; i++) {
-        const char *address = peer_of(system)->address[(node != 0 ? node - 1 : i % system->n_nodes)];
+        all->list[i].node = node != 0 ? node : i % system->n_nodes + 1;
+        const char *address = all->peer->address[all->list[i].node - 1];
         peer_link_init(&all->list[i].link, bench_loop_uv(loop), address, options->protocol, &user);
         all->list[i].all = all;
     }

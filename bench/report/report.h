@@ -38,6 +38,10 @@ void report_setting_text(struct report *report, const char *name, const char *va
 struct samples *report_samples(struct report *report, const char *name, const char *what);
 /* A single figure: report_value(r, "acknowledged_per_s", "acknowledged writes a second", "1/s", 21000). */
 void report_value(struct report *report, const char *name, const char *what, const char *unit, double value);
+/* Adds `n` to a figure that counts something, and creates that figure if necessary. */
+void report_count(struct report *report, const char *name, const char *what, uint64_t n);
+/* Returns a figure's value, or 0 if there is no such figure. */
+double report_value_of(const struct report *report, const char *name);
 /* A part of what was measured, of which only a histogram is known: how many were in each bucket of base/histogram.h. So
  * its percentiles are estimates. Does nothing when there were none. */
 #define REPORT_BUCKETS (HISTOGRAM_BOUNDS + 1)
@@ -45,8 +49,9 @@ void report_part(struct report *report, const char *name, const char *what, cons
 /* A point of a series over time, for plots: `at_ns` since the series began (negative: before the event that it is
  * about). */
 void report_point(struct report *report, const char *series, int64_t at_ns, int64_t latency_ns);
+enum report_mark { REPORT_FAULT, REPORT_ELECTION, REPORT_OTHER };
 /* A moment in the series: "kill -9 of the leader". */
-void report_moment(struct report *report, const char *series, int64_t at_ns, const char *what);
+void report_moment(struct report *report, const char *series, enum report_mark mark, int64_t at_ns, const char *what);
 /* Adds something that the reader must know: "3 watchers were cut off". */
 void report_note(struct report *report, const char *format, ...) LAPSE_PRINTF(2, 3);
 /* Marks the run as ended early, with the reason. */

@@ -89,7 +89,7 @@ static json_t *parts_json(const struct report *report)
     return parts;
 }
 
-static json_t *report_json(struct report *report)
+json_t *report_json(struct report *report)
 {
     json_t *sets = json_object(), *figures = json_object(), *series = json_object(), *notes = json_array();
     for (size_t i = 0; i < report->n_sets; i++)
@@ -113,11 +113,18 @@ static json_t *report_json(struct report *report)
 
 lapse_result report_write_json(struct report *report, const char *path, struct lapse_error *error)
 {
+    return report_dump_json(report_json(report), path, error);
+}
+
+lapse_result report_dump_json(json_t *json, const char *path, struct lapse_error *error)
+{
     bool standard = strcmp(path, "-") == 0;
     FILE *out = standard ? stdout : fopen(path, "w");
-    if (out == NULL)
-        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
-    json_t *json = report_json(report);
+    if (out == NULL) {
+        lapse_result result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
+        json_decref(json);
+        return result;
+    }
     bool ok =
         json != NULL && json_dumpf(json, out, JSON_COMPACT | JSON_REAL_PRECISION(7)) == 0 && fputc('\n', out) != EOF;
     int failed = errno;

@@ -52,7 +52,7 @@ void report_print(struct report *report, FILE *out)
     print_parts(report, out);
     for (size_t i = 0; i < report->n_figures; i++) {
         const struct report_figure *figure = &report->figures[i];
-        int digits = figure->value >= 100 ? 0 : 3;
+        int digits = figure->value >= 100 || figure->value == (double)(int)figure->value ? 0 : 3;
         fprintf(out, "  %-" WIDTH "s %19.*f %s\n", figure->what, digits, figure->value, figure->unit);
     }
     for (size_t i = 0; i < report->n_notes; i++)

@@ -254,8 +254,9 @@ static lapse_result measure_all(struct web *web, struct lapse_error *error)
     return result;
 }
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     settings->connections = settings->connections > 0 ? settings->connections : CONNECTIONS;
     settings->seconds = settings->seconds > 0 ? settings->seconds : settings->brief ? 1 : SECONDS;
     if (settings->connections > HTTP_LOAD_CONNECTIONS_MAX)
@@ -305,7 +306,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_agent = {
     .name = "agent",
     .summary = "requests a second through nginx and lapse agent",
-    .flags = "--connections --seconds",
+    .flags = "--connections --seconds --plots",
+    .endpoint_flags = "--connections --seconds --plots",
     .needs = NEEDS_LAPSE,
     .check = check,
     .run = run,

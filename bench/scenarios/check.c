@@ -11,8 +11,9 @@
 #define SECONDS 3
 #define THREADS 2
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     settings->items = settings->items > 0 ? settings->items : settings->brief ? 1000 : ITEMS;
     settings->seconds = settings->seconds > 0 ? settings->seconds : settings->brief ? 1 : SECONDS;
     if (settings->items > 10000000)

@@ -113,8 +113,11 @@ static lapse_result work(struct people *people, struct lapse_error *error)
 
 /* ---- The scenario */
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
+    if (settings->brief && settings->seconds > 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--seconds has no effect on database with --brief");
     settings->connections = settings->connections > 0 ? settings->connections
                             : settings->brief         ? CONNECTIONS_BRIEF
                                                       : CONNECTIONS;
@@ -130,9 +133,6 @@ static lapse_result check(struct bench_settings *settings, struct lapse_error *e
 static lapse_result prepare(struct people *people, struct lapse_error *error)
 {
     struct bench *bench = people->bench;
-    if (bench->options.endpoints != NULL)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "database gives grants to a person of its own: run it without --endpoints");
     people->databases = (struct databases){.system = bench->system,
                                            .connections_max = bench->settings.connections + 64,
                                            .scale = bench->settings.brief ? 1 : SCALE};
@@ -172,7 +172,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_database = {
     .name = "database",
     .summary = "connections closed by a revocation at lapse proxy, and pgbench through it",
-    .flags = "--connections --rounds --seconds",
+    .flags = "--connections --rounds --seconds --plots",
     .needs = NEEDS_LAPSE,
     .check = check,
     .run = run,

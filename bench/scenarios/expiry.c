@@ -214,8 +214,8 @@ static void note_burst(struct expiry *x, uint32_t n_others)
     }
     for (uint32_t i = 0; i < n_others; i++)
         note_other(x, &x->writes[i], end_ns);
-    report_moment(report, "other_writes", 0, "the deadlines begin");
-    report_moment(report, "other_writes", end_ns - x->window_ns, "the last event");
+    report_moment(report, "other_writes", REPORT_OTHER, 0, "the deadlines begin");
+    report_moment(report, "other_writes", REPORT_OTHER, end_ns - x->window_ns, "the last event");
     report_value(report, "burst_took", "from the first deadline to the last event", "s",
                  (double)(end_ns - x->window_ns) / 1e9);
     if (x->late_made > 0)
@@ -273,13 +273,16 @@ static lapse_result burst(struct expiry *x, struct lapse_error *error)
 
 /* --- all of it ---------------------------------------------------------------------------------------------------- */
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     bool both = settings->rounds == 0 && settings->items == 0;
     if (both) {
         settings->rounds = settings->brief ? 2 : ROUNDS;
         settings->items = settings->brief ? 100 : ITEMS;
     }
+    if (settings->items == 0 && settings->rate > 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate applies to the burst of deadlines: add --items");
     settings->rate = settings->rate > 0 ? settings->rate : RATE;
     if (settings->rate > 10000)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most 10000 for expiry");
@@ -331,7 +334,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_expiry = {
     .name = "expiry",
     .summary = "how late a deadline's event comes: one at a time, and many within one second",
-    .flags = "--rounds --items --beside --rate",
+    .flags = "--rounds --items --beside --rate --plots",
+    .endpoint_flags = "--rounds --items --beside --rate --plots",
     .needs = NEEDS_EXPIRY | NEEDS_WATCH,
     .check = check,
     .run = run,

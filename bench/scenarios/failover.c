@@ -1,67 +1,74 @@
-/* How long do revocations stand still when a node dies, hangs or is cut off?
+/* Measures how long revocations take when a node is killed, frozen or partitioned. One round:
  *
- *   revocations, at even distances --+--------x--|<------>|------------------> time
- *                                    |        fault  gap  |  the longest time in which some were due and none was
- *                                    1 s before           |  acknowledged (harness/standstill.h); then 1 s more
+ *   connect clients at all nodes --> revoke for 1 s --> fault --> revoke for --seconds --> repair the node
+ *                                                             ^ the first revocation is due at this moment
  *
- * The same is measured before the fault, and without any (--fault none): a gap that is no longer than that is none.
+ * Revocations are an open loop: each one starts when it is due, and its latency counts from then. They are sent to a
+ * follower that does not fail, so the figures do not depend on a caller's timeout. Subscribers and enforcement points
+ * start at all nodes, and those at the failed node must move by themselves. See revocations.h for the stages.
  *
- * They are an open loop: each starts when it is due, and its latency counts from there, so what should have happened
- * during the gap is in the figures. Clients are a pool (harness/writer_pool.h) with a connection to each node: what one
- * node does not acknowledge is tried at the next. Watchers at the other nodes tell when each end was known there.
- *
- * Then the node is restarted, resumed or joined again, and it counts how many elections there were that nobody needed:
- * more than one a round for a leader, any for a follower.
- *
- * In a running cluster nothing is killed from here: failover_others.c. */
+ * failover_others.c measures a running cluster, where the user causes the faults. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/check.h"
+#include "base/minmax.h"
 #include "bench/harness/progress.h"
 #include "bench/harness/standstill.h"
-#include "bench/harness/watcher_times.h"
-#include "bench/harness/writer_pool.h"
+#include "bench/lapse/cluster.h"
 #include "bench/lapse/partition.h"
+#include "bench/lapse/parts.h"
 #include "bench/scenarios/failover_others.h"
-#include "bench/scenarios/scenario.h"
+#include "bench/scenarios/revocations.h"
 
+#define NS_PER_S 1000000000LL
 #define ROUNDS 10
-#define RATE 200
-#define SECONDS 60 /* in a running cluster */
-/* This much of a stream is prepared. When there is no leader for longer, no more writes start. */
-#define STREAM_S 20
-#define PATIENCE_MS 60000
-#define EVENT_PATIENCE_MS 10000
-#define LEAD_MS 1000
-#define LEAD_BRIEF_MS 200
-/* Lapse's followers need a minute of listening before they use a shorter election timeout. */
-#define SETTLE_S 65
+#define RATE 50
+#define RATE_BRIEF 20
+#define RATE_MAX 10000
+/* Limits the calls that wait for enforcement to the default of limits.calls-per-principal. */
+#define RATE_ENFORCED_MAX 500
+#define REVOCATIONS_MAX 2000000
+#define POINTS 9
+#define SECONDS_AFTER_FAULT 4
+#define SECONDS_RUNNING_CLUSTER 60
+/* Duration of the revocations before the fault, and of the pause after the repair. */
+#define CALM_MS 1000
+#define CALM_BRIEF_MS 200
+#define ELECTION_POLL_MS 10
 
-enum fault { FAULT_KILL, FAULT_FREEZE, FAULT_PARTITION, FAULT_NONE };
+enum fault { FAULT_KILL, FAULT_FREEZE, FAULT_PARTITION, FAULT_NONE, FAULTS };
+
+static const struct {
+    const char *name, *of_follower, *of_leader;
+} faults[FAULTS] = {{"kill", "follower killed", "leader killed"},
+                    {"freeze", "follower frozen", "leader frozen"},
+                    {"partition", "follower partitioned", "leader partitioned"},
+                    {"none", "no fault", "no fault"}};
 
 struct failover {
     struct bench *bench;
     enum fault fault;
-    bool leader;                          /* is the victim */
-    uint32_t lead_ms, stream, next, made; /* items: the next one that is alive, and how many were made */
-    struct writer_pool *pool;
-    struct watcher_times *times;
-    struct writer_pool_write *writes;
-    struct standstill_item *items; /* room for the stream */
-    uint32_t victim, n_sent, gaps;
-    int64_t fault_ns, stopped_ns;
-    double needless; /* elections */
+    bool hits_leader;
+    uint32_t calm_ms, n_before, n_after; /* Revocations of a round before and after the fault. */
+    uint32_t victim;                     /* Of the current round, as is fault_ns. */
+    int64_t fault_ns;
 };
+
+static enum fault find_fault(const char *name)
+{
+    enum fault fault = 0;
+    while (fault < FAULTS && strcmp(faults[fault].name, name) != 0)
+        fault++;
+    return fault;
+}
 
 /* --- the fault ---------------------------------------------------------------------------------------------------- */
 
-static lapse_result fault_inject(struct failover *f, struct lapse_error *error)
+static lapse_result inject_fault(struct failover *f, struct lapse_error *error)
 {
     struct system *system = f->bench->system;
     struct process *process = &system->nodes[f->victim - 1];
-    f->fault_ns = bench_now_ns();
     if (f->fault == FAULT_PARTITION)
         return system->kind->cut(system, f->victim, true, error);
     if (f->fault == FAULT_FREEZE)
@@ -71,7 +78,7 @@ static lapse_result fault_inject(struct failover *f, struct lapse_error *error)
     return lapse_ok();
 }
 
-static lapse_result fault_mend(struct failover *f, struct lapse_error *error)
+static lapse_result repair_fault(struct failover *f, struct lapse_error *error)
 {
     struct system *system = f->bench->system;
     if (f->fault == FAULT_PARTITION)
@@ -83,19 +90,9 @@ static lapse_result fault_mend(struct failover *f, struct lapse_error *error)
     return lapse_ok();
 }
 
-static const char *fault_name(const struct failover *f)
+/* Returns the node's Raft term, or 0 if the system does not report it. */
+static double read_term(struct system *system, uint32_t node)
 {
-    static const char *const names[][2] = {{"kill -9 of a follower", "kill -9 of the leader"},
-                                           {"SIGSTOP of a follower", "SIGSTOP of the leader"},
-                                           {"a follower is cut off", "the leader is cut off"},
-                                           {"nothing happens", "nothing happens"}};
-    return names[f->fault][f->leader];
-}
-
-/* 0: the system doesn't say. */
-static double term(struct failover *f, uint32_t node)
-{
-    struct system *system = f->bench->system;
     double value = 0;
     struct lapse_error ignored;
     if (system->kind->metric == NULL || !lapse_is_ok(system->kind->metric(system, node, "elections", &value, &ignored)))
@@ -103,246 +100,225 @@ static double term(struct failover *f, uint32_t node)
     return value;
 }
 
+/* Polls until a node other than the victim leads, and marks that time. */
+static lapse_result await_election(struct failover *f, struct lapse_error *error)
+{
+    struct system *system = f->bench->system;
+    uint32_t leader = f->victim;
+    lapse_result result = lapse_ok();
+    while (lapse_is_ok(result) && leader == f->victim) {
+        if (bench_interrupted())
+            return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
+        if (bench_now_ns() - f->fault_ns > 60 * NS_PER_S)
+            return lapse_fail(error, LAPSE_UNAVAILABLE, "no new leader was elected within 60 s");
+        bench_pause_ms(ELECTION_POLL_MS);
+        result = system->kind->leader(system, &leader, error);
+    }
+    if (lapse_is_ok(result))
+        revocations_mark(f->bench, REPORT_ELECTION, bench_now_ns() - f->fault_ns, "new leader observed");
+    return result;
+}
+
 /* --- one round ---------------------------------------------------------------------------------------------------- */
 
-static void stream_start(struct failover *f)
+static void record_round(struct failover *f, const struct revocation_times *times)
 {
-    int64_t begin_ns = bench_now_ns() + 10000000;
-    uint32_t rate = f->bench->settings.rate;
-    memset(f->writes, 0, f->stream * sizeof *f->writes);
-    for (uint32_t i = 0; i < f->stream; i++)
-        f->writes[i] =
-            (struct writer_pool_write){.item = f->next + i, .due_ns = begin_ns + (int64_t)i * 1000000000 / rate};
-    writer_pool_send_paced(f->pool, f->writes, f->stream);
-}
-
-static lapse_result victim_choose(struct failover *f, struct lapse_error *error)
-{
-    struct system *system = f->bench->system;
-    lapse_result result = system->kind->leader(system, &f->victim, error);
-    if (lapse_is_ok(result) && !f->leader)
-        f->victim = f->victim % system->n_nodes + 1;
-    return result;
-}
-
-/* Waits until everything that was sent is acknowledged. The stream goes on after the gap, which may begin some
- * milliseconds after the fault, since a cut takes a while. */
-static lapse_result stream_with_fault(struct failover *f, struct lapse_error *error)
-{
-    stream_start(f);
-    bench_pause_ms(f->lead_ms);
-    watcher_times_await(f->times, f->victim, false);
-    int64_t acked_ns;
-    lapse_result result = fault_inject(f, error);
-    if (lapse_is_ok(result)) {
-        bench_pause_ms(f->lead_ms);
-        result = writer_pool_wait_first(f->pool, bench_now_ns(), PATIENCE_MS, &acked_ns, error);
+    struct report *report = f->bench->report;
+    const struct revocation_times *after = times + f->n_before;
+    struct standstill_item *commits = mem_calloc(f->n_after, sizeof *commits);
+    for (enum stage stage = 0; stage < STAGES; stage++)
+        if (after->stage_ns[stage] != 0)
+            revocations_sample(report, stage, "", "due at the fault", after->stage_ns[stage] - after->due_ns);
+    for (uint32_t i = 0; i < f->n_before; i++)
+        revocations_record(report, &times[i], "_before", "before the fault", f->fault_ns);
+    for (uint32_t i = 0; i < f->n_after; i++) {
+        revocations_record(report, &after[i], "_after", "after the fault", f->fault_ns);
+        commits[i] = (struct standstill_item){after[i].due_ns, after[i].stage_ns[STAGE_COMMITTED]};
     }
+    int64_t gap_ns = standstill_longest(commits, f->n_after, 0, INT64_MAX);
+    if (gap_ns > 0)
+        samples_add(report_samples(report, "gap", "longest wait without any commit"), gap_ns);
+    free(commits);
+}
+
+static lapse_result revoke_around_fault(struct failover *f, struct revocations *revocations, struct lapse_error *error)
+{
+    revocations_pin(revocations, f->victim % f->bench->system->n_nodes + 1);
+    revocations_start(revocations, f->n_before);
+    lapse_result result = revocations_wait(revocations, error);
     if (lapse_is_ok(result))
-        bench_pause_ms(f->lead_ms);
-    f->n_sent = writer_pool_stop(f->pool);
-    f->stopped_ns = bench_now_ns();
-    return lapse_is_ok(result) ? writer_pool_wait(f->pool, PATIENCE_MS, error) : result;
-}
-
-static void note_write(struct failover *f, const struct writer_pool_write *write)
-{
-    struct report *report = f->bench->report;
-    int64_t latency_ns = write->acked_ns - write->due_ns, told_ns = watcher_times_last_ns(f->times, write->item);
-    bool before = write->acked_ns < f->fault_ns;
-    if (write->acked_ns == 0)
-        return;
-    report_point(report, "acknowledgement", write->due_ns - f->fault_ns, latency_ns);
-    if (told_ns != 0)
-        report_point(report, "event", write->due_ns - f->fault_ns, told_ns - write->due_ns);
-    if (before)
-        samples_add(report_samples(report, "before", "acknowledgement of a revocation before the fault"), latency_ns);
-    else
-        samples_add(report_samples(report, "around", "acknowledgement of a revocation that the fault may touch"),
-                    latency_ns);
-    if (told_ns != 0 && !before)
-        samples_add(report_samples(report, "event_around", "... its event at the last other node's watcher"),
-                    told_ns - write->due_ns);
-}
-
-/* Of the acknowledgements, or of the events at the last watcher of the other nodes. */
-static int64_t longest_ns(struct failover *f, bool events, int64_t from_ns, int64_t to_ns)
-{
-    for (uint32_t i = 0; i < f->n_sent; i++) {
-        const struct writer_pool_write *write = &f->writes[i];
-        int64_t done_ns = events ? watcher_times_last_ns(f->times, write->item) : write->acked_ns;
-        f->items[i] = (struct standstill_item){write->due_ns, done_ns};
-    }
-    return standstill_longest(f->items, f->n_sent, from_ns, to_ns);
-}
-
-/* Measured while the stream ran: writes that the fault has swallowed may be answered seconds later, when no others are
- * due. */
-static void note_gap(struct failover *f)
-{
-    struct report *report = f->bench->report;
-    int64_t gap_ns = longest_ns(f, false, f->fault_ns, f->stopped_ns), calm_ns = longest_ns(f, false, 0, f->fault_ns);
-    samples_add(report_samples(report, "gap", "longest time with revocations due and none acknowledged"), gap_ns);
-    samples_add(report_samples(report, "gap_event", "... and no event at the last other node's watcher"),
-                longest_ns(f, true, f->fault_ns, f->stopped_ns));
-    samples_add(report_samples(report, "calm", "the same before the fault"), calm_ns);
-    f->gaps += gap_ns > 2 * calm_ns;
-}
-
-static lapse_result round_note(struct failover *f, struct lapse_error *error)
-{
-    struct report *report = f->bench->report;
-    uint64_t missing = 0;
-    lapse_result result = watcher_times_wait(f->times, f->next, f->n_sent, EVENT_PATIENCE_MS, &missing, error);
-    note_gap(f);
-    for (uint32_t i = 0; i < f->n_sent; i++)
-        note_write(f, &f->writes[i]);
-    if (missing > 0)
-        report_note(report, "%llu events were not told to a watcher within %d s of the others",
-                    (unsigned long long)missing, EVENT_PATIENCE_MS / 1000);
+        result = inject_fault(f, error);
+    if (!lapse_is_ok(result))
+        return result;
+    f->fault_ns = revocations_start(revocations, f->n_after);
+    if (f->hits_leader)
+        result = await_election(f, error);
+    if (lapse_is_ok(result))
+        result = revocations_wait(revocations, error);
+    record_round(f, revocations_finish(revocations));
+    if (f->fault != FAULT_NONE && f->bench->settings.points > 0)
+        report_value(f->bench->report, "points_at_victim", "enforcement points at the failed node", "",
+                     revocations_points_at(revocations, f->victim));
     return result;
 }
 
-/* Waits until the cluster is whole again, and a while longer. */
-static lapse_result round_mend(struct failover *f, double term_before, struct lapse_error *error)
+static lapse_result run_round(struct failover *f, struct lapse_error *error)
 {
     struct system *system = f->bench->system;
+    struct revocations *revocations = NULL;
     uint32_t leader = 0;
-    watcher_times_leave_out(f->times, f->victim);
-    writer_pool_close(f->pool);
-    f->pool = NULL;
-    lapse_result result = fault_mend(f, error);
-    if (lapse_is_ok(result))
-        bench_pause_ms(f->lead_ms);
+    double term = 0;
+    lapse_result result = revocations_open(f->bench, f->n_before + f->n_after, &revocations, error);
     if (lapse_is_ok(result))
         result = system->kind->leader(system, &leader, error);
-    if (!lapse_is_ok(result))
-        return result;
-    double elections = term(f, leader) - term_before;
-    double asked_for = f->leader && f->fault != FAULT_NONE;
-    f->needless += term_before > 0 && elections > asked_for ? elections - asked_for : 0;
-    return watcher_times_take_in(f->times, f->victim, error);
-}
-
-static lapse_result one_round(struct failover *f, struct lapse_error *error)
-{
-    uint32_t need = f->next + f->stream - f->made;
-    lapse_result result = system_make_items(f->bench->system, f->bench->writers, f->made, need, 0, error);
+    if (lapse_is_ok(result)) {
+        term = read_term(system, leader);
+        f->victim = f->hits_leader ? leader : leader % system->n_nodes + 1;
+        result = revoke_around_fault(f, revocations, error);
+    }
+    revocations_close(revocations);
     if (lapse_is_ok(result))
-        f->made += need;
-    if (lapse_is_ok(result))
-        result = writer_pool_open(f->bench->system, f->bench->writers, &f->pool, error);
-    if (lapse_is_ok(result))
-        result = victim_choose(f, error);
-    if (!lapse_is_ok(result))
-        return result;
-    double term_before = term(f, f->victim);
-    result = stream_with_fault(f, error);
-    if (lapse_is_ok(result))
-        result = round_note(f, error);
-    f->next += f->n_sent;
-    return lapse_is_ok(result) ? round_mend(f, term_before, error) : result;
+        result = repair_fault(f, error);
+    if (lapse_is_ok(result)) {
+        bench_pause_ms(f->calm_ms);
+        result = system->kind->leader(system, &leader, error);
+    }
+    if (lapse_is_ok(result) && term > 0)
+        report_count(f->bench->report, "needless_elections", "elections that the fault did not require",
+                     (uint64_t)max_i64((int64_t)(read_term(system, leader) - term) - f->hits_leader, 0));
+    return result;
 }
 
-/* --- all of them -------------------------------------------------------------------------------------------------- */
+/* --- all rounds --------------------------------------------------------------------------------------------------- */
 
-static bool is_one_of(const char *text, const char *a, const char *b, const char *c)
+/* Waits until Lapse's followers detect a silent leader as quickly as in a cluster that has run for a long time. */
+static void await_settled(const struct failover *f)
 {
-    return strcmp(text, a) == 0 || strcmp(text, b) == 0 || strcmp(text, c) == 0;
-}
-
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
-{
-    settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
-    settings->rate = settings->rate > 0 ? settings->rate : RATE;
-    settings->seconds = settings->seconds > 0 ? settings->seconds : settings->brief ? 2 : SECONDS;
-    settings->fault = settings->fault != NULL ? settings->fault : "kill";
-    settings->victim = settings->victim != NULL ? settings->victim : "leader";
-    if (!is_one_of(settings->fault, "kill", "freeze", "partition") && strcmp(settings->fault, "none") != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault is kill, freeze, partition or none, not \"%s\"",
-                          settings->fault);
-    if (!is_one_of(settings->victim, "leader", "follower", "leader"))
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--victim is leader or follower, not \"%s\"",
-                          settings->victim);
-    if (settings->rate > 10000)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most 10000 for failover");
-    /* Before there is any other thread. */
-    return strcmp(settings->fault, "partition") == 0 ? partition_isolate(error) : lapse_ok();
-}
-
-static lapse_result prepare(struct failover *f, struct lapse_error *error)
-{
-    struct bench *bench = f->bench;
-    const struct bench_settings *settings = &bench->settings;
-    const struct system_kind *kind = bench->system->kind;
-    if (f->fault == FAULT_PARTITION && (kind->can & SYSTEM_CAN_PARTITION) == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s can't be partitioned here: choose --fault freeze",
-                          kind->name);
-    f->stream = settings->rate * (settings->brief ? 4 : STREAM_S);
-    f->lead_ms = settings->brief ? LEAD_BRIEF_MS : LEAD_MS;
-    f->writes = mem_calloc(f->stream, sizeof *f->writes);
-    f->items = mem_calloc(f->stream, sizeof *f->items);
-    report_setting_text(bench->report, "fault", settings->fault);
-    report_setting_text(bench->report, "victim", settings->victim);
-    report_setting(bench->report, "rounds", settings->rounds);
-    report_setting(bench->report, "rate", settings->rate);
-    uint64_t items = (uint64_t)f->stream * (settings->rounds + 1);
-    if (items > UINT32_MAX / 8)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rounds and --rate: too many revocations");
-    lapse_result result = system_reserve(bench->system, (uint32_t)items, error);
-    return lapse_is_ok(result)
-               ? watcher_times_open(bench->system, bench->watchers, 1, (uint32_t)items, &f->times, error)
-               : result;
-}
-
-/* Only noticing silence depends on it, not what the kernel reports. */
-static void settle(const struct failover *f)
-{
-    if (f->bench->settings.brief || (f->fault != FAULT_FREEZE && f->fault != FAULT_PARTITION))
+    const struct bench *bench = f->bench;
+    if (bench->settings.brief || bench->kind != &kind_lapse || f->fault == FAULT_KILL || f->fault == FAULT_NONE)
         return;
-    for (uint32_t i = 0; i < SETTLE_S && !bench_interrupted(); i++) {
-        progress("failover: the cluster runs for a while first, seconds", i, SETTLE_S);
+    for (int64_t s; (s = (bench_now_ns() - bench->started_ns) / NS_PER_S) < CLUSTER_SETTLE_S && !bench_interrupted();) {
+        progress("failover: warming up the cluster, seconds", (uint64_t)s, CLUSTER_SETTLE_S);
         bench_pause_ms(1000);
     }
 }
 
+static lapse_result run_rounds(struct bench *bench, struct lapse_error *error)
+{
+    const struct bench_settings *settings = &bench->settings;
+    struct failover f = {.bench = bench, .fault = find_fault(settings->fault)};
+    f.hits_leader = f.fault != FAULT_NONE && strcmp(settings->victim, "leader") == 0;
+    f.calm_ms = settings->brief ? CALM_BRIEF_MS : CALM_MS;
+    f.n_before = (settings->rate * f.calm_ms + 999) / 1000;
+    f.n_after = settings->rate * settings->seconds;
+    report_setting_text(bench->report, "fault", settings->fault);
+    if (f.fault != FAULT_NONE)
+        report_setting_text(bench->report, "victim", settings->victim);
+    revocations_mark(bench, REPORT_FAULT, 0, f.hits_leader ? faults[f.fault].of_leader : faults[f.fault].of_follower);
+    await_settled(&f);
+    lapse_result result = lapse_ok();
+    int64_t began_ns = bench_now_ns();
+    for (uint32_t done = 0; done < settings->rounds && lapse_is_ok(result);) {
+        progress("failover: rounds", done, settings->rounds);
+        result = bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : run_round(&f, error);
+        done += lapse_is_ok(result);
+        report_setting(bench->report, "rounds", done);
+        int64_t now_ns = bench_now_ns();
+        if (done > 0 && bench->deadline_ns != 0 && now_ns + (now_ns - began_ns) / done > bench->deadline_ns)
+            break;
+    }
+    return result;
+}
+
 static lapse_result run(struct bench *bench, struct lapse_error *error)
 {
-    if (bench->options.endpoints != NULL)
-        return failover_others_run(bench, error);
     const struct bench_settings *settings = &bench->settings;
-    struct failover f = {.bench = bench,
-                         .leader = strcmp(settings->victim, "leader") == 0,
-                         .fault = strcmp(settings->fault, "kill") == 0     ? FAULT_KILL
-                                  : strcmp(settings->fault, "freeze") == 0 ? FAULT_FREEZE
-                                  : strcmp(settings->fault, "none") == 0   ? FAULT_NONE
-                                                                           : FAULT_PARTITION};
-    lapse_result result = prepare(&f, error);
-    if (lapse_is_ok(result))
-        settle(&f);
-    uint32_t round = 0;
-    for (; round < settings->rounds && lapse_is_ok(result); round++) {
-        progress("failover: rounds", round, settings->rounds);
-        result = bench_interrupted() ? lapse_fail(error, LAPSE_CANCELLED, "interrupted") : one_round(&f, error);
-    }
-    report_moment(bench->report, "acknowledgement", 0, fault_name(&f));
-    report_moment(bench->report, "event", 0, fault_name(&f));
-    if (f.gaps == 0 && lapse_is_ok(result))
-        report_note(bench->report, "no gap: nothing stood still for twice as long as before the fault");
-    report_value(bench->report, "rounds_with_gap", "rounds that stood still for twice as long as before the fault", "",
-                 f.gaps);
-    report_value(bench->report, "needless_elections", "elections that no fault asked for", "", f.needless);
-    writer_pool_close(f.pool);
-    watcher_times_close(f.times);
-    free(f.writes);
-    free(f.items);
+    report_setting(bench->report, "rate", settings->rate);
+    report_setting(bench->report, "seconds", settings->seconds);
+    report_setting_text(bench->report, "wait", settings->wait);
+    if (settings->points > 0)
+        report_setting(bench->report, "points", settings->points);
+    if (settings->lease > 0)
+        report_setting(bench->report, "lease", settings->lease);
+    struct parts *parts = parts_begin(bench->system);
+    lapse_result result =
+        bench->options.endpoints != NULL ? failover_others_run(bench, error) : run_rounds(bench, error);
+    parts_end(parts, bench->report);
+    double late = report_value_of(bench->report, "permits_after_enforced");
+    if (lapse_is_ok(result) && late > 0)
+        return lapse_fail(error, LAPSE_INTERNAL,
+                          "%.0f revocations were reported as enforced before their last permit, which violates "
+                          "guarantee G5: please report this",
+                          late);
     return result;
+}
+
+/* --- settings ----------------------------------------------------------------------------------------------------- */
+
+static lapse_result check_enforcement(struct bench *bench, struct lapse_error *error)
+{
+    struct bench_settings *settings = &bench->settings;
+    if (settings->wait == NULL)
+        settings->wait = bench->kind == &kind_lapse ? "enforced" : "committed";
+    if (strcmp(settings->wait, "received") == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--wait is committed or enforced here, not received");
+    if (strcmp(settings->wait, "committed") == 0)
+        return settings->points == 0 && settings->lease == 0
+                   ? lapse_ok()
+                   : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points and --lease require --wait enforced");
+    if (settings->points == 0)
+        settings->points = POINTS;
+    if (settings->points < settings->nodes || settings->points > CLUSTER_POINTS_EACH)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--points is from %u (one for each node) to %u here, not %u",
+                          settings->nodes, CLUSTER_POINTS_EACH, settings->points);
+    return lapse_ok();
+}
+
+static lapse_result check_load(struct bench *bench, struct lapse_error *error)
+{
+    struct bench_settings *settings = &bench->settings;
+    bool is_running = bench->options.endpoints != NULL;
+    uint32_t rate_max = settings->points > 0 ? RATE_ENFORCED_MAX : RATE_MAX;
+    if (settings->rounds == 0)
+        settings->rounds = settings->brief || is_running ? 1 : ROUNDS;
+    if (settings->rate == 0)
+        settings->rate = settings->brief ? RATE_BRIEF : RATE;
+    if (settings->seconds == 0)
+        settings->seconds = settings->brief ? 1 : is_running ? SECONDS_RUNNING_CLUSTER : SECONDS_AFTER_FAULT;
+    if (settings->rate > rate_max)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most %u with --wait %s, not %u", rate_max,
+                          settings->wait, settings->rate);
+    if ((uint64_t)settings->rate * (settings->seconds + 1) * settings->rounds > REVOCATIONS_MAX)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "more than %u revocations: lower --rate, --seconds or --rounds", REVOCATIONS_MAX);
+    return lapse_ok();
+}
+
+static lapse_result check(struct bench *bench, struct lapse_error *error)
+{
+    struct bench_settings *settings = &bench->settings;
+    settings->fault = settings->fault != NULL ? settings->fault : "kill";
+    enum fault fault = find_fault(settings->fault);
+    if (fault == FAULTS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault is kill, freeze, partition or none here, not %s",
+                          settings->fault);
+    if (fault == FAULT_NONE && settings->victim != NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--victim has no effect with --fault none");
+    if (fault == FAULT_PARTITION && (bench->kind->can & SYSTEM_CAN_PARTITION) == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot partition %s: use --fault freeze", bench->kind->name);
+    settings->victim = settings->victim != NULL ? settings->victim : "leader";
+    lapse_result result = check_enforcement(bench, error);
+    if (lapse_is_ok(result))
+        result = check_load(bench, error);
+    /* The process must enter its network namespace before it has other threads. */
+    return lapse_is_ok(result) && fault == FAULT_PARTITION ? partition_isolate(error) : result;
 }
 
 const struct scenario scenario_failover = {
     .name = "failover",
-    .summary = "a node dies, hangs or is cut off while revocations flow: the gap, and each one's latency",
-    .flags = "--rounds --rate --fault --victim; with --endpoints: --rate --seconds",
+    .summary = "a node is killed, frozen or partitioned: time until commit, last subscriber, last permit, enforced",
+    .flags = "--rounds --rate --seconds --fault --victim --wait --points --lease --plots",
+    .endpoint_flags = "--rate --seconds --wait --points --lease --metrics --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_WATCH | NEEDS_THREE_NODES,
     .check = check,
     .run = run,

@@ -1,186 +1,101 @@
-/* Nobody tells when the fault comes, nor which: so revocations flow for a while, and each time in which they stood still is
- * found afterwards.
- *
- *   revocations  | | | | | | | | | | | | | | | | | | | | | | | |
- *   acknowledged | | | |             |||||| | | | | | |    ||| | |
- *                       |<-- gap -->|                |gap|
- *   who leads    node 2 ............. node 3 ......................
- *
- * Clients and watchers are as in failover.c. A watcher whose node dies goes on at the next one. */
+/* The user causes the faults, at times that the benchmark does not know. It therefore revokes at a fixed rate, polls for
+ * the leader, and finds the incidents afterwards: the periods in which revocations were much slower than usual. */
 #include "bench/scenarios/failover_others.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/bytes.h"
 #include "base/minmax.h"
 #include "bench/harness/progress.h"
 #include "bench/harness/standstill.h"
-#include "bench/harness/watcher_times.h"
-#include "bench/harness/writer_pool.h"
+#include "bench/scenarios/revocations.h"
 
 #define NS_PER_S 1000000000LL
-/* A gap is this many times as long as the usual time between two acknowledgements, and longer than a busy disk's
- * pauses. */
-#define GAP_TIMES 4
-#define GAP_NS_MIN (20 * 1000000LL)
-#define PATIENCE_MS 60000
-#define EVENT_PATIENCE_MS 2000
-#define LOOK_MS 200
-/* At most so many changes of leader, and so many of the longest gaps, get a line of their own. */
-#define LEADERS_NOTED 20
-#define GAPS_NOTED 10
+/* A slow revocation takes this many times the usual latency, and longer than the pauses of a busy disk. */
+#define SLOW_FACTOR 4
+#define SLOW_NS_MIN (50 * 1000000LL)
+#define LEADER_POLL_MS 100
+/* Maximum number of notes about leaders, and about incidents. */
+#define NOTES_MAX 20
 
-struct others {
-    struct bench *bench;
-    struct writer_pool *pool;
-    struct watcher_times *times;
-    struct writer_pool_write *writes;
-    uint32_t n, n_leaders, n_stills;
-    int64_t begin_ns;
-    struct standstill_item *stills; /* each time in which something waited: from when to when */
-    struct samples lengths;         /* theirs */
-};
-
-static lapse_result prepare(struct others *o, struct lapse_error *error)
+static void observe_leaders(struct bench *bench, int64_t begin_ns)
 {
-    struct bench *bench = o->bench;
-    const struct bench_settings *settings = &bench->settings;
-    uint64_t n = (uint64_t)settings->rate * settings->seconds;
-    if (n > UINT32_MAX / 8)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--seconds and --rate: too many revocations");
-    report_setting(bench->report, "seconds", settings->seconds);
-    report_setting(bench->report, "rate", settings->rate);
-    o->n = (uint32_t)n;
-    o->writes = mem_calloc(n, sizeof *o->writes);
-    lapse_result result = system_reserve(bench->system, o->n, error);
-    if (lapse_is_ok(result))
-        result = system_make_items(bench->system, bench->writers, 0, o->n, 0, error);
-    if (lapse_is_ok(result))
-        result = writer_pool_open(bench->system, bench->writers, &o->pool, error);
-    if (lapse_is_ok(result))
-        result = watcher_times_open(bench->system, bench->watchers, 1, o->n, &o->times, error);
-    return result;
-}
-
-static void start(struct others *o)
-{
-    fprintf(stderr,
-            "lapse-bench: %u revocations a second for %u s from now on: kill, freeze or cut off what you like\n",
-            o->bench->settings.rate, o->bench->settings.seconds);
-    o->begin_ns = bench_now_ns();
-    for (uint32_t i = 0; i < o->n; i++)
-        o->writes[i] = (struct writer_pool_write){
-            .item = i, .due_ns = o->begin_ns + (int64_t)i * NS_PER_S / o->bench->settings.rate};
-    writer_pool_send_paced(o->pool, o->writes, o->n);
-}
-
-/* Notes who leads while the revocations flow. */
-static void look_on(struct others *o)
-{
-    struct system *system = o->bench->system;
-    int64_t end_ns = o->begin_ns + o->bench->settings.seconds * NS_PER_S;
-    uint32_t before = 0, leader = 0;
-    struct lapse_error ignored; /* nobody leads for a minute: then nothing is acknowledged either */
-    while (bench_now_ns() < end_ns && !bench_interrupted()) {
-        progress("failover: seconds", (uint64_t)((bench_now_ns() - o->begin_ns) / NS_PER_S),
-                 o->bench->settings.seconds);
-        if (lapse_is_ok(system->kind->leader(system, &leader, &ignored)) && leader != before) {
-            int64_t at_ns = bench_now_ns() - o->begin_ns;
+    struct system *system = bench->system;
+    uint32_t previous = 0, leader = 0, changes = 0;
+    struct lapse_error ignored; /* Without a leader the revocations fail, too. */
+    while (bench_now_ns() < begin_ns + bench->settings.seconds * NS_PER_S && !bench_interrupted()) {
+        progress("failover: seconds", (uint64_t)((bench_now_ns() - begin_ns) / NS_PER_S), bench->settings.seconds);
+        if (lapse_is_ok(system->kind->leader(system, &leader, &ignored)) && leader != previous) {
+            int64_t at_ns = bench_now_ns() - begin_ns;
             char what[40];
             (void)snprintf(what, sizeof what, "endpoint %u leads", leader);
-            report_moment(o->bench->report, "acknowledgement", at_ns, what);
-            if (o->n_leaders++ < LEADERS_NOTED)
-                report_note(o->bench->report, "%.1f s: the node at endpoint %u is seen to lead",
-                            (double)at_ns / NS_PER_S, leader);
-            before = leader;
+            if (previous != 0) {
+                revocations_mark(bench, REPORT_ELECTION, at_ns, what);
+                changes++;
+            }
+            if (changes < NOTES_MAX)
+                report_note(bench->report, "%.1f s: %s", (double)at_ns / NS_PER_S, what);
+            previous = leader;
         }
-        bench_pause_ms(LOOK_MS);
+        bench_pause_ms(LEADER_POLL_MS);
     }
+    report_count(bench->report, "leader_changes", "observed changes of the leader", changes);
 }
 
-/* The latest comes first. */
-static void on_found(void *arg, int64_t from_ns, int64_t to_ns)
+static void record_incident(struct bench *bench, const struct revocation_times *times, size_t n, int64_t begin_ns)
 {
-    struct others *o = arg;
-    o->stills[o->n_stills++] = (struct standstill_item){from_ns, to_ns};
-    samples_add(&o->lengths, to_ns - from_ns);
+    int64_t longest_ns = 0;
+    for (enum stage stage = 0; stage < STAGES; stage++) {
+        int64_t slowest_ns = 0;
+        for (size_t i = 0; i < n; i++)
+            slowest_ns = max_i64(slowest_ns, times[i].stage_ns[stage] - times[i].due_ns);
+        if (slowest_ns > 0)
+            revocations_sample(bench->report, stage, "_incident", "slowest of an incident", slowest_ns);
+        longest_ns = max_i64(longest_ns, slowest_ns);
+    }
+    revocations_mark(bench, REPORT_FAULT, times->due_ns - begin_ns, "incident");
+    report_count(bench->report, "incidents", "incidents: periods of slow revocations", 1);
+    if (report_value_of(bench->report, "incidents") <= NOTES_MAX)
+        report_note(bench->report, "%.1f s: an incident affected %zu revocations, of which the slowest took %.0f ms",
+                    (double)(times->due_ns - begin_ns) / NS_PER_S, n, (double)longest_ns / 1e6);
 }
 
-/* Without any fault the stream stands still for as long as one write takes: what counts as a gap depends on that. */
-static void note_gaps(struct others *o)
+static void record_all(struct bench *bench, const struct revocation_times *times, uint32_t n, int64_t begin_ns)
 {
-    struct report *report = o->bench->report;
-    struct standstill_item *items = mem_calloc(o->n, sizeof *items);
-    uint32_t gaps = 0;
-    for (uint32_t i = 0; i < o->n; i++)
-        items[i] = (struct standstill_item){o->writes[i].due_ns, o->writes[i].acked_ns};
-    o->stills = mem_calloc(o->n, sizeof *o->stills);
-    standstill_each(items, o->n, on_found, o);
-    int64_t usual_ns = samples_percentile(&o->lengths, 50);
-    int64_t least_ns = max_i64(GAP_TIMES * usual_ns, GAP_NS_MIN);
-    int64_t noted_ns = o->lengths.n > GAPS_NOTED ? o->lengths.ns[o->lengths.n - GAPS_NOTED] : 0; /* it is sorted now */
-    for (uint32_t i = o->n_stills; i > 0; i--) {
-        const struct standstill_item *still = &o->stills[i - 1];
-        int64_t lasted_ns = still->done_ns - still->due_ns;
-        if (lasted_ns < least_ns)
-            continue;
-        samples_add(report_samples(report, "gap", "a time with revocations due and none acknowledged"), lasted_ns);
-        gaps++;
-        if (lasted_ns >= noted_ns)
-            report_note(report, "%.1f s: nothing was acknowledged for %.0f ms",
-                        (double)(still->due_ns - o->begin_ns) / NS_PER_S, (double)lasted_ns / 1e6);
+    struct standstill_item *items = mem_calloc(n, sizeof *items);
+    struct samples latencies = {0};
+    for (uint32_t i = 0; i < n; i++) {
+        revocations_record(bench->report, &times[i], "", "all revocations", begin_ns);
+        items[i].due_ns = times[i].due_ns;
+        for (enum stage stage = 0; stage < STAGES; stage++)
+            items[i].done_ns = max_i64(items[i].done_ns, times[i].stage_ns[stage]);
+        if (items[i].done_ns != 0)
+            samples_add(&latencies, items[i].done_ns - items[i].due_ns);
     }
-    if (gaps > GAPS_NOTED)
-        report_note(report, "... and for less, %u times", gaps - GAPS_NOTED);
-    report_value(report, "longest", "longest time with revocations due and none acknowledged", "ms",
-                 (double)samples_percentile(&o->lengths, 100) / 1e6);
-    samples_free(&o->lengths);
-    free(o->stills);
+    /* The lower quartile stands for the usual latency, because an incident may last for most of a short run. */
+    int64_t slow_ns = max_i64(SLOW_FACTOR * samples_percentile(&latencies, 25), SLOW_NS_MIN);
+    report_count(bench->report, "incidents", "incidents: periods of slow revocations", 0);
+    for (size_t first = 0, count; (count = standstill_next_incident(items, n, slow_ns, &first)) > 0; first += count)
+        record_incident(bench, &times[first], count, begin_ns);
+    samples_free(&latencies);
     free(items);
-}
-
-static void note_writes(struct others *o)
-{
-    struct report *report = o->bench->report;
-    struct samples *acks = report_samples(report, "ack", "acknowledged to its caller, from when it was due"),
-                   *events = report_samples(report, "event", "told to most watchers, from when it was due");
-    for (uint32_t i = 0; i < o->n; i++) {
-        const struct writer_pool_write *write = &o->writes[i];
-        int64_t told_ns = watcher_times_most_ns(o->times, i);
-        if (write->acked_ns == 0)
-            continue;
-        samples_add(acks, write->acked_ns - write->due_ns);
-        report_point(report, "acknowledgement", write->due_ns - o->begin_ns, write->acked_ns - write->due_ns);
-        if (told_ns != 0) {
-            samples_add(events, told_ns - write->due_ns);
-            report_point(report, "event", write->due_ns - o->begin_ns, told_ns - write->due_ns);
-        }
-    }
 }
 
 lapse_result failover_others_run(struct bench *bench, struct lapse_error *error)
 {
-    struct others o = {.bench = bench};
-    uint64_t missing = 0;
-    lapse_result result = prepare(&o, error);
+    const struct bench_settings *settings = &bench->settings;
+    struct revocations *revocations = NULL;
+    uint32_t n = settings->rate * settings->seconds;
+    lapse_result result = revocations_open(bench, n, &revocations, error);
     if (lapse_is_ok(result)) {
-        start(&o);
-        look_on(&o);
-        result = writer_pool_wait(o.pool, PATIENCE_MS, error);
-        if (lapse_is_ok(result))
-            result = watcher_times_wait(o.times, 0, o.n, EVENT_PATIENCE_MS, &missing, error);
+        progress_end();
+        fprintf(stderr, "lapse-bench: %u revocations a second for %u s from now on: kill, freeze or partition nodes\n",
+                settings->rate, settings->seconds);
+        int64_t begin_ns = revocations_start(revocations, n);
+        observe_leaders(bench, begin_ns);
+        result = revocations_wait(revocations, error);
+        record_all(bench, revocations_finish(revocations), n, begin_ns);
     }
-    writer_pool_close(o.pool); /* until then it may still write to them */
-    if (missing > 0)
-        report_note(bench->report,
-                    "%" PRIu64 " events had not come to a watcher at the end: its node was cut off or hung", missing);
-    if (o.begin_ns != 0) {
-        note_gaps(&o);
-        note_writes(&o);
-    }
-    watcher_times_close(o.times);
-    free(o.writes);
+    revocations_close(revocations);
     return result;
 }

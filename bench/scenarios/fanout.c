@@ -14,14 +14,15 @@
 #define BACKGROUND_RATE 50u
 #define BACKGROUND_ITEMS 100000u
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     (void)error;
     if (settings->subscribers == 0)
         settings->subscribers = settings->brief ? 30 : 3000;
     if (settings->writes == 0)
         settings->writes = settings->brief ? 10 : 100;
-    if (settings->warmup == 0)
+    if (!settings->has_warmup)
         settings->warmup = settings->brief ? 2 : 10;
     if (settings->background == 0)
         settings->background = BACKGROUND_RATE;
@@ -121,7 +122,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_fanout = {
     .name = "fanout",
     .summary = "thousands of watchers: until the last knows, others' writes meanwhile, memory a connection",
-    .flags = "--subscribers --writes --warmup --rate --background",
+    .flags = "--subscribers --writes --warmup --rate --background --plots",
+    .endpoint_flags = "--subscribers --writes --warmup --rate --background --plots",
     .needs = NEEDS_WATCH,
     .check = check,
     .run = run,

@@ -275,13 +275,12 @@ lapse_result floor_round_trips(struct floor_run *run, struct lapse_error *error)
 
 /* --- the scenario ------------------------------------------------------------------------------------------------- */
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     (void)error;
     if (settings->writes == 0)
         settings->writes = settings->brief ? 20 : 500;
-    if (settings->brief && settings->writes > 20)
-        settings->writes = 20;
     return lapse_ok();
 }
 
@@ -320,7 +319,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_floor = {
     .name = "floor",
     .summary = "this machine at best: syncs, a quorum of them, round trips, bare fan-out, plain and TLS",
-    .flags = "--connections --writes",
+    .flags = "--connections --writes --plots",
     .needs = NEEDS_NO_SYSTEM,
     .check = check,
     .run = run,

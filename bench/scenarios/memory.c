@@ -5,8 +5,9 @@
 #define ITEMS 1000000
 #define ITEMS_BRIEF 1000
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     (void)error;
     settings->items = settings->items > 0 ? settings->items : settings->brief ? ITEMS_BRIEF : ITEMS;
     return lapse_ok();
@@ -36,9 +37,6 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
     struct system *system = bench->system;
     uint32_t items = bench->settings.items;
     report_setting(bench->report, "items", items);
-    if (system->nodes[0].pid == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "memory looks at its own nodes' processes: it can't with --endpoints");
     lapse_result result = system_reserve(system, items, error);
     struct sums before = members_look(system);
     if (lapse_is_ok(result))

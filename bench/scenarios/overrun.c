@@ -160,8 +160,9 @@ static lapse_result one_round(struct overrun *o, struct lapse_error *error)
 
 /* --- all of them -------------------------------------------------------------------------------------------------- */
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
     settings->items = settings->items > 0 ? settings->items : settings->brief ? 10 : ITEMS;
     if (settings->items > 1000 || (uint64_t)settings->items * settings->rounds > 10000000)
@@ -180,8 +181,6 @@ static lapse_result prepare(struct overrun *o, struct lapse_error *error)
     report_setting(bench->report, "items", bench->settings.items);
     report_setting(bench->report, "rounds", bench->settings.rounds);
     report_setting(bench->report, "ttl_ms", o->ttl_ms);
-    if (bench->system->nodes[0].pid == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "overrun kills nodes: it starts its own, without --endpoints");
     o->makes = mem_calloc(bench->settings.items, sizeof *o->makes);
     o->permitted_ns = mem_calloc(bench->settings.items, sizeof *o->permitted_ns);
     lapse_result result = system_reserve(bench->system, total, error);
@@ -223,7 +222,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_overrun = {
     .name = "overrun",
     .summary = "how long an item outlives its deadline when the leader dies before it",
-    .flags = "--items --rounds",
+    .flags = "--items --rounds --plots",
     .needs = NEEDS_EXPIRY | NEEDS_FAIL_OVER | NEEDS_WATCH | NEEDS_THREE_NODES,
     .check = check,
     .run = run,

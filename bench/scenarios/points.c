@@ -16,8 +16,9 @@
 #define STOP_MS 30000
 #define LOOK_MS 250
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     if (settings->fault != NULL && (strcmp(settings->fault, "partition") == 0 || strcmp(settings->fault, "none") == 0))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--fault is kill, freeze or stop here, not %s",
                           settings->fault);
@@ -184,7 +185,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_points = {
     .name = "points",
     .summary = "what enforcement points with leases cost, and how they get over a node's death",
-    .flags = "--points --lease --writes --seconds --fault --victim",
+    .flags = "--points --lease --writes --seconds --fault --victim --plots",
+    .endpoint_flags = "--points --lease --writes --seconds --plots",
     .needs = NEEDS_LAPSE | NEEDS_THREE_NODES,
     .check = check,
     .run = run,

@@ -16,8 +16,9 @@
 #define IN_FLIGHT 64
 #define PATIENCE_MS 60000
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     (void)error;
     settings->items = settings->items > 0 ? settings->items : settings->brief ? ITEMS_BRIEF : ITEMS;
     settings->rounds = settings->rounds > 0 ? settings->rounds : settings->brief ? 1 : ROUNDS;
@@ -77,8 +78,6 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
     report_setting(bench->report, "items", settings->items);
     report_setting(bench->report, "rounds", settings->rounds);
     report_setting(bench->report, "writes", settings->writes);
-    if (system->nodes[0].pid == 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "restart kills nodes: it starts its own, without --endpoints");
     lapse_result result = system_reserve(system, settings->items, error);
     if (lapse_is_ok(result))
         result = system_make_items(system, bench->writers, 0, settings->items, 0, error);
@@ -92,7 +91,7 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_restart = {
     .name = "restart",
     .summary = "how long a killed member takes to serve and to catch up beside many items",
-    .flags = "--items --rounds --writes",
+    .flags = "--items --rounds --writes --plots",
     .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .check = check,
     .run = run,

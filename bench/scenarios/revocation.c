@@ -15,16 +15,15 @@
 #define BACKGROUND_S_MAX 300u
 #define BACKGROUND_ITEMS_MAX 2000000u
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     if (settings->subscribers == 0)
         settings->subscribers = 3;
     if (settings->writes == 0)
         settings->writes = settings->brief ? 20 : 500;
-    if (settings->warmup == 0)
+    if (!settings->has_warmup)
         settings->warmup = settings->brief ? 2 : 20;
-    if (settings->brief && settings->writes > 20)
-        settings->writes = 20;
     if (settings->warmup + settings->writes > 2000000)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "at most 2000000 writes");
     return lapse_ok();
@@ -113,7 +112,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_revocation = {
     .name = "revocation",
     .summary = "from a call that ends an item to its acknowledgement, and to the first, median and last watcher",
-    .flags = "--subscribers --writes --warmup --rate --background --wait",
+    .flags = "--subscribers --writes --warmup --rate --background --wait --plots",
+    .endpoint_flags = "--subscribers --writes --warmup --rate --background --wait --metrics --plots",
     .needs = NEEDS_WATCH,
     .check = check,
     .run = run,

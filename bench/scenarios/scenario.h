@@ -13,16 +13,21 @@ struct bench_settings {
     uint32_t points;     /* enforcement points */
     uint32_t lease;      /* points: theirs, in ms */
     uint32_t beside;     /* expiry: so many other items with deadlines far away */
-    const char *wait;    /* revocation (Lapse): committed, received, enforced */
+    const char *wait;    /* revocation, failover (Lapse): committed, received, enforced */
     const char *fault;   /* failover: kill, freeze, partition; points: kill, freeze, stop */
     const char *victim;  /* failover, points: leader, follower */
+    bool has_warmup;     /* --warmup was given, so that 0 means none */
     bool brief;          /* a short form, for function, not for figures */
 };
 
 struct bench {
     struct bench_settings settings;
     struct system_options options;
+    const struct system_kind *kind;
     struct system *system; /* NULL for scenarios of the machine alone */
+    int64_t started_ns;    /* When the system was started. */
+    uint32_t next_item;    /* The first unused item, for scenarios that run on one system several times. */
+    int64_t deadline_ns;   /* `failover` starts no round that would end after this time; 0: no limit. */
     struct bench_loop *writers, *watchers;
     struct report *report; /* what was measured so far stays in it when a scenario fails */
 };
@@ -39,15 +44,25 @@ enum scenario_needs {
 struct scenario {
     const char *name;
     const char *summary; /* one line of help */
-    const char *flags;   /* the settings it uses, for help: "--subscribers --writes --rate" */
-    unsigned needs;      /* enum scenario_needs */
+    /* The flags that take effect, such as "--writes --rate", on a cluster that it starts and with --endpoints. Other
+     * flags are rejected, apart from those that select the system. NULL: it does not support such a cluster. */
+    const char *flags, *endpoint_flags;
+    unsigned needs; /* enum scenario_needs */
     /* Fills in defaults and refuses impossible ones (INVALID_ARGUMENT); NULL: nothing to say. */
-    lapse_result (*check)(struct bench_settings *settings, struct lapse_error *error);
+    lapse_result (*check)(struct bench *bench, struct lapse_error *error);
     lapse_result (*run)(struct bench *bench, struct lapse_error *error);
 };
 
 extern const struct scenario scenario_revocation, scenario_fanout, scenario_floor, scenario_throughput, scenario_expiry,
     scenario_failover, scenario_overrun, scenario_memory, scenario_restart, scenario_check, scenario_agent,
     scenario_database, scenario_points;
+
+/* Starts bench->kind with bench->options, or connects to the running cluster that they name. */
+lapse_result bench_start_system(struct bench *bench, struct lapse_error *error) LAPSE_MUST_USE;
+/* Stops the system, if there is one. */
+void bench_stop_system(struct bench *bench);
+/* Runs the scenario into a new bench->report, which the caller frees. After a failure the report is marked as partial. */
+lapse_result bench_run_scenario(struct bench *bench, const struct scenario *scenario,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -43,8 +43,9 @@ struct load {
     struct lapse_error failure;
 };
 
-static lapse_result check(struct bench_settings *settings, struct lapse_error *error)
+static lapse_result check(struct bench *bench, struct lapse_error *error)
 {
+    struct bench_settings *settings = &bench->settings;
     (void)error;
     if (settings->in_flight == 0)
         settings->in_flight = 64;
@@ -182,7 +183,8 @@ static lapse_result run(struct bench *bench, struct lapse_error *error)
 const struct scenario scenario_throughput = {
     .name = "throughput",
     .summary = "writes acknowledged a second with so many under way: half of them make, half end",
-    .flags = "--in-flight --seconds --beside",
+    .flags = "--in-flight --seconds --beside --plots",
+    .endpoint_flags = "--in-flight --seconds --beside --plots",
     .needs = 0,
     .check = check,
     .run = run,

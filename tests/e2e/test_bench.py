@@ -25,13 +25,14 @@ from harness import BUILD, Cluster, LAPSE, ROOT, eventually, load_tests, long_ru
 
 BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
+STAGES = ["committed", "subscriber", "permit", "enforced"]
 
 # What each scenario must have measured: names of samples and of values.
 SCENARIOS = {
     "revocation": (["first", "median", "last"], []),
     "fanout": (["last"], ["connection_bytes"]),
     "expiry": (["single_lateness", "single_lateness_least", "burst_lateness", "writes_before", "writes_during"], ["burst_took", "elections", "loop_max"]),
-    "failover": (["gap", "gap_event", "calm", "before", "around", "event_around"], ["needless_elections", "rounds_with_gap"]),
+    "failover": (["gap", *STAGES], ["needless_elections", "expired_leases"]),
     "overrun": (["outlived", "last_permit"], ["permits_after_deadline", "permit_checks"]),
     "throughput": ([], ["acknowledged_per_s", "cpu_per_write"]),
     "memory": ([], ["resident", "per_item", "accounted_per_item"]),
@@ -139,7 +140,7 @@ class BenchTest(unittest.TestCase):
             self.assertIn(name, report["values"])
         {"overrun": self.no_permit_outlives_its_deadline_when_the_leader_dies, "memory": self.the_schema_is_documented,
          "revocation": self.the_time_is_split_and_only_this_run_counts,
-         "failover": self.the_gap_is_in_the_latency_of_what_was_due_in_it}.get(scenario, lambda report: None)(report)
+         "failover": self.check_leader_killed}.get(scenario, lambda report: None)(report)
 
     def no_permit_outlives_its_deadline_when_the_leader_dies(self, report):
         self.assertEqual(report["values"]["permits_after_deadline"]["value"], 0)
@@ -154,23 +155,32 @@ class BenchTest(unittest.TestCase):
         self.assertLess(report["parts"]["consensus"]["p50"], 3 * report["samples"]["ack"]["max"])
 
     def test_an_enforcement_points_own_part_is_counted(self):
-        report = self.measure("revocation", "--wait", "enforced")
-        self.assertEqual(report["parts"]["point"]["n"], 3 * (report["settings"]["writes"] + report["settings"]["warmup"]))
+        report = self.measure("revocation", "--wait", "enforced", "--writes", 21, "--warmup", 0)
+        self.assertEqual(report["parts"]["point"]["n"], 3 * 21)
 
-    def the_gap_is_in_the_latency_of_what_was_due_in_it(self, report):
-        gap = report["samples"]["gap"]["max"]
-        self.assertGreaterEqual(report["samples"]["around"]["max"], gap, "omitted")
-        self.assertEqual(report["series"]["acknowledgement"]["moments"], [[0, "kill -9 of the leader"]])
+    def check_failover(self, report, fault):
+        """Every revocation of one round reached every stage, also at the clients of the node that stayed down."""
+        samples, settings = report["samples"], report["settings"]
+        values = {name: value["value"] for name, value in report["values"].items()}
+        for stage in STAGES:
+            self.assertEqual(samples[stage]["n"], 1, stage)
+            self.assertEqual(samples[f"{stage}_after"]["n"], settings["rate"] * settings["seconds"], stage)
+            self.assertGreaterEqual(samples[f"{stage}_after"]["max"], samples[stage]["max"], stage)
+            self.assertEqual([what for _, what in report["series"][stage]["moments"]], [fault] + ["new leader observed"] * fault.startswith("leader"))
+        self.assertLessEqual(samples["permit"]["max"], samples["enforced"]["max"])
+        self.assertLessEqual(samples["gap"]["max"], samples["committed_after"]["max"])
+        self.assertEqual((values["incomplete"], values["permits_after_enforced"]), (0, 0))
+        self.assertEqual(values.get("points_at_victim"), None if fault == "no fault" else 3)
 
-    def test_without_a_fault_no_election_is_asked_for(self):
-        report = self.measure("failover", "--fault", "none")
-        self.assertEqual(report["series"]["acknowledgement"]["moments"], [[0, "nothing happens"]])
+    def check_leader_killed(self, report):
+        self.check_failover(report, "leader killed")
 
-    def test_a_node_hangs(self):
-        self.assertEqual(self.measure("failover", "--fault", "freeze")["settings"]["fault"], "freeze")
+    def test_failover_without_enforcement_points_has_only_the_first_two_stages(self):
+        report = self.measure("failover", "--fault", "none", "--wait", "committed")
+        self.assertEqual(set(report["series"]), {"committed", "subscriber"})
 
-    def test_a_follower_dies(self):
-        self.assertEqual(self.measure("failover", "--victim", "follower")["settings"]["victim"], "follower")
+    def test_the_clients_of_a_frozen_follower_move(self):
+        self.check_failover(self.measure("failover", "--fault", "freeze", "--victim", "follower"), "follower frozen")
 
     @long_run_only
     def test_the_points_of_a_leader_that_stops_or_hangs_come_to_the_others(self):
@@ -186,7 +196,7 @@ class BenchTest(unittest.TestCase):
         probe = subprocess.run(["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True)
         if probe.returncode == 0:
             report = self.measure("failover", "--fault", "partition")
-            self.assertGreater(report["samples"]["gap"]["min"], 0)
+            self.check_failover(report, "leader partitioned")
         else:
             done = self.bench("failover", "--brief", "--fault", "partition", code=USAGE)
             self.assertIn("--fault freeze", done.stderr)
@@ -281,11 +291,12 @@ class BenchTest(unittest.TestCase):
 
     def test_in_a_running_cluster_a_leader_that_dies_is_a_result(self):
         with Cluster() as cluster:
-            report = self.while_the_leader_dies(cluster, "failover", "--rate", "100", "--seconds", "6")
-            self.assertEqual(report["samples"]["ack"]["n"], 600, "each revocation counts")
-            self.assertGreaterEqual(report["samples"]["ack"]["max"], report["values"]["longest"]["value"] - 0.001, "omitted")
-            self.assertGreater(report["samples"]["event"]["n"], 590)
-            self.assertGreaterEqual(len(report["series"]["acknowledgement"]["moments"]), 2, "who leads")
+            report = self.while_the_leader_dies(cluster, "failover", "--rate", "20", "--seconds", "6", *self.metrics_of(cluster))
+            for stage in STAGES:
+                self.assertEqual(report["samples"][stage]["n"], 120, stage)
+            self.assertGreaterEqual(report["values"]["leader_changes"]["value"], 1)
+            self.assertIn("consensus", report["parts"])
+            self.assertEqual(cluster.said("operator", "exposures", "--output", "id"), "")
             cluster.assert_one_history()
 
     def test_in_a_running_cluster_revocations_go_on_when_the_leader_dies(self):
@@ -364,7 +375,23 @@ class BenchTest(unittest.TestCase):
             ("overrun", "--items", "100000"): ["items"],
             ("revocation", "--credentials", "/tmp"): ["endpoints"],
             ("revocation", "--metrics", "127.0.0.1:7402"): ["endpoints"],
-            ("failover", "--endpoints", "127.0.0.1:1", "--fault", "kill"): ["--fault", "in yours"],
+            ("failover", "--endpoints", "127.0.0.1:1", "--fault", "kill"): ["--fault", "with --endpoints"],
+            ("failover", "--endpoints", "127.0.0.1:1", "--rounds", "2"): ["--rounds", "with --endpoints"],
+            ("failover", "--endpoints", "127.0.0.1:1", "--nodes", "5"): ["--nodes", "with --endpoints"],
+            ("failover", "--wait", "received"): ["--wait", "enforced"],
+            ("failover", "--wait", "committed", "--points", "5"): ["--points", "--wait enforced"],
+            ("failover", "--points", "2"): ["--points", "each node"],
+            ("failover", "--fault", "none", "--victim", "leader"): ["--victim"],
+            ("failover", "--system", "etcd", "--wait", "enforced"): ["--wait", "Lapse"],
+            ("failover", "--system", "etcd", "--fault", "partition"): ["etcd", "--fault freeze"],
+            ("failover", "--rate", "5", "--rate", "6"): ["--rate", "more than once"],
+            ("fanout", "--wait", "enforced"): ["--wait", "fanout"],
+            ("throughput", "--endpoints", "127.0.0.1:1", "--metrics", "127.0.0.1:2"): ["--metrics", "throughput"],
+            ("expiry", "--rounds", "2", "--rate", "5"): ["--rate", "--items"],
+            ("memory", "--endpoints", "127.0.0.1:1"): ["memory", "--endpoints"],
+            ("memory", "--plots", "plots"): ["--plots", "memory"],
+            ("floor", "--system", "etcd"): ["--system", "floor"],
+            ("check", "--nodes", "5"): ["--nodes", "check"],
         }.items():
             with self.subTest(args):
                 done = self.bench(*args, code=USAGE)

@@ -61,6 +61,7 @@ class Nats(unittest.TestCase):
     def test_writes_go_on_when_the_leader_dies(self):
         report = self.measure("failover")
         self.assertGreater(report["samples"]["gap"]["n"], 0)
+        self.assertEqual(report["values"]["incomplete"]["value"], 0, "the dead node's subscriber resumes at another node")
 
     def test_a_node_that_dies_ends_the_run_with_what_was_measured(self):
         process = self.start("revocation", "--writes", "1000", "--rate", "50")

@@ -1,7 +1,7 @@
 /* Writers and watchers of etcd: a connection each.
  *
  *   item_make with a deadline: LeaseGrant, then Put with that lease: two calls, as every user of etcd makes them
- *   watchers: one Watch each of the deletions of all items */
+ *   watchers: one Watch each of the deletions of all items, resumed at the next member when the connection fails */
 #include "bench/peers/etcd/etcd.h"
 
 #include <stdio.h>
@@ -13,6 +13,10 @@
 
 #define CALL_MS 5000
 #define OPEN_MS 10000
+/* The defaults of etcdctl's --keepalive-time and --keepalive-timeout. A Status call stands in for its HTTP/2 ping. */
+#define KEEPALIVE_NS 2000000000
+#define KEEPALIVE_TIMEOUT_MS 6000
+#define KEEPALIVE_CHECK_MS 100
 
 /* --- writers ------------------------------------------------------------------------------------------------------ */
 
@@ -146,15 +150,18 @@ void etcd_item_end(struct system_writer *writer, uint32_t item, system_done done
 
 struct watcher {
     struct system_watcher *all;
-    struct grpc_link *link; /* NULL: none yet, or lost */
+    struct grpc_link *link; /* NULL: none yet */
     void *arg;
+    uint32_t node;
+    uint64_t next_revision; /* Where the watch resumes; 0 until it has been created for the first time. */
+    int64_t received_ns;    /* Time of the last message; 0 while disconnected or waiting for a keepalive's response. */
 };
 
 struct system_watcher {
     struct peer_fleet fleet;
     const struct socket_target *targets;
     system_gone gone;
-    struct buf message; /* what each says */
+    uv_timer_t keepalive;
     struct watcher each[];
 };
 
@@ -169,16 +176,20 @@ static void opening_failed(struct watcher *watcher, const char *why)
     peer_fleet_failed(&all->fleet, (uint32_t)(watcher - all->each), why);
 }
 
-static void on_created(void *arg)
+static void on_created(void *arg, uint64_t revision)
 {
     struct watcher *watcher = arg;
+    if (watcher->next_revision != 0)
+        return;
+    watcher->next_revision = revision + 1;
     peer_fleet_in_place(&watcher->all->fleet);
 }
 
-static void on_deleted(void *arg, struct slice key)
+static void on_deleted(void *arg, struct slice key, uint64_t revision)
 {
-    const struct watcher *watcher = arg;
+    struct watcher *watcher = arg;
     uint32_t item;
+    watcher->next_revision = revision + 1;
     if (peer_item(key, &item))
         watcher->all->gone(watcher->arg, item);
 }
@@ -192,37 +203,80 @@ static void on_canceled(void *arg, struct slice reason)
 static void on_message(void *arg, struct slice message)
 {
     static const struct etcd_watch_handler handler = {on_created, on_deleted, on_canceled};
+    struct watcher *watcher = arg;
+    watcher->received_ns = bench_now_ns();
     if (!etcd_watch_answer(message, &handler, arg))
         opening_failed(arg, "malformed event");
 }
 
 static void on_end(void *arg, const struct lapse_error *why)
 {
-    opening_failed(arg, why->message);
+    struct watcher *watcher = arg;
+    opening_failed(watcher, why->message);
+    grpc_link_drop(watcher->link, "its watch was closed");
 }
 
 static void on_up(void *arg)
 {
     static const struct grpc_stream_handler handler = {on_message, on_end};
     struct watcher *watcher = arg;
-    grpc_link_stream(watcher->link, ETCD_WATCH, buf_slice(&watcher->all->message), true, &handler, watcher);
+    struct buf request;
+    buf_init(&request, 256);
+    /* From "items/" to the first key after all that begin with it. */
+    etcd_watch_request(&request, slice_str(PEER_KEY_PREFIX), slice_str("items0"), watcher->next_revision);
+    grpc_link_stream(watcher->link, ETCD_WATCH, buf_slice(&request), true, &handler, watcher);
+    buf_free(&request);
+    watcher->received_ns = bench_now_ns();
 }
 
-/* A lost watcher isn't dialled again: the scenario opens new ones. */
 static void on_down(void *arg, const struct lapse_error *why)
 {
     struct watcher *watcher = arg;
     opening_failed(watcher, why->message);
-    grpc_link_free(watcher->link, NULL, NULL);
-    watcher->link = NULL;
+    watcher->received_ns = 0;
+    watcher->node = watcher->node % watcher->all->fleet.peer->system.n_nodes + 1;
+    grpc_link_aim(watcher->link, &watcher->all->targets[watcher->node - 1]);
+}
+
+static void on_keepalive_response(void *arg, struct slice message, const struct lapse_error *error)
+{
+    struct watcher *watcher = arg;
+    (void)message;
+    if (error != NULL && error->code == LAPSE_DEADLINE_EXCEEDED)
+        grpc_link_drop(watcher->link, "keepalive timeout");
+    else
+        watcher->received_ns = bench_now_ns();
+}
+
+static void on_keepalive_check(uv_timer_t *timer)
+{
+    struct system_watcher *all = timer->data;
+    int64_t now_ns = bench_now_ns();
+    for (struct watcher *watcher = all->each; watcher < all->each + all->fleet.n; watcher++) {
+        if (watcher->received_ns == 0 || now_ns - watcher->received_ns < KEEPALIVE_NS)
+            continue;
+        watcher->received_ns = 0;
+        grpc_link_call(watcher->link, ETCD_STATUS, slice_str(""), KEEPALIVE_TIMEOUT_MS, on_keepalive_response, watcher);
+    }
+}
+
+/* Thousands of watchers get no keepalives, whose load would be measured as etcd's. */
+static void keepalive_start(void *arg)
+{
+    struct system_watcher *all = arg;
+    CHECK(uv_timer_init(bench_loop_uv(all->fleet.loop), &all->keepalive) == 0);
+    all->keepalive.data = all;
+    if (all->fleet.n <= SYSTEM_NODES_MAX)
+        CHECK(uv_timer_start(&all->keepalive, on_keepalive_check, KEEPALIVE_CHECK_MS, KEEPALIVE_CHECK_MS) == 0);
 }
 
 static void dial(struct peer_fleet *fleet, uint32_t i)
 {
     static const struct grpc_link_handler handler = {on_up, on_down};
     struct system_watcher *all = of_fleet(fleet);
-    all->each[i].link =
-        grpc_link_new(fleet->loop, &all->targets[peer_fleet_node(fleet, i) - 1], &handler, &all->each[i]);
+    struct watcher *watcher = &all->each[i];
+    watcher->node = peer_fleet_node(fleet, i);
+    watcher->link = grpc_link_new(fleet->loop, &all->targets[watcher->node - 1], &handler, watcher);
 }
 
 static void on_closed(void *arg)
@@ -250,9 +304,7 @@ lapse_result etcd_watchers_open(struct system *system, struct bench_loop *loop, 
     all->gone = gone;
     for (uint32_t i = 0; i < n; i++)
         all->each[i] = (struct watcher){.all = all, .arg = (char *)args + i * size};
-    buf_init(&all->message, 256);
-    /* From "items/" to the first key after all that begin with it. */
-    etcd_watch_request(&all->message, slice_str(PEER_KEY_PREFIX), slice_str("items0"));
+    bench_loop_call(loop, keepalive_start, all);
     lapse_result result = peer_fleet_open(&all->fleet, error);
     if (lapse_is_ok(result))
         *out = all;
@@ -261,11 +313,28 @@ lapse_result etcd_watchers_open(struct system *system, struct bench_loop *loop, 
     return result;
 }
 
+static void keepalive_stop(void *arg)
+{
+    struct system_watcher *all = arg;
+    CHECK(uv_timer_stop(&all->keepalive) == 0);
+}
+
+static void on_timer_closed(uv_handle_t *timer)
+{
+    free(timer->data);
+}
+
+static void release(void *arg)
+{
+    struct system_watcher *all = arg;
+    uv_close((uv_handle_t *)&all->keepalive, on_timer_closed);
+}
+
 void etcd_watchers_close(struct system_watcher *all)
 {
     if (all == NULL)
         return;
+    bench_loop_call(all->fleet.loop, keepalive_stop, all);
     peer_fleet_close(&all->fleet);
-    buf_free(&all->message);
-    free(all);
+    bench_loop_call(all->fleet.loop, release, all);
 }

@@ -6,9 +6,15 @@
 enum put_field { PUT_KEY = 1, PUT_VALUE = 2, PUT_LEASE = 3 };
 enum delete_field { DELETE_KEY = 1 };
 enum lease_field { LEASE_TTL = 1, LEASE_ANSWER_ID = 2 };
-enum watch_field { WATCH_CREATE = 1, CREATE_KEY = 1, CREATE_RANGE_END = 2, CREATE_FILTERS = 5 };
-enum watch_answer_field { WATCH_CREATED = 3, WATCH_CANCELED = 4, WATCH_CANCEL_REASON = 6, WATCH_EVENTS = 11 };
-enum event_field { EVENT_TYPE = 1, EVENT_KV = 2, KV_KEY = 1 };
+enum watch_field { WATCH_CREATE = 1, CREATE_KEY = 1, CREATE_RANGE_END = 2, CREATE_START = 3, CREATE_FILTERS = 5 };
+enum watch_answer_field {
+    WATCH_HEADER = 1,
+    WATCH_CREATED = 3,
+    WATCH_CANCELED = 4,
+    WATCH_CANCEL_REASON = 6,
+    WATCH_EVENTS = 11
+};
+enum event_field { EVENT_TYPE = 1, EVENT_KV = 2, KV_KEY = 1, KV_REVISION = 3 };
 enum header_field { HEADER_MEMBER = 2, HEADER_REVISION = 3, HEADER_TERM = 4 };
 enum status_field { STATUS_HEADER = 1, STATUS_VERSION = 2, STATUS_LEADER = 4 };
 
@@ -40,13 +46,14 @@ void etcd_lease_request(struct buf *out, uint64_t ttl_s)
     CHECK(!writer.failed);
 }
 
-void etcd_watch_request(struct buf *out, struct slice from, struct slice to)
+void etcd_watch_request(struct buf *out, struct slice from, struct slice to, uint64_t revision)
 {
     static const uint8_t filters[] = {FILTER_NOPUT}; /* packed */
     struct wire_writer writer = wire_writer(out);
     size_t create = wire_begin(&writer, WATCH_CREATE);
     wire_put_bytes(&writer, CREATE_KEY, from);
     wire_put_bytes(&writer, CREATE_RANGE_END, to);
+    wire_put_uint(&writer, CREATE_START, revision);
     wire_put_bytes(&writer, CREATE_FILTERS, slice_of(filters, sizeof filters));
     wire_end(&writer, create);
     CHECK(!writer.failed);
@@ -110,13 +117,15 @@ bool etcd_status_answer(struct slice message, struct etcd_status *status)
     return ok && !reader.failed && status->member != 0;
 }
 
-static bool key_of(struct slice kv, struct slice *key)
+static bool key_of(struct slice kv, struct slice *key, uint64_t *revision)
 {
     struct wire_reader reader = wire_reader(kv);
     struct wire_field field;
     while (wire_next(&reader, &field))
         if (is_bytes(&field, KV_KEY))
             *key = field.bytes;
+        else if (is_uint(&field, KV_REVISION))
+            *revision = field.value;
     return !reader.failed;
 }
 
@@ -125,15 +134,16 @@ static bool take_event(struct slice event, const struct etcd_watch_handler *hand
     struct wire_reader reader = wire_reader(event);
     struct wire_field field;
     uint64_t type = 0; /* PUT */
+    uint64_t revision = 0;
     struct slice key = {0};
     while (wire_next(&reader, &field)) {
         if (is_uint(&field, EVENT_TYPE))
             type = field.value;
-        else if (is_bytes(&field, EVENT_KV) && !key_of(field.bytes, &key))
+        else if (is_bytes(&field, EVENT_KV) && !key_of(field.bytes, &key, &revision))
             return false;
     }
     if (!reader.failed && type == EVENT_DELETE)
-        handler->on_deleted(arg, key);
+        handler->on_deleted(arg, key, revision);
     return !reader.failed;
 }
 
@@ -143,7 +153,10 @@ bool etcd_watch_answer(struct slice message, const struct etcd_watch_handler *ha
     struct wire_field field;
     bool created = false, canceled = false;
     struct slice reason = {0};
+    struct etcd_status header = {0};
     while (wire_next(&reader, &field)) {
+        if (is_bytes(&field, WATCH_HEADER) && !take_header(field.bytes, &header))
+            return false;
         if (is_uint(&field, WATCH_CREATED))
             created = field.value != 0;
         else if (is_uint(&field, WATCH_CANCELED))
@@ -158,6 +171,6 @@ bool etcd_watch_answer(struct slice message, const struct etcd_watch_handler *ha
     if (canceled) /* a refused creation is marked created, too */
         handler->on_canceled(arg, reason);
     else if (created)
-        handler->on_created(arg);
+        handler->on_created(arg, header.revision);
     return true;
 }

@@ -15,8 +15,8 @@
 void etcd_put_request(struct buf *out, struct slice key, struct slice value, uint64_t lease);
 void etcd_delete_request(struct buf *out, struct slice key);
 void etcd_lease_request(struct buf *out, uint64_t ttl_s);
-/* Of the deletions (expired leases delete, too) of all keys in [from, to). */
-void etcd_watch_request(struct buf *out, struct slice from, struct slice to);
+/* Of the deletions (expired leases delete, too) of all keys in [from, to), from `revision` on (0: from now on). */
+void etcd_watch_request(struct buf *out, struct slice from, struct slice to, uint64_t revision);
 
 struct etcd_status {
     uint64_t member, revision, term; /* who answers, and where it is */
@@ -29,8 +29,8 @@ bool etcd_lease_answer(struct slice message, uint64_t *lease);
 bool etcd_status_answer(struct slice message, struct etcd_status *status);
 
 struct etcd_watch_handler {
-    void (*on_created)(void *arg);
-    void (*on_deleted)(void *arg, struct slice key);
+    void (*on_created)(void *arg, uint64_t revision);
+    void (*on_deleted)(void *arg, struct slice key, uint64_t revision);
     void (*on_canceled)(void *arg, struct slice reason);
 };
 bool etcd_watch_answer(struct slice message, const struct etcd_watch_handler *handler, void *arg);

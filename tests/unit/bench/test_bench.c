@@ -86,7 +86,7 @@ static struct report *a_report(void)
         samples_add(report_samples(report, "ack", "acknowledged"), ms * MS);
     report_value(report, "acknowledged_per_s", "acknowledged writes", "1/s", 21000.5);
     report_point(report, "latency", -2 * MS, 3 * MS);
-    report_moment(report, "latency", 0, "kill -9 of the leader");
+    report_moment(report, "latency", REPORT_FAULT, 0, "kill -9 of the leader");
     report_note(report, "%d watchers were cut off", 3);
     return report;
 }

@@ -88,6 +88,14 @@ Test(nats_link, takes_messages_apart_wherever_they_are_cut)
     }
 }
 
+Test(nats_link, stores_the_stream_sequence_from_which_a_watch_resumes)
+{
+    struct peer_link link = fresh(&nats_protocol);
+    peer_link_feed(&link, slice_str("PONG\r\nMSG $KV.items.00000043 2 $JS.ACK.KV_items.c.1.977.3.16.0 1\r\na\r\n"));
+    expect_eq(link.position, 977);
+    finish(&link);
+}
+
 Test(nats_link, refuses_messages_that_are_none)
 {
     static const char *const bad[] = {"MSG a 1\r\n", "MSG a b 4\r\nabcd\r\n", "HMSG a 1 9 4\r\nabcd\r\n",

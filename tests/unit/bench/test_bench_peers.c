@@ -132,8 +132,11 @@ Test(etcd_messages, requests_are_as_documented)
     etcd_lease_request(&out, 10);
     expect(slice_equal(buf_slice(&out), BYTES(0x08, 10)));
     buf_clear(&out);
-    etcd_watch_request(&out, slice_str("a"), slice_str("b"));
+    etcd_watch_request(&out, slice_str("a"), slice_str("b"), 0);
     expect(slice_equal(buf_slice(&out), BYTES(0x0a, 9, 0x0a, 1, 'a', 0x12, 1, 'b', 0x2a, 1, 0)));
+    buf_clear(&out);
+    etcd_watch_request(&out, slice_str("a"), slice_str("b"), 7);
+    expect(slice_equal(buf_slice(&out), BYTES(0x0a, 11, 0x0a, 1, 'a', 0x12, 1, 'b', 0x18, 7, 0x2a, 1, 0)));
 }
 
 Test(etcd_messages, a_lease_has_an_id)
@@ -161,17 +164,20 @@ Test(etcd_messages, a_status_says_who_leads)
 
 struct heard {
     uint32_t created, canceled, deleted;
+    uint64_t revision;
     char last[16], reason[16];
 };
 
-static void on_created(void *arg)
+static void on_created(void *arg, uint64_t revision)
 {
+    ((struct heard *)arg)->revision = revision;
     ((struct heard *)arg)->created++;
 }
 
-static void on_deleted(void *arg, struct slice key)
+static void on_deleted(void *arg, struct slice key, uint64_t revision)
 {
     struct heard *heard = arg;
+    heard->revision = revision;
     heard->deleted++;
     expect(slice_to_cstr(key, heard->last, sizeof heard->last));
 }
@@ -188,14 +194,16 @@ static const struct etcd_watch_handler handler = {on_created, on_deleted, on_can
 Test(etcd_messages, a_watch_tells_deletions_only)
 {
     struct heard heard = {0};
-    expect(etcd_watch_answer(BYTES(0x0a, 0, 0x18, 1), &handler, &heard));
+    expect(etcd_watch_answer(BYTES(0x0a, 2, 0x18, 5, 0x18, 1), &handler, &heard));
+    expect_eq(heard.revision, 5);
     expect_eq(heard.created, 1);
     /* A put of "p", deletions of "d" and "e". */
-    expect(etcd_watch_answer(BYTES(0x5a, 5, 0x12, 3, 0x0a, 1, 'p', 0x5a, 7, 0x08, 1, 0x12, 3, 0x0a, 1, 'd', 0x5a, 7,
-                                   0x08, 1, 0x12, 3, 0x0a, 1, 'e'),
+    expect(etcd_watch_answer(BYTES(0x5a, 5, 0x12, 3, 0x0a, 1, 'p', 0x5a, 7, 0x08, 1, 0x12, 3, 0x0a, 1, 'd', 0x5a, 9,
+                                   0x08, 1, 0x12, 5, 0x0a, 1, 'e', 0x18, 8),
                              &handler, &heard));
     expect_eq(heard.deleted, 2);
     expect_str_eq(heard.last, "e");
+    expect_eq(heard.revision, 8);
     expect(!etcd_watch_answer(BYTES(0x5a, 7, 0x08, 1, 0x12, 9, 0x0a, 1, 'd'), &handler, &heard));
     expect_eq(heard.created + heard.canceled, 1);
 }

@@ -61,3 +61,20 @@ Test(standstill, nobody_waits_while_nothing_is_due)
     struct standstill_item items[] = {{BEGIN, BEGIN + MS}, {BEGIN + 900 * MS, BEGIN + 902 * MS}, {BEGIN + 5 * MS, 0}};
     expect_eq(standstill_longest(items, ARRAY_LEN(items), 0, INT64_MAX), 2 * MS);
 }
+
+Test(standstill, one_fault_is_one_incident_although_only_every_third_item_is_slow)
+{
+    struct standstill_item items[N];
+    size_t first = 0;
+    make_steady(items);
+    expect_eq(standstill_next_incident(items, N, 50 * MS, &first), 0);
+    for (size_t i = 10; i <= 100; i += 3)
+        items[i].done_ns += 100 * MS;
+    items[390].done_ns = 0;
+    first = 0;
+    expect_eq(standstill_next_incident(items, N, 50 * MS, &first), 91);
+    expect_eq(first, 10);
+    first += 91;
+    expect_eq(standstill_next_incident(items, N, 50 * MS, &first), 1, "an item that is never done is slow");
+    expect_eq(first, 390);
+}

@@ -166,26 +166,17 @@ Test(bench_pool, starts_each_paced_write_when_it_is_due_whatever_became_of_the_o
     }
 }
 
-Test(bench_pool, tells_the_first_acknowledgement_of_what_was_due_after_a_moment)
+Test(bench_pool, resends_a_write_that_its_node_has_lost)
 {
-    int64_t begin_ns = send_paced(MS), from_ns = begin_ns + ITEMS / 2 * MS, acked_ns = 0;
-    expect(lapse_is_ok(writer_pool_wait_first(pool, from_ns, PATIENCE_MS, &acked_ns, &error)), "%s", error.message);
-    expect_geq(acked_ns, from_ns);
+    fake_system_set(fake, 2, FAKE_HANGS);
+    writer_pool_stay_at(pool, 2);
+    writer_pool_pin(pool);
+    writer_pool_resend(pool);
+    writer_pool_send_closed(pool, writes, ITEMS, 8, NULL, NULL);
+    fake_system_set(fake, 2, FAKE_UP);
     expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
-    int64_t least_ns = INT64_MAX;
-    for (uint32_t i = 0; i < ITEMS; i++)
-        if (writes[i].due_ns >= from_ns && writes[i].acked_ns < least_ns)
-            least_ns = writes[i].acked_ns;
-    expect_eq(acked_ns, least_ns);
-}
-
-Test(bench_pool, tells_it_also_when_that_was_long_ago)
-{
-    int64_t from_ns = send_paced(MS) + ITEMS / 2 * MS, acked_ns = 0;
-    expect(lapse_is_ok(writer_pool_wait(pool, PATIENCE_MS, &error)), "%s", error.message);
-    expect(lapse_is_ok(writer_pool_wait_first(pool, from_ns, PATIENCE_MS, &acked_ns, &error)), "%s", error.message);
-    expect_geq(acked_ns, from_ns, "an earlier one's");
-    expect_leq(acked_ns, writes[ITEMS / 2].acked_ns);
+    assert_each_ended();
+    expect_eq(fake_system_calls(fake, 1) + fake_system_calls(fake, 3), 0);
 }
 
 Test(bench_pool, stops_before_what_is_not_due_yet)

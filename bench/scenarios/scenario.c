@@ -1,0 +1,76 @@
+/* Starts a system and runs a scenario on it. */
+#include "bench/scenarios/scenario.h"
+
+#include <time.h>
+
+#include "bench/harness/progress.h"
+
+/* How long it may take until a node is seen to have died. */
+#define DEATH_NS 1000000000
+
+lapse_result bench_start_system(struct bench *bench, struct lapse_error *error)
+{
+    const struct system_kind *kind = bench->kind;
+    if (!kind->is_here())
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s is not here: install %s", kind->name, kind->package);
+    progress("starting nodes", 0, 0);
+    lapse_result result = kind->start(&bench->options, &bench->system, error);
+    progress_end();
+    bench->started_ns = bench_now_ns();
+    bench->next_item = 0;
+    return result;
+}
+
+void bench_stop_system(struct bench *bench)
+{
+    if (bench->system != NULL)
+        bench->system->kind->stop(bench->system);
+    bench->system = NULL;
+}
+
+/* A node's death explains a failure better than the call that noticed it. The node's connections close a moment before
+ * its process can be waited for. */
+static bool has_died(struct bench *bench, struct lapse_error *death)
+{
+    const struct timespec pause = {.tv_nsec = 10 * 1000000};
+    for (int64_t until_ns = bench_now_ns() + DEATH_NS; bench_now_ns() < until_ns; nanosleep(&pause, NULL))
+        if (!lapse_is_ok(system_check(bench->system, death)))
+            return true;
+    return false;
+}
+
+/* A figure that shows the effect of a limit must not be taken for the cluster's speed. */
+static void note_limits(struct report *report, const struct system *system)
+{
+    const struct system_limited *limited = system == NULL ? &(struct system_limited){0} : &system->limited;
+    if (limited->waited > 0)
+        report_note(
+            report,
+            "this is a limit of the cluster, not what it can do: %llu writes waited for their turn, %.0f ms each "
+            "on average (limits.writes-per-second, for one principal)",
+            (unsigned long long)limited->waited, (double)limited->waited_ms / (double)limited->waited);
+    if (limited->refused > 0)
+        report_note(report,
+                    "this is a limit of the cluster, not what it can do: it refused %llu calls, the first with: %s",
+                    (unsigned long long)limited->refused, limited->refusal);
+}
+
+lapse_result bench_run_scenario(struct bench *bench, const struct scenario *scenario, struct lapse_error *error)
+{
+    struct lapse_error death;
+    bench->report = report_new(scenario->name, bench->system);
+    if (bench->system != NULL) { /* floor forks, for which it must be alone */
+        bench->writers = bench_loop_start("writers");
+        bench->watchers = bench_loop_start("watchers");
+    }
+    lapse_result result = scenario->run(bench, error);
+    progress_end();
+    bench_loop_stop(bench->writers);
+    bench_loop_stop(bench->watchers);
+    note_limits(bench->report, bench->system);
+    if (!lapse_is_ok(result) && result.code != LAPSE_CANCELLED && bench->system != NULL && has_died(bench, &death))
+        *error = death;
+    if (!lapse_is_ok(result))
+        report_partial(bench->report, error->message);
+    return result;
+}
