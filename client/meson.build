@@ -188,7 +188,7 @@ cli_sources = [
   files('cli/checkup.c', 'cli/checkup_nodes.c', 'cli/checkup_ports.c', 'cli/commands/cmd_cluster_check.c'),
   plan_sources, files('cli/passphrase.c', 'cli/commands/cmd_plan.c'),
   files('connect/relay.c', 'connect/relay_connection.c'),
-  files('login/browser.c', 'login/login.c', 'login/login_call.c'),
+  files('login/browser.c', 'login/login.c', 'login/login_call.c', 'login/login_targets.c'),
   files('records/audit_export.c', 'records/audit_source.c', 'records/record_search.c', 'records/record_source.c', 'records/review_analysis.c', 'records/signed_records.c',
     'records/use_source.c'),
   files(

@@ -115,18 +115,14 @@ void http_client_open(struct http_client *client, const char *ca_file, size_t an
     }
 }
 
-CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status)
+void http_client_prepare(struct http_client *client, const struct http_request *request)
 {
-    *status = 0;
-    if (atomic_load(&client->break_off))
-        return CURLE_ABORTED_BY_CALLBACK;
     client->answered = 0;
     client->answer = request->answer;
     SET(client, CURLOPT_URL, request->url);
     /* NULL: libcurl looks at the environment. */
     SET(client, CURLOPT_PROXY, client->by_proxy && may_go_by_proxy(request->url) ? NULL : "");
     SET(client, CURLOPT_HTTPHEADER, request->headers);
-    SET(client, CURLOPT_RESOLVE, request->addresses);
     SET(client, CURLOPT_TIMEOUT_MS, (long)request->timeout_ms);
     SET(client, CURLOPT_CONNECTTIMEOUT_MS, (long)request->timeout_ms);
     if (request->posts) {
@@ -135,6 +131,14 @@ CURLcode http_client_ask(struct http_client *client, const struct http_request *
     } else {
         SET(client, CURLOPT_HTTPGET, 1L);
     }
+}
+
+CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status)
+{
+    *status = 0;
+    if (atomic_load(&client->break_off))
+        return CURLE_ABORTED_BY_CALLBACK;
+    http_client_prepare(client, request);
     CURLcode code = curl_easy_perform(client->curl);
     (void)curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, status);
     return code;

@@ -25,7 +25,6 @@ struct http_request {
     struct curl_slist *headers;
     bool posts; /* POST `body`; otherwise GET */
     struct slice body;
-    struct curl_slist *addresses; /* hosts' addresses, as for CURLOPT_RESOLVE; NULL: the system resolves them */
     uint32_t timeout_ms;
     struct buf *answer; /* gets the answer's body; NULL: it is thrown away */
 };
@@ -34,6 +33,8 @@ struct http_request {
  * aborted. `by_proxy`: use the proxy in HTTPS_PROXY, except for the hosts in NO_PROXY, as curl(1) reads them. Call it
  * on the thread that makes the requests. */
 void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy);
+/* Configures client->curl for the request without sending it, for callers that run it in a libcurl multi handle. */
+void http_client_prepare(struct http_client *client, const struct http_request *request);
 /* Returns CURLE_OK if the answer is complete. `*status` gets the HTTP status, also of an incomplete answer; 0: there
  * was none. */
 CURLcode http_client_ask(struct http_client *client, const struct http_request *request, long *status);

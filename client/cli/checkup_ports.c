@@ -60,7 +60,8 @@ static const char *closed_endpoint(const struct checkup *checkup, char *endpoint
  */
 void checkup_login_port(struct checkup *checkup, const char *address)
 {
-    const struct login_port own = {address, cli_text(checkup->cli, "ca")}, public = {address, NULL};
+    struct login_port own = {.address = address, .ca_file = cli_text(checkup->cli, "ca")},
+                      public = {.address = address};
     struct lapse_error error;
     json_t *answer = NULL;
     checkup_about(checkup, "login", "%s", address);
@@ -69,8 +70,11 @@ void checkup_login_port(struct checkup *checkup, const char *address)
                     "the port is closed");
         return;
     }
-    bool is_own = lapse_is_ok(login_call(&own, "Describe", json_object(), &answer, &error));
-    if (!is_own && !lapse_is_ok(login_call(&public, "Describe", json_object(), &answer, NULL))) {
+    bool is_own = lapse_is_ok(login_describe(&own, &answer, &error));
+    bool is_trusted = is_own || lapse_is_ok(login_describe(&public, &answer, NULL));
+    json_decref(own.nodes);
+    json_decref(public.nodes);
+    if (!is_trusted) {
         checkup_say(checkup, CHECKUP_FAILED,
                     "Its certificate must name this host. Look at [login] in lapsed.conf, and at: journalctl -u lapsed",
                     "%s", error.message);

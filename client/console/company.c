@@ -12,11 +12,13 @@
 #include "client/console/internal.h"
 #include "client/console/limits.h"
 #include "client/console/sessions.h"
+#include "client/login/login_call.h"
 
 struct company {
     struct console *console;
     char redirect_uri[CONSOLE_HOST_SIZE + 16];
     struct sessions sessions;
+    json_t *nodes; /* The other nodes' login ports, for new sessions. The gate protects it. */
 };
 
 /* Sets the session cookie in an existing answer. */
@@ -70,14 +72,23 @@ static void run_open(struct agent_job *job)
     struct session *session = task->session;
     struct company *company = CONTAINER_OF(session->sessions, struct company, sessions);
     const struct console_company *settings = &company->console->options->company;
+    sessions_lock(session->sessions);
+    json_t *nodes = json_deep_copy(company->nodes);
+    sessions_unlock(session->sessions);
     const struct login_options options = {.address = settings->login,
+                                          .nodes = nodes,
                                           .ca_file = settings->ca_file,
                                           .issuer = settings->issuer,
                                           .directory = session->directory};
     struct login_attempt *attempt = NULL;
     struct lapse_error error;
     lapse_result result = login_open(&options, company->redirect_uri, &attempt, &error);
+    json_decref(nodes);
     sessions_lock(session->sessions);
+    if (lapse_is_ok(result)) {
+        json_decref(company->nodes);
+        company->nodes = login_copy_nodes(attempt);
+    }
     session->attempt = attempt;
     conclude(task, lapse_is_ok(result) ? json_pack("{s:s}", "url", login_url(attempt)) : NULL, &error);
 }
@@ -196,12 +207,25 @@ void company_serve_logout(struct company *company, struct exchange *exchange)
 
 /* ---- Life */
 
+/* Returns the nodes' login ports, so that the first login succeeds even if the configured node has failed by then. */
+static json_t *discover_nodes(const struct console_company *settings)
+{
+    struct login_port port = {.address = settings->login, .ca_file = settings->ca_file};
+    struct lapse_error error;
+    json_t *description = NULL;
+    if (!lapse_is_ok(login_describe(&port, &description, &error)))
+        log_warn("cannot reach a login port at startup", LOG_STR("error", error.message));
+    json_decref(description);
+    return port.nodes;
+}
+
 struct company *company_new(struct console *console)
 {
     const struct console_options *options = console->options;
     char directory[ENTRY_PATH_SIZE];
     struct company *company = mem_calloc(1, sizeof *company);
     company->console = console;
+    company->nodes = discover_nodes(&options->company);
     (void)snprintf(company->redirect_uri, sizeof company->redirect_uri, "%s/", options->company.url);
     (void)snprintf(directory, sizeof directory, "%s/sessions", options->directory);
     sessions_init(&company->sessions, directory, &console->gate);
@@ -210,8 +234,10 @@ struct company *company_new(struct console *console)
 
 void company_free(struct company *company)
 {
-    if (company != NULL)
-        sessions_destroy(&company->sessions);
+    if (company == NULL)
+        return;
+    sessions_destroy(&company->sessions);
+    json_decref(company->nodes);
     free(company);
 }
 

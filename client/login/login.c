@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <curl/curl.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
@@ -39,6 +40,7 @@
 /* The keeper looks so often whether the certificate is due, and pauses longer after each failure. */
 #define LOOK_MS 1000
 #define PAUSE_MS_MAX 60000
+#define TOKEN_LOST "the provider rejected the refresh token after a renewal was interrupted; log in again (lapse login)"
 
 struct login_attempt {
     struct login_options options; /* its texts are in `strings`, and those of the login port in `port` */
@@ -168,6 +170,7 @@ static struct login_attempt *attempt_new(const struct login_options *options, co
     attempt->options.by = copy(attempt, options->by);
     attempt->options.directory = copy(attempt, options->directory);
     attempt->redirect_uri = copy(attempt, redirect_uri);
+    attempt->port.waits_for_quorum = true;
     attempt->port.address = copy(attempt, options->address);
     attempt->port.ca_file = copy(attempt, ca_file == NULL ? options->ca_file : ca_file);
     if (strcmp(text_of(before, "address"), options->address) == 0) {
@@ -175,6 +178,10 @@ static struct login_attempt *attempt_new(const struct login_options *options, co
         if (options->ca_file == NULL)
             attempt->port.ca_file = copy(attempt, json_string_value(json_object_get(before, "ca_file")));
     }
+    if (options->nodes != NULL)
+        attempt->port.nodes = json_deep_copy(options->nodes);
+    else if (strcmp(text_of(before, "address"), options->address) == 0)
+        attempt->port.nodes = json_incref(json_object_get(before, "nodes"));
     buf_init(&attempt->url, URL_MAX);
     json_decref(before);
     free(ca_file);
@@ -191,6 +198,7 @@ void login_close(struct login_attempt *attempt)
         (void)close(attempt->lock);
     json_decref(attempt->described);
     json_decref(attempt->answer);
+    json_decref(attempt->port.nodes);
     arena_free(&attempt->strings);
     free(attempt);
 }
@@ -257,7 +265,7 @@ static lapse_result prepare(struct login_attempt *attempt, struct lapse_error *e
                           strerror(errno));
     if (options->token != NULL)
         find_old_key(attempt);
-    lapse_result result = login_call(&attempt->port, "Describe", json_object(), &attempt->described, error);
+    lapse_result result = login_describe(&attempt->port, &attempt->described, error);
     if (lapse_is_ok(result))
         result = choose_issuer(attempt, error);
     if (lapse_is_ok(result) && !attempt->has_old_key)
@@ -329,7 +337,8 @@ static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_er
 {
     uint8_t secrets[2][SHA256_BYTES];
     json_t *described, *request = json_pack("{s:s}", "issuer", text_of(attempt->issuer, "name"));
-    lapse_result result = login_call(&attempt->port, "Describe", request, &described, error);
+    lapse_result result =
+        login_call(&attempt->port, &(struct login_request){.method = "Describe", .body = request}, &described, error);
     if (!lapse_is_ok(result))
         return result;
     json_decref(attempt->described);
@@ -343,13 +352,21 @@ static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_er
     return result;
 }
 
+/* Sends a LogInRequest with an authorization code or a device code. A provider that sees a code twice may revoke the
+ * tokens that it issued for it (RFC 6749, section 4.1.2). */
+static lapse_result send_code(struct login_attempt *attempt, json_t *body, struct lapse_error *error)
+{
+    const struct login_request request = {.method = "LogIn", .body = body, .is_single_use = true};
+    return login_call(&attempt->port, &request, &attempt->answer, error);
+}
+
 static lapse_result finish_browser(struct login_attempt *attempt, const char *code, struct lapse_error *error)
 {
     json_t *request = request_of(attempt);
     CHECK(json_object_set_new(request, "code", json_string(code)) == 0 &&
           json_object_set_new(request, "code_verifier", json_string(attempt->verifier)) == 0 &&
           json_object_set_new(request, "redirect_uri", json_string(attempt->redirect_uri)) == 0);
-    return login_call(&attempt->port, "LogIn", request, &attempt->answer, error);
+    return send_code(attempt, request, error);
 }
 
 static lapse_result by_browser(struct login_attempt *attempt, struct lapse_error *error)
@@ -375,7 +392,8 @@ static lapse_result by_token(struct login_attempt *attempt, struct lapse_error *
     for (;;) {
         json_t *request = request_of(attempt);
         CHECK(json_object_set_new(request, "token", json_string(attempt->options.token)) == 0);
-        lapse_result result = login_call(&attempt->port, "LogIn", request, &attempt->answer, error);
+        lapse_result result = login_call(&attempt->port, &(struct login_request){.method = "LogIn", .body = request},
+                                         &attempt->answer, error);
         if (result.code != LAPSE_PERMISSION_DENIED && result.code != LAPSE_ALREADY_EXISTS)
             return result;
         if (attempt->has_old_key)
@@ -391,7 +409,8 @@ static lapse_result by_token(struct login_attempt *attempt, struct lapse_error *
 static lapse_result by_device(struct login_attempt *attempt, struct lapse_error *error)
 {
     json_t *device;
-    lapse_result result = login_call(&attempt->port, "BeginDevice", request_of(attempt), &device, error);
+    const struct login_request begin = {.method = "BeginDevice", .body = request_of(attempt)};
+    lapse_result result = login_call(&attempt->port, &begin, &device, error);
     if (!lapse_is_ok(result))
         return result;
     fprintf(stderr, "Open %s and type in the code %s\n", text_of(device, "verification_uri"),
@@ -404,7 +423,7 @@ static lapse_result by_device(struct login_attempt *attempt, struct lapse_error 
         (void)usleep((useconds_t)(pause_ms * 1000));
         json_t *request = request_of(attempt);
         CHECK(json_object_set_new(request, "device_code", json_string(text_of(device, "device_code"))) == 0);
-        result = login_call(&attempt->port, "LogIn", request, &attempt->answer, error);
+        result = send_code(attempt, request, error);
         pause_ms += result.code == LAPSE_RESOURCE_EXHAUSTED ? SLOWER_MS : 0;
     }
     json_decref(device);
@@ -419,21 +438,26 @@ static lapse_result keep_text(const char *directory, const char *name, const cha
     return replace_file(login_file(directory, name, path), slice_str(text), error);
 }
 
-/* `shown`: the hash of a workload's token; NULL: a person's login. */
-static lapse_result keep_state(const char *directory, const struct login_port *port, const json_t *answer,
-                               const char *old_token, const char *shown, struct lapse_error *error)
+static lapse_result write_state(const char *directory, const json_t *state, struct lapse_error *error)
 {
-    const json_t *login = json_object_get(answer, "login");
-    const char *token = text_of(answer, "refresh_token");
-    json_t *state = json_pack("{s:s, s:s*, s:s, s:s, s:s, s:I, s:s*}", "address", port->address, "ca_file",
-                              port->ca_file, "issuer", text_of(login, "issuer"), "login", text_of(login, "name"),
-                              "refresh_token", *token != '\0' ? token : old_token, "until_ms",
-                              (json_int_t)number_of(login, "until_ms"), "shown", shown);
     char *text = json_dumps(state, JSON_INDENT(2));
     CHECK(text != NULL);
     lapse_result result = keep_text(directory, "login.json", text, error);
     explicit_bzero(text, strlen(text));
     free(text);
+    return result;
+}
+
+/* `shown`: the hash of a workload's token; NULL: a person's login. */
+static lapse_result keep_state(const struct login_attempt *attempt, const char *shown, struct lapse_error *error)
+{
+    const struct login_port *port = &attempt->port;
+    const json_t *login = json_object_get(attempt->answer, "login");
+    json_t *state = json_pack("{s:s, s:s*, s:O*, s:s, s:s, s:s, s:I, s:s*}", "address", port->address, "ca_file",
+                              port->ca_file, "nodes", port->nodes, "issuer", text_of(login, "issuer"), "login",
+                              text_of(login, "name"), "refresh_token", text_of(attempt->answer, "refresh_token"),
+                              "until_ms", (json_int_t)number_of(login, "until_ms"), "shown", shown);
+    lapse_result result = write_state(attempt->options.directory, state, error);
     json_decref(state);
     return result;
 }
@@ -450,7 +474,7 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
         hash_secret(token, shown);
     lapse_result result = keep_text(directory, "authorities.pem", text_of(attempt->described, "authorities"), error);
     if (lapse_is_ok(result))
-        result = keep_state(directory, &attempt->port, attempt->answer, "", token != NULL ? shown : NULL, error);
+        result = keep_state(attempt, token != NULL ? shown : NULL, error);
     if (lapse_is_ok(result) && !attempt->is_key_kept &&
         rename(login_file(directory, "key.new.pem", fresh), login_file(directory, "key.pem", path)) != 0)
         result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be written: %s", path, strerror(errno));
@@ -504,6 +528,11 @@ const char *login_url(const struct login_attempt *attempt)
     return (const char *)attempt->url.data;
 }
 
+json_t *login_copy_nodes(const struct login_attempt *attempt)
+{
+    return json_deep_copy(attempt->port.nodes);
+}
+
 bool login_has_state(const struct login_attempt *attempt, const char *state)
 {
     return strcmp(attempt->state, state) == 0;
@@ -538,28 +567,82 @@ static bool is_fresh(const char *directory)
     return clock_wall_ms() / 1000 < times.from_s + (times.until_s - times.from_s) / 2;
 }
 
+static bool is_valid(const char *directory)
+{
+    return clock_wall_ms() / 1000 < times_of(directory).until_s;
+}
+
+struct renewal {
+    const char *directory;
+    json_t *state; /* The contents of login.json. */
+    struct login_port port;
+    bool is_sent;
+};
+
+/* `is_unanswered`: a node may have exchanged the stored refresh token for one that this client has not received. */
+static lapse_result write_renewal(const struct renewal *renewal, bool is_unanswered, struct lapse_error *error)
+{
+    (void)json_object_set(renewal->state, "nodes", renewal->port.nodes);
+    CHECK(json_object_set_new(renewal->state, "is_unanswered", json_boolean(is_unanswered)) == 0);
+    return write_state(renewal->directory, renewal->state, error);
+}
+
+/* Records the node that receives the refresh token, so that a retry goes there first even if this process is killed. */
+static lapse_result before_renewal(void *arg, json_t *body, struct lapse_error *error)
+{
+    struct renewal *renewal = arg;
+    renewal->is_sent = true;
+    CHECK(json_object_set_new(body, "is_retry", json_boolean(renewal->port.is_unanswered)) == 0);
+    return write_renewal(renewal, true, error);
+}
+
 /* The refresh token is written before the certificate: an issuer may take each one only once. */
-static lapse_result renew(const char *directory, const json_t *state, struct lapse_error *error)
+static lapse_result store_renewal(struct renewal *renewal, const json_t *answer, struct lapse_error *error)
+{
+    const char *token = text_of(answer, "refresh_token");
+    bool is_token_valid = *token != '\0' || !json_is_true(json_object_get(answer, "unconfirmed"));
+    if (*token != '\0')
+        CHECK(json_object_set_new(renewal->state, "refresh_token", json_string(token)) == 0);
+    lapse_result result = write_renewal(renewal, renewal->port.is_unanswered && !is_token_valid, error);
+    return lapse_is_ok(result) ? keep_text(renewal->directory, "certificate.pem", text_of(answer, "certificate"), error)
+                               : result;
+}
+
+/* Returns ABORTED if the refresh token was lost. The current certificate then stays valid until it expires. */
+static lapse_result renew(const char *directory, json_t *state, struct lapse_error *error)
 {
     char path[LOGIN_PATH_SIZE];
     EVP_PKEY *key;
     json_t *answer = NULL;
-    const char *token = text_of(state, "refresh_token");
-    const struct login_port port = {text_of(state, "address"), json_string_value(json_object_get(state, "ca_file"))};
+    if (json_is_true(json_object_get(state, "is_token_lost")))
+        return lapse_fail(error, LAPSE_ABORTED, TOKEN_LOST);
     lapse_result result = read_key(login_file(directory, "key.pem", path), &key, error);
     if (!lapse_is_ok(result))
         return result;
-    char *request = request_certificate(key);
-    result = login_call(
-        &port, "Renew",
-        json_pack("{s:s, s:s, s:s}", "login", text_of(state, "login"), "request", request, "refresh_token", token),
-        &answer, error);
+    struct renewal renewal = {.directory = directory,
+                              .state = state,
+                              .port = {.address = text_of(state, "address"),
+                                       .ca_file = json_string_value(json_object_get(state, "ca_file")),
+                                       .nodes = json_incref(json_object_get(state, "nodes")),
+                                       .waits_for_quorum = !is_valid(directory),
+                                       .is_unanswered = json_is_true(json_object_get(state, "is_unanswered"))}};
+    char *csr = request_certificate(key);
+    const struct login_request request = {.method = "Renew",
+                                          .body =
+                                              json_pack("{s:s, s:s, s:s}", "login", text_of(state, "login"), "request",
+                                                        csr, "refresh_token", text_of(state, "refresh_token")),
+                                          .before_send = before_renewal,
+                                          .arg = &renewal};
+    result = login_call(&renewal.port, &request, &answer, error);
+    if (result.code == LAPSE_ABORTED)
+        CHECK(json_object_set_new(state, "is_token_lost", json_true()) == 0);
     if (lapse_is_ok(result))
-        result = keep_state(directory, &port, answer, token, NULL, error);
-    if (lapse_is_ok(result))
-        result = keep_text(directory, "certificate.pem", text_of(answer, "certificate"), error);
-    free(request);
+        result = store_renewal(&renewal, answer, error);
+    else if (renewal.is_sent) /* If this write fails, the next renewal counts as a retry, which is safe. */
+        (void)lapse_is_ok(write_renewal(&renewal, renewal.port.is_unanswered, NULL));
+    free(csr);
     json_decref(answer);
+    json_decref(renewal.port.nodes);
     EVP_PKEY_free(key);
     return result;
 }
@@ -581,7 +664,10 @@ lapse_result login_keep(const char *directory, struct lapse_error *error)
         json_decref(state);
     }
     (void)close(lock);
-    bool still_good = clock_wall_ms() / 1000 < times_of(directory).until_s;
+    bool still_good = is_valid(directory);
+    if (result.code == LAPSE_ABORTED && !still_good)
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "your certificate has expired and cannot be renewed: %s",
+                          TOKEN_LOST);
     return result.code != LAPSE_UNAUTHENTICATED && still_good ? lapse_ok() : result;
 }
 

@@ -11,6 +11,7 @@
 #ifndef LAPSE_CLIENT_LOGIN_LOGIN_H
 #define LAPSE_CLIENT_LOGIN_LOGIN_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -27,8 +28,9 @@ struct login_announced {
 typedef lapse_result (*login_announce)(void *arg, const struct login_announced *announced, struct lapse_error *error);
 
 struct login_options {
-    const char *address;     /* of the login port */
+    const char *address;     /* of the login port; several are separated by commas */
     const char *ca_file;     /* authorities to trust for it; NULL: the system's */
+    const json_t *nodes;     /* From login_copy_nodes. NULL: use what the previous login in `directory` learned. */
     const char *issuer;      /* NULL: the only one there is for this */
     const char *token;       /* a workload's identity token; NULL: a person */
     uint16_t port;           /* that the browser comes back to, and no other; 0: the usual one, or any that is free */
@@ -64,6 +66,8 @@ lapse_result login_open(const struct login_options *options, const char *redirec
                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Where the browser has to go. */
 const char *login_url(const struct login_attempt *attempt);
+/* Returns what the attempt has learned about the nodes, for login_options.nodes. The caller releases it. */
+json_t *login_copy_nodes(const struct login_attempt *attempt);
 /* Whether the issuer's answer belongs to this attempt, and not to one that somebody else began. */
 bool login_has_state(const struct login_attempt *attempt, const char *state);
 lapse_result login_finish(struct login_attempt *attempt, const char *code, struct login_done *done,

@@ -1,25 +1,45 @@
-/* Calls to a cluster's login port: lapse.v1.Authentication in JSON. */
+/* Calls to a cluster's login ports: lapse.v1.Authentication in JSON, with failover between nodes.
+ *
+ *   probe the first address --(fails, or is slow)--> also probe the next one --> ...
+ *        `--> the first node that responds receives the request, on the same connection
+ *
+ * A probe is a Describe call. It carries no credential, and it succeeds only at a node that has a quorum. Credentials
+ * therefore go to one healthy node at a time. See docs/login.md, "When a node fails". */
 #ifndef LAPSE_CLIENT_LOGIN_LOGIN_CALL_H
 #define LAPSE_CLIENT_LOGIN_LOGIN_CALL_H
 
-#include <curl/curl.h>
 #include <jansson.h>
+#include <stdbool.h>
 
 #include "base/result.h"
 
 struct login_port {
-    const char *address; /* "login.example.com" or "HOST:PORT" */
-    const char *ca_file; /* authorities to trust; NULL: the system's */
+    const char *address; /* "login.example.com", "HOST:PORT", or several of these separated by commas. */
+    const char *ca_file; /* CA certificates to trust for `address`; NULL: the system's. */
+    /* What earlier calls learned about the nodes, or NULL. Each successful probe replaces it. The caller may store it
+     * for later calls, and releases it. */
+    json_t *nodes;
+    /* Set when a node received a request and did not respond, so that the outcome is unknown. That node gets more time
+     * to respond to the next probe. */
+    bool is_unanswered;
+    bool waits_for_quorum; /* Probe a node without a quorum again, for up to LIMIT_LOGIN_ELECTION_MS. */
 };
 
-/* Takes over `request`; the answer is the caller's. Fails with the node's code and words. UNAVAILABLE: it can't be
- * reached. */
-lapse_result login_call(const struct login_port *port, const char *method, json_t *request, json_t **answer,
-                        struct lapse_error *error) LAPSE_MUST_USE;
+struct login_request {
+    const char *method;
+    json_t *body;       /* Released by login_call. */
+    bool is_single_use; /* The body holds a code that the provider accepts once, so it is never sent twice. */
+    /* Called before each time that the request is sent; may be NULL. It may change the body. A failure aborts the call. */
+    lapse_result (*before_send)(void *arg, json_t *body, struct lapse_error *error);
+    void *arg;
+};
 
-/* When `address` leads to several nodes: for one login always the same node comes first, because only the node that was
- * asked knows what became of a refresh token whose answer was lost. For http_request.addresses; NULL: there is only one
- * node. The caller frees it. */
-struct curl_slist *login_node_first(const char *address, const char *login);
+/* Returns the DescribeLoginResponse of the first healthy node; the caller releases it. Fails with UNAVAILABLE and a
+ * message that lists each address and why it failed. */
+lapse_result login_describe(struct login_port *port, json_t **response, struct lapse_error *error) LAPSE_MUST_USE;
+/* Sends the request to the first healthy node, and again if that node fails meanwhile. The caller releases the
+ * response. Fails with the node's code and message, or as login_describe does. */
+lapse_result login_call(struct login_port *port, const struct login_request *request, json_t **response,
+                        struct lapse_error *error) LAPSE_MUST_USE;
 
 #endif

@@ -20,6 +20,9 @@ struct validity certificate_validity(const X509 *certificate);
 void certificate_key_sha256(EVP_PKEY *key, uint8_t digest[32]);
 /* DOMAIN of the URI SAN spiffe://DOMAIN, as authorities have it. False: it has none. */
 bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINCIPAL + 1]);
+/* For a TLS context that another library has configured: in addition to a valid chain, the server must have the identity
+ * of a node of the trust domain. `domain` must stay valid until the handshake completes. */
+void certificate_require_node(SSL_CTX *context, const char *domain);
 
 bool certificate_mark_login_authority(X509 *authority);
 bool certificate_is_login_authority(const X509 *authority);

@@ -220,6 +220,23 @@ static lapse_result check_expected(const char *expect, const char *principal, co
                       expect == NULL ? "a Lapse node" : expect);
 }
 
+static int verify_node(X509_STORE_CTX *store, void *expected_domain)
+{
+    char principal[LIMIT_PRINCIPAL + 1], domain[LIMIT_PRINCIPAL + 1];
+    if (X509_verify_cert(store) != 1)
+        return 0;
+    if (lapse_is_ok(tls_leaf_principal(X509_STORE_CTX_get0_cert(store), NULL, "", principal, domain, NULL)) &&
+        strcmp(domain, expected_domain) == 0 && lapse_is_ok(check_expected(NULL, principal, "", NULL)))
+        return 1;
+    X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
+    return 0;
+}
+
+void certificate_require_node(SSL_CTX *context, const char *domain)
+{
+    SSL_CTX_set_cert_verify_callback(context, verify_node, (void *)domain);
+}
+
 /* A signer that was revoked takes with it what it has signed. */
 static bool is_revoked(const struct tls_identity *identity, const STACK_OF(X509) * chain)
 {

@@ -79,6 +79,8 @@ struct core_scan {
     enum object_kind kind; /* OBJECTS */
     struct slice prefix;   /* OBJECTS: only names that begin with it */
     bool mine;             /* OBJECTS: only what is about the caller */
+    /* ISSUERS: the core sets it to the members' login ports, separated by commas. */
+    struct slice login_addresses;
 };
 
 struct core_node {

@@ -248,6 +248,15 @@ static lapse_result on_renewed(struct login_visit *visit)
     return unless_unavailable(visit, on_committed(visit));
 }
 
+/* Returns whether another request may have used the refresh token: an earlier one, or a retry at another node after the
+ * client gave up on this one. The provider's rejection then does not show that the account is disabled. A client gains
+ * nothing by claiming this, because it gets no certificate. */
+static bool may_be_duplicate(const struct login_visit *visit)
+{
+    const lapse_v1_RenewLoginRequest *request = visit->request;
+    return request->is_retry || !visitor_is_there(http1_visitor(visit->connection));
+}
+
 static lapse_result on_confirmed(struct login_visit *visit)
 {
     struct login login;
@@ -256,6 +265,10 @@ static lapse_result on_confirmed(struct login_visit *visit)
         return unless_unavailable(visit, commit_word(visit, COMMAND_RENEW_LOGIN, on_renewed));
     if (visit->ask.fault == OIDC_SILENT)
         return answer_with_certificate(visit, buf_slice(&visit->login), true);
+    if (visit->ask.fault == OIDC_REFUSED && may_be_duplicate(visit))
+        return lapse_fail(&visit->error, LAPSE_ABORTED,
+                          "the provider rejected the refresh token, which an earlier request may have used; log in "
+                          "again (lapse login)");
     /* The issuer doesn't know them any more, or somebody shows another's token. */
     char why[LIMIT_REASON / 2];
     (void)snprintf(why, sizeof why, "%.*s: %.200s", (int)login.issuer.len, (const char *)login.issuer.data,
@@ -365,9 +378,10 @@ static lapse_result describe_cluster(struct login_visit *visit)
 {
     struct login_port *port = visit->port;
     CHECK(pthread_mutex_lock(&port->lock) == 0);
-    lapse_result result =
-        PROTO_ENCODE(&visit->answer, describe_login_response, .endpoints = slice_str(port->config->login_endpoints),
-                     .authorities = buf_slice(&port->files.authorities));
+    lapse_result result = PROTO_ENCODE(
+        &visit->answer, describe_login_response, .endpoints = slice_str(port->config->login_endpoints),
+        .authorities = buf_slice(&port->files.authorities), .login_addresses = visit->call->scan.login_addresses,
+        .trust_domain = slice_str(port->trust_domain));
     CHECK(pthread_mutex_unlock(&port->lock) == 0);
     return result;
 }

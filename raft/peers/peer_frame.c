@@ -17,6 +17,7 @@ enum {
     HELLO_LOG_INDEX = 8,
     HELLO_LEVEL = 9,
     HELLO_RELEASE = 10,
+    HELLO_LOGIN_PORT = 16,
     HELLO_FOUND_TERM = 11,
     HELLO_FOUND_INDEX = 12,
     HELLO_MEMBERS = 13,
@@ -36,6 +37,7 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_uint(&writer, HELLO_LOG_INDEX, hello->position.index);
     wire_put_uint(&writer, HELLO_LEVEL, hello->level);
     wire_put_bytes(&writer, HELLO_RELEASE, hello->release);
+    wire_put_uint(&writer, HELLO_LOGIN_PORT, hello->login_port);
     wire_put_uint(&writer, HELLO_FOUND_TERM, hello->found.term);
     wire_put_uint(&writer, HELLO_FOUND_INDEX, hello->found.index);
     wire_put_bytes(&writer, HELLO_MEMBERS, hello->members);
@@ -81,6 +83,9 @@ static bool take_field(const struct wire_field *field, struct peer_hello *hello)
     case HELLO_RELEASE:
         hello->release = field->bytes;
         return is_short_text(field, PEER_RELEASE_SIZE);
+    case HELLO_LOGIN_PORT:
+        hello->login_port = field->value;
+        return field->type == WIRE_VARINT && field->value <= UINT16_MAX;
     case HELLO_FOUND_TERM:
         hello->found.term = field->value;
         return field->type == WIRE_VARINT;

@@ -40,6 +40,7 @@ struct peer_hello {
     struct log_position position; /* of the log in it */
     struct log_position found;    /* the same when the process began */
     uint64_t level;               /* the highest feature level that the node supports (proto/command/levels.h) */
+    uint64_t login_port;          /* Field 16; 0: the node has none. */
     struct slice release;         /* for people */
     struct slice members;         /* what raft/consensus/members.h decodes; empty: not sent */
     uint64_t members_index;

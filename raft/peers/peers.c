@@ -356,6 +356,7 @@ static struct peers *peers_new(uv_loop_t *loop, const struct peers_options *opti
     CHECK(slice_to_cstr(slice_str(options->cluster), peers->cluster, sizeof peers->cluster));
     CHECK(RAND_bytes((unsigned char *)&peers->instance, sizeof peers->instance) == 1);
     peers->random = options->seed;
+    peers->login_port = options->login_port;
     peers->directory_id = options->directory_id;
     peers->position = peers->found = options->position;
     (void)snprintf(peers->release, sizeof peers->release, "%s", options->release == NULL ? "" : options->release);
@@ -554,6 +555,12 @@ bool peers_certificate(const struct peers *peers, uint64_t id, struct validity *
         return false;
     *certificate = id == peers->node_id ? tls_identity_validity(peers->identity) : peer->certificate;
     return true;
+}
+
+uint16_t peers_login_port(const struct peers *peers, uint64_t id)
+{
+    const struct peer *peer = peers_find(peers, id);
+    return id == peers->node_id ? peers->login_port : peer != NULL ? peer->login_port : 0;
 }
 
 bool peers_program(const struct peers *peers, uint64_t id, struct peer_program *program)

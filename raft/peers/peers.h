@@ -66,6 +66,7 @@ struct peers_options {
                             verify */
     const char *listen_host;
     uint16_t listen_port;         /* 0: any */
+    uint16_t login_port;          /* Announced to the other nodes; 0: this node has none. */
     size_t queue_max;             /* bytes a link may have queued before frames are dropped; 0: 32 MiB */
     uint32_t retry_ms_max;        /* reconnect back-off cap; 0: 500 (starts at 4, doubles, jitter) */
     uint64_t seed;                /* for the jitter */
@@ -102,6 +103,8 @@ void peers_set_cluster(struct peers *peers, const char *cluster);
 /* For a reload: ends the links whose peer is not valid under the new identity. If our certificate was renewed, new
  * links replace the others, so that every peer sees the new certificate and no link ends when the old one expires. */
 void peers_set_identity(struct peers *peers, struct tls_identity *identity);
+/* Returns the login port that `id` announced last, or our own. Returns 0 if it has none or has not connected yet. */
+uint16_t peers_login_port(const struct peers *peers, uint64_t id);
 bool peers_is_up(const struct peers *peers, uint64_t id, bool outgoing);
 /* Gets the validity of the certificate that `id` presented last, or of our own. Returns false if there was no link with
  * it yet. */

@@ -58,6 +58,7 @@ void peers_link_hello(struct link *link, const char *refusal)
                                .refusal = slice_str(refusal),
                                .directory_id = peers->directory_id,
                                .position = peers->position,
+                               .login_port = peers->login_port,
                                .found = peers->found,
                                .level = level_newest(),
                                .release = slice_str(peers->release)};
@@ -155,6 +156,7 @@ static void note_program(const struct link *link, const struct peer_hello *hello
     if (peer == NULL || hello->node != link->id)
         return;
     peer->level = (uint32_t)hello->level;
+    peer->login_port = (uint16_t)hello->login_port;
     CHECK(slice_to_cstr(hello->release, peer->release, sizeof peer->release));
 }
 

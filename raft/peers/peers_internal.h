@@ -25,6 +25,7 @@ struct peer {
     uint32_t level;              /* the highest feature level that its program knows; 0: not heard yet */
     char release[PEER_RELEASE_SIZE];
     uint64_t up_at; /* uv_now: when our link came up last */
+    uint16_t login_port;
     uint64_t dropped;
     char last_error[LAPSE_ERROR_MESSAGE_SIZE]; /* reported already */
     LIST_ENTRY(peer) entry;
@@ -55,6 +56,7 @@ struct peers {
     struct log_position position, found;
     char release[PEER_RELEASE_SIZE];
     uint64_t random;
+    uint16_t login_port;
     size_t queue_max;
     uint32_t retry_ms_max;
     struct tls_options tls;

@@ -35,6 +35,7 @@ class Issuer:
         self.redirects = None  # a set: only these, compared exactly
         self.codes, self.refresh_tokens, self.access_tokens, self.devices = {}, {}, {}, {}
         self.requests = []  # paths, in their order
+        self.token_client_port = None  # The source port of the latest request to the token endpoint.
         # faults
         self.silent = False  # takes connections, and says nothing until the end
         self.slow_s = 0
@@ -185,6 +186,7 @@ class Issuer:
 
     def token(self, request, form):
         self.check_client(request, form)
+        self.token_client_port = request.client_address[1]
         if self.refuses:
             raise Refused(self.refuses)
         kind = form["grant_type"].rpartition(":")[2]

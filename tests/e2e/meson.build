@@ -33,12 +33,12 @@ e2e_tests = e2e_long + [
   'main_job', 'backup', 'reload', 'run', 'connect', 'offers', 'proxy_attacks', 'tutorial', 'patience', 'watch', 'never_late', 'wrong_clocks', 'cut_off', 'regions', 'bad_input', 'membership', 'barrier', 'exposures', 'copies', 'restore', 'restore_points', 'enforcement', 'sessions', 'agent', 'connections', 'judged', 'programs', 'upgrade',
   'apply', 'migration', 'preview_releases', 'nobody', 'plan', 'power', 'profiles', 'review', 'agents', 'approvals', 'break_glass', 'tokens', 'eligibility', 'locks', 'lock_guarantee', 'evaluation', 'offboard',
   'certificates', 'incidents', 'provenance', 'policies', 'extend', 'insider', 'verify', 'evidence', 'report', 'doors', 'use', 'who', 'governance_calls', 'words', 'why',
-  'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
+  'cluster_check', 'intermediate_ca', 'movers', 'responsible', 'login_failover', 'login_renewal', 'login_tutorial', 'after_backup', 'json', 'console', 'console_company', 'standing']
 e2e_folders = {
   'governance': ['agents', 'apply', 'approvals', 'break_glass', 'eligibility', 'evaluation', 'extend', 'governance_calls', 'insider', 'lock_guarantee', 'locks', 'migration', 'nobody',
     'offboard', 'policies', 'power', 'provenance', 'review', 'tokens'],
   'databases': ['connect', 'offers', 'probe_databases', 'provisioner', 'proxy', 'proxy_attacks', 'proxy_proof', 'standing', 'tutorial'],
-  'login': ['after_backup', 'cluster_check', 'console_company', 'intermediate_ca', 'login', 'login_renewal', 'login_tutorial', 'movers', 'responsible'],
+  'login': ['after_backup', 'cluster_check', 'console_company', 'intermediate_ca', 'login', 'login_failover', 'login_renewal', 'login_tutorial', 'movers', 'responsible'],
   'records': ['audit', 'doors', 'evidence', 'report', 'use', 'verify', 'webhooks', 'who'],
 }
 # What runs in these runs in others, too: sanitizers would see nothing new in minutes. Who may do what is decided by the store, which the

@@ -76,7 +76,7 @@ static const struct cli_flag console_flags[] = {
     {.name = "listen", .value = "127.0.0.1:PORT", .kind = CLI_TEXT, .fallback = "127.0.0.1:7405", .help = "a loopback address of this machine; port 0: any free port"},
     {.name = "no-browser", .kind = CLI_SWITCH, .help = "open no browser: use the printed link in any browser on this machine, or through an SSH tunnel"},
     {.name = "public", .value = "URL", .kind = CLI_TEXT, .help = "for a whole company: the HTTPS address at which browsers reach it through a reverse proxy; everybody logs in as themselves"},
-    {.name = "login", .value = "ADDRESS", .kind = CLI_TEXT, .help = "with --public: the cluster's login port"},
+    {.name = "login", .value = "ADDRESS", .kind = CLI_TEXT, .help = "with --public: the cluster's login port, or several separated by commas"},
     {.name = "trust", .value = "FILE", .kind = CLI_FILE, .help = "with --public: authorities to trust for the login port, PEM; otherwise the system's"},
     {.name = "issuer", .value = "NAME", .kind = CLI_TEXT, .help = "with --public: the issuer through which people log in, if the cluster has several"},
     END};

@@ -32,7 +32,7 @@ static lapse_result find_profile(struct cli *cli, const char *address, char name
 {
     const char *given = cli_text(cli, "profile") != NULL ? cli_text(cli, "profile") : cli->profiles.in_use;
     if (address != NULL && !cli_given(cli, "profile"))
-        (void)snprintf(name, PROFILE_NAME_MAX + 1, "%.*s", (int)strcspn(address, ":/"), address);
+        (void)snprintf(name, PROFILE_NAME_MAX + 1, "%.*s", (int)strcspn(address, ":/,"), address);
     else if (given != NULL)
         (void)snprintf(name, PROFILE_NAME_MAX + 1, "%s", given);
     else
@@ -360,7 +360,7 @@ EXAMPLES(login_examples) = {
     {"a job, with the token from its CI system", "lapse login login.example.invalid --token-file /run/ci/id-token", "", NULL, 1}, NO_EXAMPLES};
 const struct cli_command command_login = {
     "login", "[ADDRESS]", 0, 1, "log in through your company's single sign-on",
-    "A browser opens, and you get a certificate for a working day, which the commands renew by themselves. ADDRESS is the cluster's login port (7403 unless you give another), and is only needed the first time: it is then kept in a profile named after the host.\n\nYou keep the name of your first login, whatever the provider calls you later. If your first login is refused because your name already has something here, an operator confirms that it is you (account add), or you prove it with your present certificate (--with-certificate).\n\nWorkloads log in with the identity token that their platform gives them (--token-file).",
+    "A browser opens, and you get a certificate for a working day, which the commands renew by themselves. ADDRESS is the cluster's login port (7403 unless you give another), and is only needed the first time: it is then kept in a profile named after the host. The command also remembers the login ports of the other nodes, and uses them when that address fails. For a first login that survives the failure of a node, give several addresses separated by commas.\n\nYou keep the name of your first login, whatever the provider calls you later. If your first login is refused because your name already has something here, an operator confirms that it is you (account add), or you prove it with your present certificate (--with-certificate).\n\nWorkloads log in with the identity token that their platform gives them (--token-file).",
     login_flags, login_examples, cmd_login, false};
 
 static const struct cli_flag logout_flags[] = {

@@ -30,6 +30,8 @@ def alone():
 class LoginCluster(Cluster):
     """Its login ports show the nodes' own certificates."""
 
+    login_host = "127.0.0.1"  # The host that users give to `lapse login`.
+
     def __init__(self, nodes=1, **options):
         self.login_ports = free_ports(nodes)
         settings = {
@@ -88,7 +90,7 @@ class Person:
         port = port or self.cluster.login_ports[0]
         with alone():
             try:
-                return self.lapse("login", f"127.0.0.1:{port}", "--trust", self.cluster.pki.dir / "ca.pem", *args, **kwargs)
+                return self.lapse("login", f"{self.cluster.login_host}:{port}", "--trust", self.cluster.pki.dir / "ca.pem", *args, **kwargs)
             except subprocess.TimeoutExpired as given_up:
                 return (given_up.stderr or b"").decode()
 

@@ -1,10 +1,11 @@
-/* A name that leads to several nodes: a renewal is repeated at the node that was asked before. */
+/* The addresses at which a login is tried, and their order. */
 #include <arpa/inet.h>
 #include <netdb.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/login/login_call.h"
+#include "client/login/login_targets.h"
 #include "tests/unit/unit.h"
 
 #define NODES 3
@@ -39,31 +40,34 @@ void freeaddrinfo(struct addrinfo *found)
     }
 }
 
-static char *first_of(const char *login)
+/* Returns the endpoints in their order. A plus sign marks a learned one. */
+static const char *list_endpoints(const char *given, const char *learned, const char *preferred)
 {
-    struct curl_slist *list = login_node_first("login.example.com", login);
-    expect_not_null(list);
-    char *entry = strdup(list->data);
-    curl_slist_free_all(list);
-    return entry;
+    static char list[4096];
+    struct login_target targets[LIMIT_LOGIN_TARGETS];
+    size_t n = login_targets_list(given, learned, preferred, targets), len = 0;
+    list[0] = '\0';
+    for (size_t i = 0; i < n; i++)
+        len += (size_t)snprintf(list + len, sizeof list - len, "%s%s ", targets[i].is_learned ? "+" : "",
+                                targets[i].endpoint);
+    return list;
 }
 
-Test(login_nodes, a_login_is_renewed_at_the_same_node_first_and_others_at_others)
+Test(login_nodes, each_ip_address_of_a_name_is_a_target_and_the_preferred_one_comes_first)
 {
-    char *first = first_of("user:dev1 a0");
-    expect_eq(strncmp(first, "login.example.com:7403:10.0.0.", 30), 0, "%s", first);
-    unsigned elsewhere = 0;
-    for (int i = 0; i < NODES; i++) {
-        char *again = first_of("user:dev1 a0");
-        expect_str_eq(again, first);
-        free(again);
-        char other[] = "user:dev2 a0";
-        other[8] = (char)('2' + i);
-        again = first_of(other);
-        elsewhere += strcmp(again, first) != 0;
-        free(again);
-    }
-    expect_eq(elsewhere, NODES - 1);
-    free(first);
-    expect_null(login_node_first("[::1]:7403", "user:dev1 a0"));
+    expect_str_eq(list_endpoints("login.example.com", "", "10.0.0.2:7403"),
+                  "10.0.0.2:7403 10.0.0.3:7403 10.0.0.1:7403 ");
+    expect_str_eq(list_endpoints("login.example.com", "", "10.0.0.2:7403"),
+                  "10.0.0.2:7403 10.0.0.1:7403 10.0.0.3:7403 ");
+}
+
+Test(login_nodes, learned_addresses_follow_the_given_ones_without_duplicates)
+{
+    expect_str_eq(list_endpoints("a,[::1], b:1", "b:1,c:7403,a:7403", ""), "a:7403 [::1]:7403 b:1 +c:7403 ");
+    expect_str_eq(list_endpoints("a,b", "c:7403", "c:7403"), "+c:7403 a:7403 b:7403 ");
+}
+
+Test(login_nodes, a_preferred_node_that_is_no_longer_listed_is_not_tried)
+{
+    expect_str_eq(list_endpoints("a,b", "c:7403", "d:7403"), "a:7403 b:7403 +c:7403 ");
 }
