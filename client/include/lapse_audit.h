@@ -89,7 +89,8 @@ struct lapse_audit_callbacks {
 };
 
 /* Records as they are written, each once, in the order of revisions, and the signed heads in between. `callbacks` and
- * `arg` live until it returns. After a change of node it goes on behind the last record. */
+ * `arg` live until it returns. After a change of node it goes on behind the last record. With a `from_revision` of 0,
+ * records that are written during a change of node are missed: pass the revision of lapse_audit_head plus 1 instead. */
 lapse_result lapse_audit_tail(struct lapse_client *client, const struct lapse_audit_tail_args *args,
                               uint32_t timeout_ms, const struct lapse_audit_callbacks *callbacks, void *arg,
                               struct lapse_error *error) LAPSE_MUST_USE;

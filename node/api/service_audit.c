@@ -89,6 +89,8 @@ static void ask_audit(struct audit_call *call)
 {
     struct audit_job *job = &call->job;
     buf_clear(&job->response);
+    /* A node without a quorum receives no records. The periodic recheck needs a quorum, and so closes its idle tails. */
+    job->idle_us = call->checked_us + RECHECK_US;
     call->at_audit = audit_ask(core_audit(call->edge->core), job);
     if (!call->at_audit)
         end(call, LAPSE_RESOURCE_EXHAUSTED,

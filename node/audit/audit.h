@@ -150,6 +150,7 @@ struct audit_job {
     uint64_t cursor;
     uint64_t last;      /* TAIL: the last revision wanted; 0: no end */
     uint64_t head_seen; /* TAIL: revision of the newest head that was sent; updated */
+    int64_t idle_us;    /* TAIL: boot time at which the job returns even if nothing is new; 0: never */
     uint32_t page;      /* records at most */
     bool descending;
     bool in_force; /* QUERY: with filter.from_ms also the ACTIVATED of each grant that was in force then */

@@ -36,8 +36,10 @@ static bool is_runnable(const struct audit *audit, const struct audit_job *job, 
         return true;
     if (job->op == AUDIT_HEAD)
         return audit_gaps_whole(tracker) > 0 && tracker->newest >= job->upto && audit->head != NULL;
-    if (job->op == AUDIT_TAIL)
-        return (tracker->newest >= job->cursor || is_new_head(audit, job)) && tracker->newest >= job->upto;
+    if (job->op == AUDIT_TAIL) {
+        bool is_idle = job->idle_us != 0 && now_us > job->idle_us;
+        return (tracker->newest >= job->cursor || is_new_head(audit, job) || is_idle) && tracker->newest >= job->upto;
+    }
     return tracker->newest >= job->upto && tracker->newest > 0;
 }
 
