@@ -187,13 +187,13 @@ void lease_barriers_tick(struct lease_leader *leader, int64_t now_us)
     leader->look_due_us = leader->n_barriers > 0 ? now_us + pause_us + leader->n_barriers : INT64_MAX;
 }
 
-struct lease_barrier *lease_barrier_blocked_by(const struct lease_leader *leader, const struct lease_point *point)
+bool lease_point_blocks_barrier(const struct lease_leader *leader, const struct lease_point *point)
 {
     for (uint32_t i = first_above(leader, point->received); i < leader->n_barriers; i++) {
         if (waits(leader, &leader->barriers[i], point))
-            return &leader->barriers[i];
+            return true;
     }
-    return NULL;
+    return false;
 }
 
 uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_us)

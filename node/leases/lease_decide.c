@@ -133,7 +133,7 @@ static bool decide_waited_out(struct lease_leader *leader, struct lease_point *p
 {
     if (point->fenced) {
         decide_end(leader, point, POINT_END_FENCED, now_us);
-    } else if (lease_barrier_blocked_by(leader, point) != NULL || is_absent(point, now_us)) {
+    } else if (lease_point_blocks_barrier(leader, point) || is_absent(point, now_us)) {
         decide_end(leader, point, POINT_END_LAPSED, now_us);
     } else if (point->blocks > point->received) {
         point->blocks = point->received; /* none of them waits for it; those that it has received may */

@@ -231,8 +231,8 @@ void lease_settle(struct lease_leader *leader, struct lease_point *point, uint64
                   int64_t now_us);
 /* Makes the receipts for what the point has confirmed. False: too many are queued, so try again. */
 bool lease_settle_confirmed(struct lease_leader *leader, struct lease_point *point, int64_t now_us);
-/* The oldest open barrier that waits for the point and that it has not received; NULL when there is none. */
-struct lease_barrier *lease_barrier_blocked_by(const struct lease_leader *leader, const struct lease_point *point);
+/* Returns whether an open barrier that the point has not received is waiting for the point. */
+bool lease_point_blocks_barrier(const struct lease_leader *leader, const struct lease_point *point);
 /* The newest revision that a node must have applied to get a lease. */
 uint64_t lease_barriers_overdue(const struct lease_leader *leader, int64_t now_us);
 void lease_receipts_propose(struct lease_leader *leader, int64_t now_us);
