@@ -10,7 +10,9 @@
 #include "client/guard/ending_times.h"
 #include "client/guard/guard_internal.h"
 #include "client/guard/limits.h"
+#include "proto/command/exposure.h"
 #include "proto/command/levels.h"
+#include "proto/lapse/v1/enforcement.pb.h"
 
 #define TOKENS_MAX (LIMIT_GUARD_MESSAGES_PER_SECOND / 10)
 #define TOKENS_LEFT_TO_ACKS 100
@@ -20,68 +22,57 @@
 
 /* ---- Messages */
 
-enum kind {
-    MESSAGE_PING = 2,
-    MESSAGE_ACK,
-    MESSAGE_EXPOSURES,
-    MESSAGE_BEGAN,
-    MESSAGE_ENDED,
-    MESSAGE_USE,
-    MESSAGE_DEREGISTER,
-    MESSAGE_REFUSAL,
-    MESSAGE_USE_BATCH,
-    MESSAGE_REGISTRATION
-};
-
 void guard_registration(const struct lapse_guard *guard, struct buf *out)
 {
     struct wire_writer writer = wire_writer(out);
     const struct guard_settings *settings = &guard->settings;
-    size_t mark = wire_begin(&writer, MESSAGE_REGISTRATION);
-    wire_put_bytes(&writer, 1, slice_str(settings->id));
-    wire_put_bytes(&writer, 2, slice_of(guard->instance, sizeof guard->instance));
+    size_t mark = wire_begin(&writer, lapse_v1_SubscribeRequest_registration_tag);
+    wire_put_bytes(&writer, lapse_v1_Registration_id_tag, slice_str(settings->id));
+    wire_put_bytes(&writer, lapse_v1_Registration_instance_tag, slice_of(guard->instance, sizeof guard->instance));
     for (size_t i = 0; i < settings->n_scope; i++)
-        wire_put_bytes(&writer, 3, slice_str(settings->scope[i]));
-    wire_put_uint(&writer, 4, settings->lease_ms);
+        wire_put_bytes(&writer, lapse_v1_Registration_scope_tag, slice_str(settings->scope[i]));
+    wire_put_uint(&writer, lapse_v1_Registration_lease_ms_tag, settings->lease_ms);
     if (guard->state.complete) {
-        wire_put_uint(&writer, 5, guard->state.epoch);
-        wire_put_uint(&writer, 6, guard->state.revision);
+        wire_put_uint(&writer, lapse_v1_Registration_epoch_tag, guard->state.epoch);
+        wire_put_uint(&writer, lapse_v1_Registration_revision_tag, guard->state.revision);
     }
-    wire_put_bytes(&writer, 7, slice_of(guard->head.bytes, guard->head.len));
-    wire_put_uint(&writer, 8, settings->ends);
+    wire_put_bytes(&writer, lapse_v1_Registration_head_tag, slice_of(guard->head.bytes, guard->head.len));
+    wire_put_uint(&writer, lapse_v1_Registration_ends_tag, settings->ends);
     /* How much longer than its lease a revocation has to wait for this point when it is silent. */
-    wire_put_uint(&writer, 9,
+    wire_put_uint(&writer, lapse_v1_Registration_grace_ms_tag,
                   settings->pause_ms + (settings->ends == LAPSE_POINT_ENDS_ALWAYS ? settings->session_end_ms : 0));
-    wire_put_bytes(&writer, 10, slice_str(settings->address));
-    wire_put_uint(&writer, 11, level_newest());
+    wire_put_bytes(&writer, lapse_v1_Registration_address_tag, slice_str(settings->address));
+    wire_put_uint(&writer, lapse_v1_Registration_level_tag, level_newest());
     if (guard->state.known.epoch != 0) {
-        size_t inner = wire_begin(&writer, 12);
-        wire_put_uint(&writer, 1, guard->state.known.epoch);
-        wire_put_uint(&writer, 2, guard->state.known.revision);
+        size_t inner = wire_begin(&writer, lapse_v1_Registration_known_tag);
+        wire_put_uint(&writer, lapse_v1_History_epoch_tag, guard->state.known.epoch);
+        wire_put_uint(&writer, lapse_v1_History_revision_tag, guard->state.known.revision);
         if (guard->state.known.has_hash)
-            wire_put_bytes(&writer, 3, slice_of(guard->state.known.hash, sizeof guard->state.known.hash));
+            wire_put_bytes(&writer, lapse_v1_History_hash_tag,
+                           slice_of(guard->state.known.hash, sizeof guard->state.known.hash));
         wire_end(&writer, inner);
     }
-    wire_put_bytes(&writer, 13, slice_of(guard->process_id, sizeof guard->process_id));
-    wire_put_bytes(&writer, 14, slice_str(settings->advisory));
-    wire_put_bytes(&writer, 15, buf_slice(&settings->locations));
-    wire_put_uint(&writer, 16, settings->max_work_ms);
+    wire_put_bytes(&writer, lapse_v1_Registration_process_tag, slice_of(guard->process_id, sizeof guard->process_id));
+    wire_put_bytes(&writer, lapse_v1_Registration_advisory_tag, slice_str(settings->advisory));
+    wire_put_bytes(&writer, REGISTRATION_LOCATIONS_TAG, buf_slice(&settings->locations));
+    wire_put_uint(&writer, lapse_v1_Registration_max_work_ms_tag, settings->max_work_ms);
     wire_end(&writer, mark);
     CHECK(!writer.failed);
 }
 
-/* One message under way to the stream. */
+/* A message that is being encoded. */
 struct message {
     struct buf bytes;
     struct wire_writer writer;
     size_t mark;
 };
 
-static void send_begin(struct message *message, enum kind kind)
+/* `tag` selects a member of SubscribeRequest. */
+static void send_begin(struct message *message, uint32_t tag)
 {
     buf_init(&message->bytes, LIMIT_MESSAGE_IN);
     message->writer = wire_writer(&message->bytes);
-    message->mark = wire_begin(&message->writer, kind);
+    message->mark = wire_begin(&message->writer, tag);
 }
 
 static void send_end(struct lapse_guard *guard, struct message *message)
@@ -105,9 +96,9 @@ static bool may_send(const struct lapse_guard *guard)
 static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enforced)
 {
     struct message message;
-    send_begin(&message, MESSAGE_ACK);
-    wire_put_uint(&message.writer, 1, received);
-    wire_put_uint(&message.writer, 2, enforced);
+    send_begin(&message, lapse_v1_SubscribeRequest_ack_tag);
+    wire_put_uint(&message.writer, lapse_v1_Ack_received_tag, received);
+    wire_put_uint(&message.writer, lapse_v1_Ack_enforced_tag, enforced);
     send_end(guard, &message);
     guard->stream.received = received;
     guard->stream.enforced = enforced;
@@ -169,10 +160,10 @@ static int64_t ping(struct lapse_guard *guard, int64_t now_us)
     if (confirmed != 0 && is_quiet(guard))
         confirmed = guard->state.enforced;
     struct message message;
-    send_begin(&message, MESSAGE_PING);
+    send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
     int64_t sent_us = guard_now_us(guard);
-    wire_put_uint(&message.writer, 1, guard_state_ping(&guard->state, sent_us));
-    wire_put_uint(&message.writer, 2, confirmed);
+    wire_put_uint(&message.writer, lapse_v1_Ping_sequence_tag, guard_state_ping(&guard->state, sent_us));
+    wire_put_uint(&message.writer, lapse_v1_Ping_confirmed_tag, confirmed);
     send_end(guard, &message);
     stream->pinged_us = sent_us;
     /* A tenth early or late, so that points don't ping in step. */
@@ -193,7 +184,7 @@ static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
     if (due_us > now_us || guard->tokens <= 0)
         return max_i64(due_us, now_us + 1000);
     struct message message;
-    send_begin(&message, MESSAGE_EXPOSURES);
+    send_begin(&message, lapse_v1_SubscribeRequest_exposures_tag);
     guard_exposures_write(exposures, settled, &message.writer);
     send_end(guard, &message);
     return INT64_MAX;
@@ -209,24 +200,28 @@ static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
             return max_i64(now_us + 1000, guard->stream.reports_retry_us);
         const struct session_report *report = session_reports_take(sessions);
         struct message message;
-        send_begin(&message, report->ended ? MESSAGE_ENDED : MESSAGE_BEGAN);
-        wire_put_bytes(&message.writer, 1, slice_of(report->session, sizeof report->session));
+        send_begin(&message, report->ended ? lapse_v1_SubscribeRequest_session_ended_tag
+                                           : lapse_v1_SubscribeRequest_session_began_tag);
         if (report->ended) {
-            wire_put_uint(&message.writer, 2, (uint64_t)report->ended_ms);
-            wire_put_bytes(&message.writer, 3, slice_str(report->record));
-            wire_put_uint(&message.writer, 4, report->call_end);
-            wire_put_uint(&message.writer, 5, report->barrier);
-            wire_put_bytes(&message.writer, 6, slice_str(report->advisory));
-            wire_put_bytes(&message.writer, 7, slice_str(report->failure));
-            wire_put_uint(&message.writer, 8, report->sequence);
-            wire_put_bytes(&message.writer, 9, slice_str(report->grant));
-            wire_put_bytes(&message.writer, 10, slice_str(report->description));
-            wire_put_uint(&message.writer, 11, (uint64_t)report->began_ms);
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_session_tag,
+                           slice_of(report->session, sizeof report->session));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_ended_ms_tag, (uint64_t)report->ended_ms);
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_record_tag, slice_str(report->record));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_call_end_tag, report->call_end);
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_barrier_tag, report->barrier);
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_advisory_tag, slice_str(report->advisory));
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_failure_tag, slice_str(report->failure));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_sequence_tag, report->sequence);
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_grant_id_tag, slice_str(report->grant));
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_description_tag, slice_str(report->description));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_began_ms_tag, (uint64_t)report->began_ms);
         } else {
-            wire_put_bytes(&message.writer, 2, slice_str(report->grant));
-            wire_put_bytes(&message.writer, 3, slice_str(report->description));
-            wire_put_uint(&message.writer, 4, (uint64_t)report->began_ms);
-            wire_put_uint(&message.writer, 5, report->sequence);
+            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_session_tag,
+                           slice_of(report->session, sizeof report->session));
+            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_grant_id_tag, slice_str(report->grant));
+            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_description_tag, slice_str(report->description));
+            wire_put_uint(&message.writer, lapse_v1_SessionBegan_began_ms_tag, (uint64_t)report->began_ms);
+            wire_put_uint(&message.writer, lapse_v1_SessionBegan_sequence_tag, report->sequence);
         }
         send_end(guard, &message);
     }
@@ -265,10 +260,10 @@ static void send_uses(struct lapse_guard *guard, int64_t now_us)
             char grant[GRANT_ID_TEXT_SIZE];
             struct message message;
             grant_id_format(use->grant, grant);
-            send_begin(&message, MESSAGE_USE);
-            wire_put_bytes(&message.writer, 1, slice_str(use->request_id));
-            wire_put_bytes(&message.writer, 2, slice_str(grant));
-            wire_put_uint(&message.writer, 3, use->count);
+            send_begin(&message, lapse_v1_SubscribeRequest_use_tag);
+            wire_put_bytes(&message.writer, lapse_v1_UseReport_request_id_tag, slice_str(use->request_id));
+            wire_put_bytes(&message.writer, lapse_v1_UseReport_grant_id_tag, slice_str(grant));
+            wire_put_uint(&message.writer, lapse_v1_UseReport_count_tag, use->count);
             send_end(guard, &message);
             use->sent = use->ever_sent = true;
         }
@@ -283,7 +278,7 @@ static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
         return due_us;
     if (guard->batches.bytes.len == 0 || !may_send(guard))
         return guard->stream.full ? INT64_MAX : now_us + 1000;
-    send_begin(&message, MESSAGE_USE_BATCH);
+    send_begin(&message, lapse_v1_SubscribeRequest_use_batch_tag);
     CHECK(lapse_is_ok(buf_append(&message.bytes, guard->batches.bytes.data, guard->batches.bytes.len)));
     send_end(guard, &message);
     guard->stream.has_batch = true;
@@ -310,15 +305,15 @@ static void send_refusals(struct lapse_guard *guard, int64_t now_us)
     for (uint32_t set = 0; set < LIMIT_GUARD_REFUSAL_SETS && may_send(guard); set++)
         if (guard_refusals_take(guard->refusals, set, &refusal)) {
             struct message message;
-            send_begin(&message, MESSAGE_REFUSAL);
-            wire_put_bytes(&message.writer, 3, slice_str(refusal.subject));
-            wire_put_bytes(&message.writer, 4, slice_str(refusal.resource));
-            wire_put_bytes(&message.writer, 5, slice_str(refusal.action));
-            wire_put_bytes(&message.writer, 8, slice_str(refusal.reason));
-            wire_put_bytes(&message.writer, 10, slice_str(refusal.grant));
-            wire_put_uint(&message.writer, 11, moment_ms(guard, refusal.first_us, now_us));
-            wire_put_uint(&message.writer, 12, moment_ms(guard, refusal.last_us, now_us));
-            wire_put_uint(&message.writer, 13, refusal.count);
+            send_begin(&message, lapse_v1_SubscribeRequest_refusal_tag);
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_subject_tag, slice_str(refusal.subject));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_resource_tag, slice_str(refusal.resource));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_action_tag, slice_str(refusal.action));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_reason_tag, slice_str(refusal.reason));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_grant_id_tag, slice_str(refusal.grant));
+            wire_put_uint(&message.writer, lapse_v1_Refusal_first_ms_tag, moment_ms(guard, refusal.first_us, now_us));
+            wire_put_uint(&message.writer, lapse_v1_Refusal_last_ms_tag, moment_ms(guard, refusal.last_us, now_us));
+            wire_put_uint(&message.writer, lapse_v1_Refusal_count_tag, refusal.count);
             send_end(guard, &message);
         }
 }
@@ -330,8 +325,8 @@ void guard_deregister(struct lapse_guard *guard, bool leaves_work)
     struct message message;
     guard->refusals_due_us = 0; /* the last word */
     send_refusals(guard, guard_now_us(guard));
-    send_begin(&message, MESSAGE_DEREGISTER);
-    wire_put_uint(&message.writer, 1, leaves_work);
+    send_begin(&message, lapse_v1_SubscribeRequest_goodbye_tag);
+    wire_put_uint(&message.writer, lapse_v1_Goodbye_not_ended_tag, leaves_work);
     send_end(guard, &message);
     grpc_request_half_close(guard->stream.request);
     guard->stream.half_closed = true;

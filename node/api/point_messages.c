@@ -16,8 +16,6 @@
 
 /* "\1" and a word, so that no request_id of the principal is the same; and 16 bytes in hexadecimal. */
 #define KEY_TEXT_SIZE 112
-/* The number of the field lapse.v1.Registration.locations. */
-#define REGISTRATION_LOCATIONS 15
 
 static struct request_key key_of(const struct point_stream *stream, const char *what, const struct random_id *id)
 {
@@ -80,7 +78,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
     /* nanopb skips this field, because every message on the stream would need space for it. */
     struct wire_field field;
     for (struct wire_reader reader = wire_reader(bytes); wire_next(&reader, &field);)
-        if (field.number == REGISTRATION_LOCATIONS && field.type == WIRE_BYTES)
+        if (field.number == REGISTRATION_LOCATIONS_TAG && field.type == WIRE_BYTES)
             stream->locations = field.bytes;
     if (lapse_is_ok(result))
         result = locations_validate(stream->locations, scope, error);

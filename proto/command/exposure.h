@@ -132,6 +132,8 @@ bool scope_covers(struct slice scope, struct slice inner);
 void exposure_put_summary(struct wire_writer *out, uint32_t number, const struct exposure *exposure);
 /* Checks that each line of `locations` has a pattern of `scope` and a name. Fails with INVALID_ARGUMENT. */
 lapse_result locations_validate(struct slice locations, struct slice scope, struct lapse_error *error) LAPSE_MUST_USE;
+/* The number of the field lapse.v1.Registration.locations. nanopb ignores that field, and generates no tag for it. */
+#define REGISTRATION_LOCATIONS_TAG 15
 
 /* These decode and validate a message. They fail with INVALID_ARGUMENT, and then leave the output untouched. */
 lapse_result exposure_report_decode(struct slice bytes, struct exposure_report *report,
