@@ -39,7 +39,9 @@ struct round {
     int64_t began_ms;    /* the last grant, by the cluster's clock */
     int64_t deadline_us; /* by our clock */
     pthread_mutex_t lock;
-    struct ending ending;         /* written by liblapse's thread, under `lock` */
+    struct ending ending; /* written by liblapse's thread, under `lock` */
+    struct lapse_error
+        aborted; /* The revocation's error while its barrier is queried. Only liblapse's thread uses it. */
     struct visit *kept, *working; /* the second runs a statement */
     char said[DOOR_SAID_SIZE];    /* by the door, to the last new client, or when it was unclear */
     bool stopped, has_fault;
@@ -108,10 +110,23 @@ static lapse_result get_access(struct round *round, struct lapse_error *error)
     return result;
 }
 
-/* All enforcement points deny it, though some may have left open what they had let in. */
-static bool is_denied(const struct lapse_error *error)
+/* Returns whether a revocation completed with all enforcement points denying new access, but with sessions possibly open. */
+static bool is_denied(const struct lapse_barrier_view *view)
 {
-    return error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0;
+    return view->barrier.first_outcome == LAPSE_OUTCOME_NOT_ENDED;
+}
+
+/* Queries the barrier of the round's grant. Returns false if the query fails. */
+static bool query_is_denied(struct round *round)
+{
+    const struct lapse_get_barrier_args args = {.grant_id = round->grant};
+    struct lapse_barrier_view view;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_get_barrier(round->client, &args, END_TIMEOUT_MS, &view, &error)))
+        return false;
+    const bool denied = is_denied(&view);
+    lapse_barrier_view_free(&view);
+    return denied;
 }
 
 /* It may let in by what it has been told, without asking anybody. */
@@ -128,7 +143,7 @@ static lapse_result end_access(struct round *round, struct lapse_error *error)
     lapse_result result = lapse_revoke(round->client, &args, END_TIMEOUT_MS, &done, error);
     if (lapse_is_ok(result))
         lapse_mutation_free(&done);
-    else if (is_denied(error) && !is_database(round))
+    else if (result.code == LAPSE_ABORTED && !is_database(round) && query_is_denied(round))
         result = lapse_ok();
     if (lapse_is_ok(result))
         round->grant[0] = '\0';
@@ -344,10 +359,24 @@ static void answer_ending(struct round *round, bool is_over, const struct lapse_
     CHECK(pthread_mutex_unlock(&round->lock) == 0);
 }
 
+static void on_barrier(void *arg, const struct lapse_barrier_view *view, const struct lapse_error *error)
+{
+    struct round *round = arg;
+    (void)error;
+    answer_ending(round, view != NULL && is_denied(view), &round->aborted);
+}
+
+/* An error carries no barrier, so the outcome of an aborted revocation requires a second call. */
 static void on_revoked(void *arg, const struct lapse_mutation *result, const struct lapse_error *error)
 {
+    struct round *round = arg;
+    const struct lapse_get_barrier_args args = {.grant_id = round->grant};
+    struct lapse_error unused;
     (void)result;
-    answer_ending(arg, error->code == LAPSE_OK || is_denied(error), error);
+    round->aborted = *error;
+    if (error->code != LAPSE_ABORTED ||
+        !lapse_is_ok(lapse_get_barrier_async(round->client, &args, END_TIMEOUT_MS, on_barrier, round, NULL, &unused)))
+        answer_ending(round, error->code == LAPSE_OK, error);
 }
 
 /* Of a grant that somebody has revoked nobody here knows whether that has arrived everywhere. */
