@@ -178,6 +178,8 @@ void cli_note_call(void *arg, const struct lapse_call_end *end);
 const char *cli_request_id(void);
 /* Prints the error with the request id, by which the nodes' logs know the call, and what to do next. Returns the exit code. */
 int cli_fail(const struct lapse_error *error);
+/* Like cli_fail, for a command that ends access and has obtained its outcome. */
+int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome);
 /* The same for commands that verify records: CLI_DENIED for DATA_LOSS. */
 int cli_fail_records(const struct lapse_error *error);
 int cli_usage_error(const struct cli *cli, const char *format, ...) LAPSE_PRINTF(2, 3);

@@ -107,18 +107,25 @@ static void advise(const struct cli *cli, const struct lapse_error *error, bool 
         fprintf(stderr, "%s%s\n", log_priority(LOG_ERROR), advice);
 }
 
-int cli_fail(const struct lapse_error *error)
+int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome)
 {
     const bool is_of_call = last_call.code == error->code && last_call.request_id[0] != '\0';
     char ending[sizeof last_call.request_id + 64];
     (void)snprintf(ending, sizeof ending, " (%s%s%s)", lapse_code_name(error->code), is_of_call ? ", request id " : "",
                    is_of_call ? last_call.request_id : "");
     say(error->code, error->message, ending);
-    /* An error has no barrier, so the API encodes the outcome as a prefix. `lapse sessions end` has only this form. */
-    bool is_not_ended = error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0;
+    const bool is_not_ended = outcome == LAPSE_OUTCOME_NOT_ENDED;
     if (is_of_call && !is_for_console() && cli_output(last_call.cli) != CLI_JSON)
         advise(last_call.cli, error, is_not_ended);
     return is_not_ended ? CLI_NOT_ENDED : cli_exit_code(error->code);
+}
+
+int cli_fail(const struct lapse_error *error)
+{
+    /* A caller that has just logged itself out or locked itself can no longer query the barrier (see outcome_retries).
+     * The message's prefix is then the only record of the outcome. */
+    const bool is_not_ended = error->code == LAPSE_ABORTED && strncmp(error->message, "NOT ENDED: ", 11) == 0;
+    return cli_fail_outcome(error, is_not_ended ? LAPSE_OUTCOME_NOT_ENDED : LAPSE_OUTCOME_FAILED);
 }
 
 int cli_fail_records(const struct lapse_error *error)

@@ -267,8 +267,18 @@ int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier)
                          output_outcome(barrier->outcome), barrier->id);
     fflush(outcome->cli->out);
     restore_last_call(outcome);
-    (void)cli_fail(&outcome->failure);
+    (void)cli_fail_outcome(&outcome->failure, barrier->outcome);
     return code;
+}
+
+int outcome_fail(struct cli *cli, enum lapse_outcome outcome, const char *detail)
+{
+    struct lapse_error error;
+    char request_id[LIMIT_REQUEST_ID + 1];
+    (void)lapse_fail(&error, LAPSE_ABORTED, "%s: %s", output_outcome(outcome), detail);
+    (void)snprintf(request_id, sizeof request_id, "%s", cli_request_id());
+    cli_note_call(cli, &(struct lapse_call_end){.request_id = request_id, .code = error.code});
+    return cli_fail_outcome(&error, outcome);
 }
 
 int outcome_report_change(struct outcome *outcome, const char *name, const char *what, struct lapse_change *done)

@@ -40,6 +40,8 @@ int outcome_of_barrier(struct cli *cli, uint64_t id);
 void outcome_poll(struct cli *cli, struct lapse_barrier_view *view);
 /* Prints the exposures that match a barrier, or the attestations that have resolved them. */
 void outcome_print_exposures(struct cli *cli, const struct lapse_barrier_view *view);
+/* Prints the error for a call that returned an unsuccessful outcome without a barrier. Returns the exit code. */
+int outcome_fail(struct cli *cli, enum lapse_outcome outcome, const char *detail);
 /* Returns 0, 5 for FAILED, 7 for NOT_ENDED, or `pending`. */
 int outcome_exit_code(const struct lapse_barrier *barrier, int pending);
 /* Returns the more severe of two such exit codes. */

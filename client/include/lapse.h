@@ -874,13 +874,17 @@ struct lapse_end_session_args {
     const char *request_id;
     struct lapse_bytes session; /* its id */
     const char *reason;         /* whoever is in it is told */
+    bool returns_outcome;       /* If the termination cannot be verified, return that outcome instead of ABORTED. */
 };
 
 struct lapse_session_end {
     uint64_t epoch;
     uint64_t revision;
     int64_t time_ms;
+    enum lapse_outcome outcome; /* Always LAPSE_OUTCOME_ENFORCED without `returns_outcome`. */
+    const char *detail;         /* The enforcement point and the reason for any other outcome. */
 };
+void lapse_session_end_free(struct lapse_session_end *result);
 typedef void (*lapse_end_session_cb)(void *arg, const struct lapse_session_end *result,
                                      const struct lapse_error *error);
 

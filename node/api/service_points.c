@@ -100,10 +100,11 @@ static lapse_result prepare_end_session(const struct unary_request *request, str
     struct command command = {.type = COMMAND_END_SESSION};
     DECODE(lapse_v1_EndSessionRequest, message, request->bytes, error);
     if (lapse_is_ok(result) && message->session.size != sizeof command.session.bytes)
-        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session: the 16 request->bytes of its id");
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "session: the 16 bytes of its id");
     if (lapse_is_ok(result)) {
         memcpy(command.session.bytes, message->session.bytes, sizeof command.session.bytes);
         command.text = slice_str(message->reason);
+        call->ending.returns_outcome = message->returns_outcome;
         result = parse_command(call, &command, message->request_id, NULL, error);
     }
     call->ending.session = command.session;

@@ -98,6 +98,7 @@ struct core_upgrade {
 struct core_ending {
     struct random_id session;
     struct random_id instance; /* the point that has it; the core's */
+    bool returns_outcome;      /* See EndSessionRequest. */
 };
 
 struct core_find {

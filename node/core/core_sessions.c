@@ -4,7 +4,9 @@
  *                                   |-----its termination is not verified---------------> ABORTED "FAILED" or "NOT ENDED"
  *                                   |-----its point is over, and ends all that it has---> answered
  *                                   |-----its point is over, and may have left it open--> ABORTED "NOT ENDED: ..."
- *                                   '-----its time is over------------------------------> DEADLINE_EXCEEDED */
+ *                                   '-----its time is over------------------------------> DEADLINE_EXCEEDED
+ *
+ * With `returns_outcome`, FAILED and NOT ENDED are returned in the response instead. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -68,10 +70,22 @@ static void stop_waiting(struct core_call *call)
     core->endings.n--;
 }
 
-static void answer_over(struct core_call *call)
+/* `detail` explains an outcome other than OUTCOME_ENFORCED. Such an outcome is an error unless the caller requested it. */
+static void answer_outcome(struct core_call *call, enum outcome outcome, const char *detail)
 {
     struct position position = core_call_position(call);
-    core_call_finish(call, PROTO_ENCODE(&call->response, end_session_response, PROTO_POINT(position)));
+    if (outcome == OUTCOME_ENFORCED || call->ending.returns_outcome) {
+        core_call_finish(call, PROTO_ENCODE(&call->response, end_session_response, PROTO_POINT(position),
+                                            .outcome = outcome, .detail = slice_str(detail)));
+        return;
+    }
+    (void)lapse_fail(&call->error, LAPSE_ABORTED, "%s: %s", outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED", detail);
+    core_call_answer(call);
+}
+
+static void answer_over(struct core_call *call)
+{
+    answer_outcome(call, OUTCOME_ENFORCED, "");
 }
 
 static void refuse_to_wait(struct core_call *call)
@@ -94,9 +108,9 @@ static void answer_unknown(struct core_call *call)
 
 static void answer_unverified(struct core_call *call, enum outcome outcome, struct slice point, struct slice reason)
 {
-    (void)lapse_fail(&call->error, LAPSE_ABORTED, "%s: %.*s: %.*s", outcome == OUTCOME_FAILED ? "FAILED" : "NOT ENDED",
-                     (int)point.len, point.data, (int)reason.len, reason.data);
-    core_call_answer(call);
+    struct lapse_error detail; /* lapse_fail truncates at a character boundary. */
+    (void)lapse_fail(&detail, LAPSE_ABORTED, "%.*s: %.*s", (int)point.len, point.data, (int)reason.len, reason.data);
+    answer_outcome(call, outcome, detail.message);
 }
 
 void core_session_wait(struct core_call *call, struct grant_id grant)
@@ -132,9 +146,10 @@ static void point_is_over(struct core_call *call, const struct point *point)
         answer_over(call);
         return;
     }
-    (void)lapse_fail(&call->error, LAPSE_ABORTED, "NOT ENDED: %.*s is gone, and the session may go on there",
-                     (int)point->id.len, (const char *)point->id.data);
-    core_call_answer(call);
+    char detail[LAPSE_ERROR_MESSAGE_SIZE];
+    (void)snprintf(detail, sizeof detail, "%.*s is gone, and the session may still be open there", (int)point->id.len,
+                   (const char *)point->id.data);
+    answer_outcome(call, OUTCOME_NOT_ENDED, detail);
 }
 
 /* One that goes on under another grant is open still. */

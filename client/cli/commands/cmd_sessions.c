@@ -5,6 +5,7 @@
 #include "base/limits.h"
 #include "client/cli/command.h"
 #include "client/cli/ended_calls.h"
+#include "client/cli/outcome.h"
 #include "client/cli/lists.h"
 #include "client/text/value.h"
 
@@ -45,15 +46,21 @@ static int cmd_sessions_end(struct cli *cli)
     struct lapse_error error;
     if (!value_parse_hex(cli->operands[0], id, sizeof id))
         return cli_usage_error(cli, "SESSION has 32 hex digits, as `lapse sessions` shows it");
-    const struct lapse_end_session_args args = {
-        .request_id = cli_text(cli, "request-id"), .session = {id, sizeof id}, .reason = cli_text(cli, "reason")};
+    const struct lapse_end_session_args args = {.request_id = cli_text(cli, "request-id"),
+                                                .session = {id, sizeof id},
+                                                .reason = cli_text(cli, "reason"),
+                                                .returns_outcome = true};
     if (!lapse_is_ok(lapse_end_session(cli->client, &args, cli->timeout_ms, &done, &error)))
         return cli_fail(&error);
-    if (cli_output(cli) == CLI_JSON)
+    int code = CLI_OK;
+    if (done.outcome != LAPSE_OUTCOME_ENFORCED)
+        code = outcome_fail(cli, done.outcome, done.detail);
+    else if (cli_output(cli) == CLI_JSON)
         output_json_answer(cli->out, &schema_session_end, &done, cli_request_id());
     else
         fprintf(cli->out, "%s%s\n", cli->operands[0], cli_output(cli) == CLI_TABLE ? " is over" : "");
-    return CLI_OK;
+    lapse_session_end_free(&done);
+    return code;
 }
 
 /* --- what the commands take, and what help says ------------------------------------------------------------------- */

@@ -167,10 +167,14 @@ static enum lapse_code end_one_session(struct execution *execution)
                               TIMEOUT_MS, &list, &execution->error)))
         return LAPSE_CANCELLED;
     for (size_t i = 0; i < list.n_sessions; i++) {
-        const struct lapse_end_session_args args = {execution->request_id, list.sessions[i].id, REASON};
+        const struct lapse_end_session_args args = {execution->request_id, list.sessions[i].id, REASON, false};
         struct lapse_session_end response;
-        if (points_find_session(slice_str(list.sessions[i].description))->access == access)
-            return lapse_end_session(execution->client, &args, TIMEOUT_MS, &response, &execution->error).code;
+        if (points_find_session(slice_str(list.sessions[i].description))->access != access)
+            continue;
+        lapse_result result = lapse_end_session(execution->client, &args, TIMEOUT_MS, &response, &execution->error);
+        if (lapse_is_ok(result))
+            lapse_session_end_free(&response);
+        return result.code;
     }
     return LAPSE_CANCELLED;
 }
