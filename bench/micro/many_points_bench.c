@@ -458,7 +458,7 @@ int main(int argc, char **argv)
         world.points[i].is_stopped = true;
     expect_done(revoke_grant("fleet/admin"), 2 * LEASE_MS, 0, world.n_points - 1);
     CHECK(store_points(world.leader->store) == 0 && world.figures.receipts_told == world.n_points - 1);
-    print_figures("all stop, and are waited out");
+    print_figures("all stop, and leases expire");
 
     run(TURN_MS);
     struct lease_leader_status status;

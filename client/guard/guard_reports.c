@@ -33,7 +33,7 @@ static struct session_report *add_report(struct guard_sessions *sessions, struct
     const struct slice description = slice_str(session->description);
     struct session_report *report =
         mem_calloc(1, sizeof *report + description.len + record.len + advisory.len + failure.len + 4);
-    char *at = report->texts;
+    char *at = report->strings;
     report->description = copy_text(&at, description);
     report->record = copy_text(&at, record);
     report->advisory = copy_text(&at, advisory);

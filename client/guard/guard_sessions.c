@@ -341,7 +341,7 @@ static struct slice keep_text(char **at, struct slice text)
 static void keep_texts(struct lapse_guard_session *session, const struct session_terms *terms)
 {
     const struct grant_query *query = terms->query;
-    char *at = session->texts;
+    char *at = session->strings;
     session->query = (struct grant_query){.subject = keep_text(&at, query->subject),
                                           .resource = keep_text(&at, query->resource),
                                           .action = keep_text(&at, query->action),

@@ -81,7 +81,7 @@ struct lapse_guard_session {
     bool stays;                /* it doesn't move */
     bool unrecorded;           /* the cluster isn't told of it */
     _Atomic(int64_t) until_ms; /* its grant's deadline; 0: it has to end. Read without the lock */
-    struct grant_query query;  /* what it was let in for; points into `texts` */
+    struct grant_query query;  /* The query that admitted the session; points into `strings` */
     const char *description;   /* likewise */
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
@@ -105,7 +105,7 @@ struct lapse_guard_session {
     unsigned calls;                      /* enum session_call: in `calls` */
     TAILQ_ENTRY(lapse_guard_session) in_calls;
     TAILQ_ENTRY(lapse_guard_session) in_ending;
-    char texts[];
+    char strings[];
 };
 
 /* A lapse.v1.SessionBegan or SessionEnded. It is kept until the cluster has committed or rejected it. */
@@ -120,8 +120,8 @@ struct session_report {
     char grant[GRANT_ID_TEXT_SIZE];
     enum lapse_call_verdict call_end;
     uint64_t barrier;
-    const char *description, *record, *advisory, *failure; /* point into `texts` */
-    char texts[];
+    const char *description, *record, *advisory, *failure; /* point into `strings` */
+    char strings[];
 };
 STAILQ_HEAD(session_reports, session_report);
 

@@ -1,7 +1,7 @@
 /* Grants that count their uses: the store decides (max_uses), so each use, or a share of several, costs a round trip.
  *
  *   lapse_guard_use: a share left? take one of it
- *                    none: wait in `uses` --> guard_speak sends it --> WriteResult --> the caller goes on
+ *                    none: wait in `uses` --> guard_speak sends it --> WriteResult --> the caller resumes
  *
  * A share lies in the cache's entry, where callers take from it without the lock. A use that was spent is permitted
  * although the grant may have ended meanwhile, if it ended of its uses: this was one of them. After any other end it

@@ -113,7 +113,7 @@ enum lapse_guard_state {
     LAPSE_GUARD_STALE = 3, /* its lease ran out: denies everything, reconnects by itself */
     LAPSE_GUARD_FENCED =
         4, /* another process has registered under its ID, or the ID was locked: denies everything, permanently */
-    LAPSE_GUARD_FAILED = 5 /* what can't be mended by waiting (a role is missing, the scope is foreign): denies
+    LAPSE_GUARD_FAILED = 5 /* an error that a retry cannot fix (a role is missing, the scope is foreign): denies
                                everything; still retries, slowly. So it is, too, while the cluster's history isn't the
                                one that this guard knows: an operator has to look */
 };

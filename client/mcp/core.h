@@ -94,7 +94,7 @@ void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *w
 /* The server's side has failed to terminate the call, and keeps trying. The agent gets an error, and the call is an exposure
  * until mcp_server_stopped or its result. May be repeated. */
 void mcp_server_stalled(struct mcp_call *call, const char *why);
-/* As mcp_server_stopped for all calls of the session, which can't go on: the process has ended, or the server has forgotten it. */
+/* Calls mcp_server_stopped for every call of a session whose process has exited, or that the server has discarded. */
 void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char *why);
 
 /* Whether the call's access still holds, by this moment's clock. */

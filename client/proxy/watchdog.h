@@ -33,7 +33,7 @@ enum watchdog_word {
     WATCHDOG_READY,
     WATCHDOG_TROUBLE,
     WATCHDOG_SEEN,      /* the backend is there */
-    WATCHDOG_UNSEEN,    /* it isn't, and `why` says what that means; the watchdog knows nothing of it any more */
+    WATCHDOG_UNSEEN,    /* The backend was not found: `why` has the reason. The watchdog no longer tracks it */
     WATCHDOG_LOST,      /* it can't be ended now, or has left something behind: `why`. It is tried again */
     WATCHDOG_ABANDONED, /* its server was replaced and is unreachable: `why`. The watchdog has forgotten it */
     WATCHDOG_GONE       /* nothing of it is left; the watchdog has forgotten it */

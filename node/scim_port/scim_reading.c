@@ -298,7 +298,7 @@ static const char *access_by(const struct barrier *barrier)
            : barrier->outcome == OUTCOME_PENDING   ? "pending"
            : barrier->outcome == OUTCOME_FAILED    ? "failed"
            : barrier->outcome == OUTCOME_NOT_ENDED ? "not ended"
-           : barrier->lapsed > 0                   ? "waited out"
+           : barrier->lapsed > 0                   ? "lease expired"
                                                    : "ended";
 }
 

@@ -67,15 +67,15 @@ enum command_type {
     COMMAND_SET_ROLE_TERM = 53, /* as SET_ROLES (`roles` 0: as they are); `name`: owner; `until_ms`; `text` */
     COMMAND_PUT_SCIM_SENDER = 54,    /* `value`; `count` 1: a new token, and the old one is good until `until_ms` */
     COMMAND_REMOVE_SCIM_SENDER = 55, /* `name`, `text` */
-    COMMAND_SCIM_PUT = 56,         /* internal, after a sender's word: `value`; `revision`: what it replaces, 0: new */
-    COMMAND_SCIM_DELETE = 57,      /* internal, likewise: `name` */
-    COMMAND_SCIM_MEMBERS = 58,     /* internal, likewise: `name`, `value`: ids; `count` 1: they join, 0: they leave */
-    COMMAND_ENABLE = 59,           /* `name`: a leaver's, `text` */
-    COMMAND_SET_CATALOG = 60,      /* `value`: a lapse.v1.Catalog; by its enforcement point */
-    COMMAND_APPLY_CHANGES = 61,    /* `value`: a lapse.v1.ChangeSet; `count` 1: a dry run */
-    COMMAND_PREFER_LEADER = 62,    /* `value`: a lapse.v1.LeaderPreference; empty: none */
-    COMMAND_REPORT_EXPOSURES = 63, /* `instance`; `value`: a lapse.v1.ExposureReport; by its enforcement point */
-    COMMAND_RESOLVE_EXPOSURE = 64, /* `revision`: the ID; `text`: the reason; `value`: a lapse.v1.ExposureSelector */
+    COMMAND_SCIM_PUT = 56,           /* internal, after a SCIM request: `value`; `revision`: what it replaces, 0: new */
+    COMMAND_SCIM_DELETE = 57,        /* internal, likewise: `name` */
+    COMMAND_SCIM_MEMBERS = 58,       /* internal, likewise: `name`, `value`: ids; `count` 1: they join, 0: they leave */
+    COMMAND_ENABLE = 59,             /* `name`: a leaver's, `text` */
+    COMMAND_SET_CATALOG = 60,        /* `value`: a lapse.v1.Catalog; by its enforcement point */
+    COMMAND_APPLY_CHANGES = 61,      /* `value`: a lapse.v1.ChangeSet; `count` 1: a dry run */
+    COMMAND_PREFER_LEADER = 62,      /* `value`: a lapse.v1.LeaderPreference; empty: none */
+    COMMAND_REPORT_EXPOSURES = 63,   /* `instance`; `value`: a lapse.v1.ExposureReport; by its enforcement point */
+    COMMAND_RESOLVE_EXPOSURE = 64,   /* `revision`: the ID; `text`: the reason; `value`: a lapse.v1.ExposureSelector */
     COMMAND_LAST = COMMAND_RESOLVE_EXPOSURE
 };
 
@@ -179,7 +179,7 @@ struct command {
     struct random_id instance;
     uint32_t lease_ms;
     enum point_ends ends;
-    uint32_t grace_ms;      /* how much longer than its lease it has to be waited out */
+    uint32_t grace_ms;      /* How long a revocation waits for the point after its lease has expired. */
     struct slice address;   /* where programs reach what it guards */
     struct slice locations; /* these three as in lapse.v1.Registration */
     struct random_id process;

@@ -20,7 +20,7 @@
 struct connections;
 
 /* Takes the closer over. First it closes the connections that there are on its ports: an agent before this one may have
- * let them in, and nobody knows any more under which grants. Borrows `directory`, which was passed to point_location, or
+ * admitted them, and their grants are unknown. Borrows `directory`, which was passed to point_location, or
  * is "". UNAVAILABLE. */
 lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
                               struct lapse_guard *guard, struct connections **connections,

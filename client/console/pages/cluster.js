@@ -129,7 +129,7 @@ function Latency() {
   if (took.length === 0) return html`<${Figure} value="–">no revocation in the last hour<//>`;
   return html`
     <${Figure} value="${took[Math.floor((took.length - 1) / 2)]} ms">
-      until each point had confirmed a revocation or was waited out, median of the last hour; ${took.at(-1)} ms at most
+      until each point had confirmed a revocation or its lease had expired, median of the last hour; ${took.at(-1)} ms at most
     <//>`;
 }
 

@@ -20,7 +20,7 @@ const LEVELS = {
   RECEIPT_ENFORCED: ['Ended', 'confirmed', 'enforced'],
   RECEIPT_RECEIVED: ['Denies', 'can only deny', 'received'],
   RECEIPT_FAILED: ['Could not end a connection', 'failed', 'failed'],
-  RECEIPT_LAPSED: ['Waited out', 'waited out', 'lapsed'],
+  RECEIPT_LAPSED: ['Lease expired', 'timed out', 'lapsed'],
   RECEIPT_LEFT: ['Had left', 'had left', 'left'],
 };
 
@@ -46,7 +46,7 @@ function useBarrier(question) {
 const milliseconds = ms => (ms < 10_000 ? `${ms.toLocaleString('en')} ms` : `${(ms / 1000).toFixed(1)} s`);
 const settled = barrier => Object.values(LEVELS).reduce((sum, [, , name]) => sum + (barrier[name] ?? 0), 0);
 
-/** "2 of 3 enforcement points confirmed, 1 waited out" */
+/** "2 of 3 enforcement points confirmed, 1 timed out" */
 function tally(barrier) {
   const others = Object.values(LEVELS).slice(1).filter(([, , name]) => barrier[name]).map(([, words, name]) => `${barrier[name]} ${words}`);
   return [`${barrier.enforced ?? 0} of ${count(barrier.points, 'enforcement point')} confirmed`, ...others].join(', ');
@@ -64,7 +64,7 @@ export function Receipts({ question }) {
       <h3 role="status">${title}</h3>
       <p class="soft">${detail}</p>
       ${barrier.points > 0 && html`
-        <progress max=${barrier.points} value=${settled(barrier)} aria-label="Answered or waited out" />
+        <progress max=${barrier.points} value=${settled(barrier)} aria-label="Responded or timed out" />
         <ul>${receipts.map(receipt => html`
           <${One} key=${receipt.instance} receipt=${receipt} since=${barrier.time_ms} />`)}</ul>`}
       ${omitted > 0 && html`<p class="soft">and ${omitted.toLocaleString('en')} more</p>`}

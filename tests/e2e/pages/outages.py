@@ -105,9 +105,9 @@ class Outages(Pages):
         silent.acknowledges = False
         cluster.grants("oncall", "Revoke", grant_id=grant.id, reason="laptop stolen")
         operator.go(f"revoke/{grant.id}")
-        operator.sees("1 of 2 enforcement points confirmed, 1 waited out", "Access has ended everywhere in")  # no work continues without edge-2
+        operator.sees("1 of 2 enforcement points confirmed, 1 timed out", "Access has ended everywhere in")  # no work continues without edge-2
         self.assertEqual({(text or "edge-1").split()[0] for text in operator.browser.execute_script(GREEN)}, {"edge-1"})
-        self.nothing_serious(operator, "waited out")
+        self.nothing_serious(operator, "timed out")
         eventually("the evidence says so, too", lambda: "1 of 2 confirmed, 1 waited out" in cluster.lapse("auditor", "evidence", grant.id, code=None).stdout)
         cluster.grants("oncall", "Revoke", grant_id=other.id, reason="laptop stolen")
         operator.go(f"revoke/{other.id}")

@@ -198,7 +198,7 @@ class Access(Pages):
         grant, = cluster.grants("operator", "List").grants
         self.assertEqual((grant.state, grant.reason), (messages("grant").REVOKED, "has left"))
         operator.press("Cluster")
-        operator.sees("had confirmed a revocation or was waited out, median of the last hour")
+        operator.sees("had confirmed a revocation or its lease had expired, median of the last hour")
 
     def test_an_operator_sees_whom_a_held_change_would_hit_and_confirms_it(self):
         cluster = self.cluster_of(1, settings=LONG_LEASES)
