@@ -28,12 +28,13 @@ static const struct scenario *const scenarios[] = {
     &scenario_revocation, &scenario_fanout, &scenario_expiry,  &scenario_failover, &scenario_overrun,
     &scenario_throughput, &scenario_memory, &scenario_restart, &scenario_check,    &scenario_agent,
     &scenario_database,   &scenario_points, &scenario_floor};
+static const struct scenario *const commands[] = {&command_report, &command_setup, &command_teardown};
 
 struct command_line {
     const struct scenario *scenario;
     struct bench bench;
     uint64_t given; /* A bit for each flag that was given, by its index in `numbers` and then `words`. */
-    const char *json, *plots;
+    const char *plots;
     char *node_flags[NODE_FLAGS_MAX + 1];
     int n_node_flags;
 };
@@ -87,6 +88,9 @@ enum {
     VICTIM,
     BRIEF,
     JSON,
+    HTML,
+    PKI,
+    NO_PEERS,
     PLOTS,
     PROGRAM,
     ENDPOINTS,
@@ -114,10 +118,13 @@ static const struct {
     {"lapsed", PROGRAM, "FILE", "the same"},
     {"node-flag", NODE_FLAG, "FLAG", "for every node, as --node-flag=--raft-election-timeout-ms=300; may be repeated"},
     {"endpoints", ENDPOINTS, "LIST", "a running cluster instead: host:port, separated by commas"},
-    {"credentials", CREDENTIALS, "DIR", "for it: ca.pem and the .pem and .key of operator, dev1, oncall and proxy1"},
+    {"credentials", CREDENTIALS, "DIR", "for it: the directory that setup creates"},
     {"metrics", METRICS, "LIST", "each endpoint's HTTP port (listen.http), in the same order"},
     {"keep", KEEP, NULL, "leave the nodes' directory with data and logs"},
     {"json", JSON, "FILE", "the report; - for standard output"},
+    {"html", HTML, "FILE", "report: the page; default lapse-bench-report.html, with lapse-bench-report.json"},
+    {"no-peers", NO_PEERS, NULL, "report: measure only Lapse"},
+    {"pki", PKI, "DIR", "setup: ca.pem, ca.key, operator.pem and operator.key"},
     {"plots", PLOTS, "DIR", "SVG plots (gnuplot)"},
     {"list", LIST, NULL, "the systems, their tunings, and whether they are here"},
     {"version", VERSION, NULL, NULL},
@@ -135,7 +142,10 @@ static void print_scenario(const struct scenario *scenario)
 
 static void print_help(void)
 {
-    puts("Usage: lapse-bench SCENARIO [FLAGS]\n\nScenarios:");
+    puts("Usage: lapse-bench COMMAND|SCENARIO [FLAGS]\n\nCommands:");
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++)
+        print_scenario(commands[i]);
+    puts("\nScenarios:");
     for (size_t i = 0; i < ARRAY_LEN(scenarios); i++)
         print_scenario(scenarios[i]);
     puts("\nFlags of scenarios:");
@@ -155,6 +165,7 @@ static void print_help(void)
           "docs/benchmark.md\n"
           "\n"
           "Examples:\n"
+          "  lapse-bench report\n"
           "  lapse-bench revocation --subscribers 300 --writes 500 --json revocation.json\n"
           "  lapse-bench revocation --system etcd --subscribers 300 --writes 500\n"
           "  lapse-bench failover --rounds 20 --plots plots\n",
@@ -254,7 +265,16 @@ static int take_word(struct command_line *line, int id, char *value)
         options->tuning = value;
         return 0;
     case JSON:
-        line->json = value;
+        line->bench.json = value;
+        return 0;
+    case HTML:
+        line->bench.html = value;
+        return 0;
+    case PKI:
+        line->bench.pki = value;
+        return 0;
+    case NO_PEERS:
+        settings->no_peers = true;
         return 0;
     case PLOTS:
         line->plots = value;
@@ -329,7 +349,11 @@ static bool takes_effect(const struct scenario *scenario, bool has_endpoints, co
         has_endpoints ? "--system --credentials" : "--system --tuning --nodes --program --lapsed --node-flag --keep";
     if (own == NULL)
         return false;
-    return lists_flag(own, name) || lists_flag("--endpoints --brief --json", name) ||
+    if (lists_flag(own, name) || strcmp(name, "endpoints") == 0)
+        return true;
+    if (scenario->is_command)
+        return false;
+    return lists_flag("--brief --json", name) ||
            ((scenario->needs & NEEDS_NO_SYSTEM) == 0 && lists_flag(of_system, name));
 }
 
@@ -339,6 +363,8 @@ static int check_flags(const struct command_line *line)
     bool has_endpoints = line->bench.options.endpoints != NULL;
     if (has_endpoints && scenario->endpoint_flags == NULL)
         return usage_error("%s cannot measure a running cluster: remove --endpoints", scenario->name);
+    if (!has_endpoints && scenario->flags == NULL)
+        return usage_error("%s needs --endpoints", scenario->name);
     for (size_t i = 0; i < ARRAY_LEN(numbers) + ARRAY_LEN(words); i++) {
         const char *name = flag_name(i);
         if ((line->given & UINT64_C(1) << i) == 0)
@@ -410,6 +436,9 @@ static const struct scenario *scenario_find(const char *name)
     for (size_t i = 0; i < ARRAY_LEN(scenarios); i++)
         if (strcmp(scenarios[i]->name, name) == 0)
             return scenarios[i];
+    for (size_t i = 0; i < ARRAY_LEN(commands); i++)
+        if (strcmp(commands[i]->name, name) == 0)
+            return commands[i];
     return NULL;
 }
 
@@ -435,7 +464,7 @@ static bool outputs_write(struct command_line *line)
 {
     struct lapse_error error;
     bool ok = true;
-    if (line->json != NULL && !lapse_is_ok(report_write_json(line->bench.report, line->json, &error))) {
+    if (line->bench.json != NULL && !lapse_is_ok(report_write_json(line->bench.report, line->bench.json, &error))) {
         fprintf(stderr, "lapse-bench: %s\n", error.message);
         ok = false;
     }
@@ -455,11 +484,14 @@ static int run(struct command_line *line)
                                                                                      : bench->settings.connections;
     uint32_t points = bench->settings.points < POINTS_HOST_MAX ? bench->settings.points : POINTS_HOST_MAX;
     lapse_result result = descriptors_raise(connections + DESCRIPTORS_POINT * points + 512, &error);
-    if (lapse_is_ok(result) && (line->scenario->needs & NEEDS_NO_SYSTEM) == 0)
+    bool is_command = line->scenario->is_command;
+    if (lapse_is_ok(result) && is_command)
+        result = line->scenario->run(bench, &error);
+    else if (lapse_is_ok(result) && (line->scenario->needs & NEEDS_NO_SYSTEM) == 0)
         result = bench_start_system(bench, &error);
-    if (lapse_is_ok(result)) {
+    if (lapse_is_ok(result) && !is_command) {
         result = bench_run_scenario(bench, line->scenario, &error);
-        report_print(bench->report, line->json != NULL && strcmp(line->json, "-") == 0 ? stderr : stdout);
+        report_print(bench->report, line->bench.json != NULL && strcmp(line->bench.json, "-") == 0 ? stderr : stdout);
         written = outputs_write(line);
     }
     bench_stop_system(bench);

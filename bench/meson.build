@@ -9,19 +9,19 @@ many_points_bench = executable('many-points-bench', 'micro/many_points_bench.c',
 executable('guard-bench', 'micro/guard_bench.c', 'micro/guard_checks.c', dependencies: client_dep)
 
 # The end-to-end benchmark: real nodes, real clients, Lapse and its peers (lapse-bench --help).
-bench_deps = [client_dep, jansson_dep, pq_dep, uv_dep, ssl_dep, nghttp2_dep, threads_dep]
+bench_deps = [audit_dep, client_dep, cc.find_library('m'), jansson_dep, pq_dep, uv_dep, ssl_dep, nghttp2_dep, threads_dep]
 harness_sources = files('harness/grpc_frames.c', 'harness/grpc_link.c', 'harness/loop.c', 'harness/pacer.c',
   'harness/process.c', 'harness/progress.c', 'harness/socket.c', 'harness/standstill.c', 'harness/system.c', 'harness/watcher_times.c',
   'harness/writer_pool.c')
-report_sources = files('report/plot.c', 'report/report.c', 'report/report_json.c', 'report/report_machine.c',
-  'report/report_table.c')
+report_sources = files('report/page.c', 'report/page_plot.c', 'report/plot.c', 'report/report.c', 'report/report_json.c',
+  'report/report_machine.c', 'report/report_table.c')
 lapse_sources = files('lapse/cluster.c', 'lapse/cluster_items.c', 'lapse/cluster_metrics.c', 'lapse/cluster_nodes.c',
-  'lapse/cluster_setup.c', 'lapse/cluster_subscriber.c', 'lapse/cluster_watchers.c', 'lapse/cluster_writer.c', 'lapse/guarded.c',
+  'lapse/cluster_setup.c', 'lapse/cluster_subscriber.c', 'lapse/cluster_watchers.c', 'lapse/cluster_writer.c', 'lapse/credentials.c', 'lapse/guarded.c',
   'lapse/partition.c', 'lapse/parts.c', 'lapse/points.c', 'lapse/points_host.c')
 scenario_sources = files('scenarios/agent.c', 'scenarios/check.c', 'scenarios/database.c', 'scenarios/database_end.c', 'scenarios/downloads.c', 'scenarios/expiry.c', 'scenarios/failover.c', 'scenarios/failover_others.c',
-  'scenarios/fanout.c', 'scenarios/floor.c', 'scenarios/floor_fanout.c', 'scenarios/http_load.c', 'scenarios/memory.c', 'scenarios/points.c',
+  'scenarios/failure_report.c', 'scenarios/fanout.c', 'scenarios/floor.c', 'scenarios/floor_fanout.c', 'scenarios/http_load.c', 'scenarios/memory.c', 'scenarios/points.c',
   'scenarios/overrun.c', 'scenarios/restart.c', 'scenarios/revocation.c', 'scenarios/revocations.c', 'scenarios/scenario.c',
-  'scenarios/spread.c', 'scenarios/steady.c', 'scenarios/throughput.c', 'micro/guard_checks.c')
+  'scenarios/setup.c', 'scenarios/spread.c', 'scenarios/steady.c', 'scenarios/throughput.c', 'micro/guard_checks.c')
 database_sources = files('databases/connections.c', 'databases/databases.c', 'databases/pgbench.c', 'databases/postgres.c')
 
 # A peer whose C library is not here is known by name all the same.

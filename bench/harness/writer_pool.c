@@ -181,7 +181,8 @@ static void on_done(void *arg, const struct lapse_error *error)
 
 static int64_t retry_interval_ns(const struct operation *operation, int64_t now_ns)
 {
-    return operation->pool->resends ? max_i64(HEDGE_NS, (now_ns - operation->write->sent_ns) / 10) : HEDGE_NS;
+    int64_t least_ns = operation->n_open == 0 ? 0 : HEDGE_NS;
+    return operation->pool->resends ? max_i64(least_ns, (now_ns - operation->write->sent_ns) / 10) : least_ns;
 }
 
 /* Repeats a write that has waited too long or has failed at all nodes. */
@@ -190,7 +191,7 @@ static void on_tick(uv_timer_t *tick)
     struct writer_pool *pool = tick->data;
     int64_t now_ns = bench_now_ns();
     for (struct operation *operation = pool->under_way; operation != NULL; operation = operation->next)
-        if (operation->n_open == 0 || now_ns - operation->asked_ns >= retry_interval_ns(operation, now_ns)) {
+        if (now_ns - operation->asked_ns >= retry_interval_ns(operation, now_ns)) {
             operation->failures = 0;
             ask(operation, now_ns);
         }

@@ -38,7 +38,8 @@ void cluster_user(const struct system *system, const char *name, uint32_t node, 
 #define CLUSTER_TEXT_SIZE 64
 #define CLUSTER_ACTION "connect"
 #define CLUSTER_RESOURCES "lapse-bench/" /* below it */
-#define CLUSTER_LABEL "lapse-bench"      /* a key; its value is the run's name */
+#define CLUSTER_QUIET_RESOURCE "lapse-bench-quiet"
+#define CLUSTER_LABEL "lapse-bench" /* a key; its value is the run's name */
 void cluster_item_subject(uint32_t item, char subject[CLUSTER_TEXT_SIZE]);
 void cluster_item_resource(uint32_t item, char resource[CLUSTER_TEXT_SIZE]);
 /* The id of the item's grant, a ULID; "" when it wasn't made. Valid when its item_make is done; any thread. */

@@ -249,8 +249,7 @@ lapse_result cluster_nodes_given(struct cluster *cluster, const struct system_op
     const char *at = options->endpoints;
     if (options->credentials == NULL)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--endpoints needs --credentials: a directory with ca.pem and the .pem and .key of operator, "
-                          "dev1 (requester), oncall (approver) and proxy1 (enforcer)");
+                          "--endpoints needs --credentials: create that directory with \"lapse-bench setup\"");
     if (!slice_to_cstr(slice_str(options->credentials), cluster->pki, sizeof cluster->pki - 32))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the path of the credentials is too long");
     while (lapse_is_ok(result) && *at != '\0') {

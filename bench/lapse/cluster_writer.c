@@ -142,7 +142,7 @@ void cluster_item_make(struct system_writer *writer, uint32_t item, int64_t ttl_
     cluster_ticket(writer->cluster, item, ticket);
     cluster_item_subject(item, subject);
     if (system_is_quiet(&writer->cluster->system, item))
-        snprintf(resource, sizeof resource, "lapse-bench-quiet"); /* not in what watchers watch */
+        snprintf(resource, sizeof resource, CLUSTER_QUIET_RESOURCE); /* not in what watchers watch */
     else
         cluster_item_resource(item, resource);
     if (ttl_ms <= 0)

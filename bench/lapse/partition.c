@@ -1,11 +1,14 @@
 #include "bench/lapse/partition.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <net/if_arp.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -14,10 +17,10 @@
 #include "bench/harness/system.h"
 
 #define COMMAND_SIZE 1024
-#define NOBODY "02:00:00:00:00:01"
 
 struct place {
-    int fd; /* its network namespace */
+    int fd;     /* its network namespace */
+    int socket; /* A socket in that namespace, for ioctl(). */
 };
 
 struct partition {
@@ -75,13 +78,14 @@ lapse_result partition_isolate(struct lapse_error *error)
 }
 
 /* Makes a namespace, which lasts as long as its descriptor is open. Then this thread returns to its own one. */
-static int namespace_make(void)
+static int namespace_make(int *inner_socket)
 {
     int own = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC), made = -1;
     if (own < 0)
         return -1;
     if (unshare(CLONE_NEWNET) == 0) {
         made = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
+        *inner_socket = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
         CHECK(setns(own, CLONE_NEWNET) == 0);
     }
     close(own);
@@ -92,8 +96,8 @@ static lapse_result place_make(struct partition *partition, uint32_t node, struc
 {
     struct place *place = &partition->places[node - 1];
     char command[COMMAND_SIZE], address[16];
-    place->fd = namespace_make();
-    if (place->fd < 0)
+    place->fd = namespace_make(&place->socket);
+    if (place->fd < 0 || place->socket < 0)
         return lapse_fail(error, LAPSE_UNAVAILABLE, "a network namespace for node %u: %s", node, strerror(errno));
     partition_address(node, address, sizeof address);
     /* A port of an earlier cluster of this run may still be there. */
@@ -113,7 +117,7 @@ lapse_result partition_new(uint32_t n, const char *log, struct partition **out, 
     lapse_result result = lapse_ok();
     CHECK(isolated && n <= SYSTEM_NODES_MAX);
     for (uint32_t i = 0; i < SYSTEM_NODES_MAX; i++)
-        partition->places[i].fd = -1;
+        partition->places[i] = (struct place){-1, -1};
     snprintf(partition->shell.name, sizeof partition->shell.name, "ip");
     snprintf(partition->shell.log, sizeof partition->shell.log, "%s", log);
     for (uint32_t node = 1; node <= n && lapse_is_ok(result); node++) {
@@ -131,9 +135,12 @@ void partition_free(struct partition *partition)
 {
     if (partition == NULL)
         return;
-    for (uint32_t i = 0; i < partition->n; i++)
+    for (uint32_t i = 0; i < partition->n; i++) {
         if (partition->places[i].fd >= 0)
             close(partition->places[i].fd);
+        if (partition->places[i].socket >= 0)
+            close(partition->places[i].socket);
+    }
     free(partition);
 }
 
@@ -150,29 +157,33 @@ void *partition_place(struct partition *partition, uint32_t node)
     return &partition->places[node - 1];
 }
 
-/* Adds a command to `text` that drops what `from` sends to `to`, or lets it through again. */
-static void add_direction(const struct partition *partition, uint32_t from, uint32_t to, bool cut, struct buf *text)
+/* Drops or restores the packets from one node to another, through a neighbour entry with an unused hardware address. */
+static lapse_result cut_direction(const struct partition *partition, uint32_t from, uint32_t to, bool cut,
+                                  struct lapse_error *error)
 {
+    struct arpreq entry = {
+        .arp_ha = {ARPHRD_ETHER, {2, 0, 0, 0, 0, 1}}, .arp_flags = ATF_COM | ATF_PERM, .arp_dev = "eth0"};
+    struct sockaddr_in target = {.sin_family = AF_INET};
     char address[16];
     partition_address(to, address, sizeof address);
-    lapse_result result = buf_printf(text, "nsenter --net=/proc/%d/fd/%d ip neigh %s %s %s dev eth0; ", (int)getpid(),
-                                     partition->places[from - 1].fd, cut ? "replace" : "del", address,
-                                     cut ? "lladdr " NOBODY " nud permanent" : "");
-    CHECK(lapse_is_ok(result));
+    CHECK(inet_pton(AF_INET, address, &target.sin_addr) == 1);
+    memcpy(&entry.arp_pa, &target, sizeof target);
+    if (ioctl(partition->places[from - 1].socket, cut ? SIOCSARP : SIOCDARP, &entry) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "cannot change node %u's neighbour entry for node %u: %s", from, to,
+                          strerror(errno));
+    return lapse_ok();
 }
 
+/* Uses system calls rather than `ip`, so that all links fail at practically the same moment. */
 lapse_result partition_cut(struct partition *partition, uint32_t node, bool cut, struct lapse_error *error)
 {
-    struct buf text;
-    buf_init(&text, 64 * 1024);
-    CHECK(lapse_is_ok(buf_printf(&text, "PATH=$PATH:/usr/sbin:/sbin; ")));
-    for (uint32_t other = 1; other <= partition->n; other++)
-        if (other != node) {
-            add_direction(partition, node, other, cut, &text);
-            add_direction(partition, other, node, cut, &text);
-        }
-    CHECK(lapse_is_ok(buf_append(&text, "", 1)));
-    lapse_result result = run(&partition->shell, (const char *)text.data, error);
-    buf_free(&text);
+    lapse_result result = lapse_ok();
+    for (uint32_t other = 1; other <= partition->n && lapse_is_ok(result); other++) {
+        if (other == node)
+            continue;
+        result = cut_direction(partition, node, other, cut, error);
+        if (lapse_is_ok(result))
+            result = cut_direction(partition, other, node, cut, error);
+    }
     return result;
 }

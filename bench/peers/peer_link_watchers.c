@@ -57,11 +57,10 @@ static void on_answer(struct peer_link *link, uint32_t number, const struct laps
     struct peer_link_watcher *watcher = of_link(link);
     struct system_watcher *all = watcher->all;
     (void)number;
-    if (error != NULL) {
+    /* A rejected first subscription is retried by on_recheck, because NATS rejects them for a while after a failover. */
+    if (error != NULL && watcher->told)
         peer_link_break(link, error->code, "%s", error->message);
-        return;
-    }
-    if (watcher->told)
+    if (error != NULL || watcher->told)
         return;
     watcher->told = true;
     if (++all->n_told == all->n)

@@ -44,6 +44,7 @@ struct report_series {
 
 struct report_machine {
     long cores;
+    double load; /* The average over the last minute. */
     uint64_t memory_bytes;
     char processor[128], kernel[128], file_system[64];
 };

@@ -52,6 +52,8 @@ static void read_file_system(char *out, size_t size)
 void report_machine_read(struct report_machine *machine)
 {
     struct utsname kernel;
+    if (getloadavg(&machine->load, 1) != 1)
+        machine->load = 0;
     machine->cores = sysconf(_SC_NPROCESSORS_ONLN);
     machine->memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     if (uname(&kernel) == 0)

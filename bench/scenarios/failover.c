@@ -8,10 +8,12 @@
  * start at all nodes, and those at the failed node must move by themselves. See revocations.h for the stages.
  *
  * failover_others.c measures a running cluster, where the user causes the faults. */
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/check.h"
 #include "base/minmax.h"
 #include "bench/harness/progress.h"
 #include "bench/harness/standstill.h"
@@ -69,12 +71,16 @@ static lapse_result inject_fault(struct failover *f, struct lapse_error *error)
 {
     struct system *system = f->bench->system;
     struct process *process = &system->nodes[f->victim - 1];
+    lapse_result result = system_check(system, error);
+    if (!lapse_is_ok(result))
+        return result;
+    CHECK(process->pid != 0);
     if (f->fault == FAULT_PARTITION)
         return system->kind->cut(system, f->victim, true, error);
     if (f->fault == FAULT_FREEZE)
         process_freeze(process);
     else if (f->fault == FAULT_KILL)
-        process_kill(process);
+        (void)kill(process->pid, SIGKILL); /* Waiting for its exit would hide part of the failover. */
     return lapse_ok();
 }
 
@@ -151,6 +157,8 @@ static lapse_result revoke_around_fault(struct failover *f, struct revocations *
     if (!lapse_is_ok(result))
         return result;
     f->fault_ns = revocations_start(revocations, f->n_after);
+    if (f->fault == FAULT_KILL)
+        process_kill(&f->bench->system->nodes[f->victim - 1]);
     if (f->hits_leader)
         result = await_election(f, error);
     if (lapse_is_ok(result))
@@ -214,7 +222,8 @@ static lapse_result run_rounds(struct bench *bench, struct lapse_error *error)
     report_setting_text(bench->report, "fault", settings->fault);
     if (f.fault != FAULT_NONE)
         report_setting_text(bench->report, "victim", settings->victim);
-    revocations_mark(bench, REPORT_FAULT, 0, f.hits_leader ? faults[f.fault].of_leader : faults[f.fault].of_follower);
+    revocations_mark(bench, f.fault == FAULT_NONE ? REPORT_OTHER : REPORT_FAULT, 0,
+                     f.hits_leader ? faults[f.fault].of_leader : faults[f.fault].of_follower);
     await_settled(&f);
     lapse_result result = lapse_ok();
     int64_t began_ns = bench_now_ns();

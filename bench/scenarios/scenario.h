@@ -16,6 +16,7 @@ struct bench_settings {
     const char *wait;    /* revocation, failover (Lapse): committed, received, enforced */
     const char *fault;   /* failover: kill, freeze, partition; points: kill, freeze, stop */
     const char *victim;  /* failover, points: leader, follower */
+    bool no_peers;       /* report */
     bool has_warmup;     /* --warmup was given, so that 0 means none */
     bool brief;          /* a short form, for function, not for figures */
 };
@@ -23,6 +24,7 @@ struct bench_settings {
 struct bench {
     struct bench_settings settings;
     struct system_options options;
+    const char *json, *html, *pki; /* From the command line; may be NULL. */
     const struct system_kind *kind;
     struct system *system; /* NULL for scenarios of the machine alone */
     int64_t started_ns;    /* When the system was started. */
@@ -48,6 +50,8 @@ struct scenario {
      * flags are rejected, apart from those that select the system. NULL: it does not support such a cluster. */
     const char *flags, *endpoint_flags;
     unsigned needs; /* enum scenario_needs */
+    /* Set if `run` starts its own systems and writes its own output. Only the listed flags are accepted then. */
+    bool is_command;
     /* Fills in defaults and refuses impossible ones (INVALID_ARGUMENT); NULL: nothing to say. */
     lapse_result (*check)(struct bench *bench, struct lapse_error *error);
     lapse_result (*run)(struct bench *bench, struct lapse_error *error);
@@ -56,6 +60,7 @@ struct scenario {
 extern const struct scenario scenario_revocation, scenario_fanout, scenario_floor, scenario_throughput, scenario_expiry,
     scenario_failover, scenario_overrun, scenario_memory, scenario_restart, scenario_check, scenario_agent,
     scenario_database, scenario_points;
+extern const struct scenario command_report, command_setup, command_teardown;
 
 /* Starts bench->kind with bench->options, or connects to the running cluster that they name. */
 lapse_result bench_start_system(struct bench *bench, struct lapse_error *error) LAPSE_MUST_USE;

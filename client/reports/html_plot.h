@@ -6,6 +6,14 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#define PLOT_WIDTH 900
+
+/* Begin and end a plot of `height` pixels, for other kinds of plot. `title` is for screen readers. */
+void plot_begin(FILE *out, const char *title, double height);
+void plot_end(FILE *out);
+/* Draws a label. `anchor` is "start", "middle" or "end". */
+void plot_text(FILE *out, double x, double y, const char *anchor, const char *text);
+
 struct plot_bar {
     const char *label;
     int64_t value;

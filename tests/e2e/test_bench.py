@@ -3,6 +3,7 @@
 node dies in the middle, or when it is interrupted. Its figures are not looked at: this machine may be busy."""
 
 import contextlib
+import html
 import json
 import os
 import pathlib
@@ -16,12 +17,13 @@ import sys
 import tempfile
 import time
 import unittest
+import xml.etree.ElementTree
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "servers"))
 
 import documents  # noqa: E402
 import postgres  # noqa: E402
-from harness import BUILD, Cluster, LAPSE, ROOT, eventually, load_tests, long_run_only, messages, rounds, run  # noqa: E402, F401
+from harness import BUILD, Cluster, ROOT, eventually, load_tests, long_run_only, messages, rounds, run  # noqa: E402, F401
 
 BENCH = BUILD / "bench" / "lapse-bench"
 USAGE = 64
@@ -170,7 +172,7 @@ class BenchTest(unittest.TestCase):
         self.assertLessEqual(samples["permit"]["max"], samples["enforced"]["max"])
         self.assertLessEqual(samples["gap"]["max"], samples["committed_after"]["max"])
         self.assertEqual((values["incomplete"], values["permits_after_enforced"]), (0, 0))
-        self.assertEqual(values.get("points_at_victim"), None if fault == "no fault" else 3)
+        self.assertEqual(values.get("points_at_victim"), None if fault == "no fault" else settings["points"] / 3)
 
     def check_leader_killed(self, report):
         self.check_failover(report, "leader killed")
@@ -179,8 +181,38 @@ class BenchTest(unittest.TestCase):
         report = self.measure("failover", "--fault", "none", "--wait", "committed")
         self.assertEqual(set(report["series"]), {"committed", "subscriber"})
 
-    def test_the_clients_of_a_frozen_follower_move(self):
-        self.check_failover(self.measure("failover", "--fault", "freeze", "--victim", "follower"), "follower frozen")
+    def read_page(self, directory):
+        """Returns the JSON and the table rows of the page that `report` wrote, after checking that the page is self-contained."""
+        page = (directory / "lapse-bench-report.html").read_text()
+        self.assertNotRegex(page, r"<script|<link|src=|href=|url\(|\b(nan|inf)\b")
+        for plot in re.findall(r"<svg.*?</svg>", page, re.S):
+            xml.etree.ElementTree.fromstring(plot)
+        result = json.loads((directory / "lapse-bench-report.json").read_text())
+        self.assertEqual(result["schema"], "lapse-bench-report/1")
+        self.assertEqual(page.count("<svg"), 1 + len(result["runs"]))
+        self.assertIn(html.escape(result["runs"][0]["machine"]["kernel"]), page)
+        self.assertIn("Not a measurement", page)
+        return result, [re.findall(r"<td[^>]*>(.*?)</td>", row) for row in re.findall(r"<tr>.*?</tr>", page)]
+
+    def test_report_measures_every_fault_and_shows_the_same_figures_as_its_json(self):
+        can_partition = subprocess.run(["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True).returncode == 0
+        verbs = ["frozen", "partitioned", "killed"] if can_partition else ["frozen", "killed"]
+        faults = ["no fault"] + [f"{victim} {verb}" for verb in verbs for victim in ("follower", "leader")]
+        directory = pathlib.Path(self.dir.name)
+        run(BENCH, "report", "--brief", "--no-peers", "--rate", "5", "--points", "3", cwd=directory, env=self.env)
+        result, rows = self.read_page(directory)
+        self.assertEqual((len(result["runs"]), len(result["omissions"])), (len(faults), 0 if can_partition else 1))
+        for fault, report in zip(faults, result["runs"]):
+            with self.subTest(fault):
+                self.check_failover(report, fault)
+                row = next(row for row in rows if row[:1] == [f"lapse: {fault}"])
+                for stage, cell in zip(STAGES, row[1:], strict=True):
+                    self.assertAlmostEqual(float(cell.split()[0]), report["samples"][stage]["p50"], delta=0.51)
+
+    def test_report_rejects_an_unwritable_page_before_it_measures(self):
+        done = self.bench("report", "--html", "/nowhere/page.html", code=1)
+        self.assertIn("/nowhere/page.html", done.stderr)
+        self.assertEqual(done.stdout, "")
 
     @long_run_only
     def test_the_points_of_a_leader_that_stops_or_hangs_come_to_the_others(self):
@@ -192,14 +224,11 @@ class BenchTest(unittest.TestCase):
         done = self.bench("points", "--brief", "--points", 2, "--lease", 20000, code=1)
         self.assertIn("leases of 14999 ms, not 20000: start them with --limits-lease-ms-max=20000", done.stderr)
 
-    def test_the_leader_is_cut_off_or_it_says_why_not(self):
-        probe = subprocess.run(["unshare", "--net", "ip", "link", "add", "br0", "type", "bridge"], capture_output=True)
-        if probe.returncode == 0:
-            report = self.measure("failover", "--fault", "partition")
-            self.check_failover(report, "leader partitioned")
-        else:
-            done = self.bench("failover", "--brief", "--fault", "partition", code=USAGE)
-            self.assertIn("--fault freeze", done.stderr)
+    def test_a_partition_without_privileges_is_rejected(self):
+        unprivileged = ["setpriv", "--bounding-set=-sys_admin"] if os.geteuid() == 0 else []
+        done = subprocess.run([*unprivileged, BENCH, "failover", "--fault", "partition"], capture_output=True, text=True, env=self.env)
+        self.assertEqual(done.returncode, USAGE, done.stderr)
+        self.assertIn("--fault freeze", done.stderr)
 
     def test_each_peer_that_is_here_is_measured_by_the_same_scenario(self):
         here = [line.split()[0] for line in self.bench("--list").stdout.splitlines() if line.split()[1].startswith("here")]
@@ -277,16 +306,40 @@ class BenchTest(unittest.TestCase):
         return report
 
     def test_what_the_document_says_is_enough_to_measure_a_running_cluster(self):
-        make, remove = documents.block("docs/benchmark.md", "pki issue"), documents.block("docs/benchmark.md", "--remove")
+        setup, teardown = documents.block("docs/benchmark.md", "lapse-bench setup"), documents.block("docs/benchmark.md", "lapse-bench teardown")
         with Cluster(starter=True) as cluster:
-            for node in cluster.nodes:
-                make = make.replace(f"lapse{node.id}.example.org:7400", node.endpoint)
-            env = {**cluster.environment("operator"), "PATH": f"{BENCH.parent}:{LAPSE.parent}:{os.environ['PATH']}", "TMPDIR": self.dir.name}
-            roles = cluster.said("operator", "cluster", "roles", "list")
-            said = run("bash", "-euc", make, cwd=cluster.pki.dir.parent, env=env).stdout
+            endpoints = ",".join(node.endpoint for node in cluster.nodes)
+            setup, teardown = (re.sub(r"--endpoints \S+", f"--endpoints {endpoints}", text) for text in (setup, teardown))
+            directory = cluster.pki.dir.parent
+            env = {**self.env, "PATH": f"{BENCH.parent}:{os.environ['PATH']}"}
+
+            def state():
+                return cluster.said("operator", "cluster", "roles", "list"), cluster.said("operator", "policy", "list", "--output", "id"), sorted(os.listdir(cluster.pki.dir))
+
+            before = state()
+            said = run("bash", "-euc", setup, cwd=directory, env=env).stdout
             self.assertIn("told to the last watcher", said)
             self.assertNotIn("PARTIAL", said)
-            run("bash", "-euc", remove, cwd=cluster.pki.dir.parent, env=env)
+            run("bash", "-euc", setup.splitlines()[0], cwd=directory, env=env)
+            run(BENCH, "report", "--brief", "--endpoints", endpoints, "--credentials", "bench", cwd=directory, env=env)
+            result, _ = self.read_page(directory)
+            self.assertEqual(result["runs"][0]["samples"]["enforced"]["n"], 20)
+            run("bash", "-euc", teardown, cwd=directory, env=env)
+            self.assertFalse((directory / "bench").exists())
+            self.assertEqual(state(), before)
+
+    def test_setup_adds_no_first_policy_and_teardown_spares_other_credentials(self):
+        with Cluster() as cluster, tempfile.TemporaryDirectory() as temporary:
+            endpoints, copy = ["--endpoints", cluster.nodes[0].endpoint], pathlib.Path(temporary) / "copy"
+            self.bench("setup", *endpoints, "--pki", cluster.pki.dir, "--credentials", f"{temporary}/bench")
+            self.assertEqual(cluster.said("operator", "policy", "list", "--output", "id"), "")
+            shutil.copytree(cluster.pki.dir, copy, ignore=shutil.ignore_patterns("ca.key"))
+            roles = cluster.said("operator", "cluster", "roles", "list")
+            for directory in cluster.pki.dir, copy:
+                files = sorted(os.listdir(directory))
+                for command in ["teardown"], ["setup", "--pki", cluster.pki.dir]:
+                    self.assertIn("a directory of its own", self.bench(*command, *endpoints, "--credentials", directory, code=1).stderr)
+                self.assertEqual(sorted(os.listdir(directory)), files)
             self.assertEqual(cluster.said("operator", "cluster", "roles", "list"), roles)
 
     def test_in_a_running_cluster_a_leader_that_dies_is_a_result(self):
@@ -391,6 +444,12 @@ class BenchTest(unittest.TestCase):
             ("memory", "--endpoints", "127.0.0.1:1"): ["memory", "--endpoints"],
             ("memory", "--plots", "plots"): ["--plots", "memory"],
             ("floor", "--system", "etcd"): ["--system", "floor"],
+            ("report", "--fault", "kill"): ["--fault", "report"],
+            ("report", "--system", "etcd"): ["--system", "report"],
+            ("failover", "--html", "page.html"): ["--html", "failover"],
+            ("setup", "--pki", "pki"): ["--endpoints"],
+            ("setup", "--endpoints", "127.0.0.1:1", "--credentials", "bench"): ["--pki"],
+            ("teardown", "--endpoints", "127.0.0.1:1", "--json", "-"): ["--json", "teardown"],
             ("check", "--nodes", "5"): ["--nodes", "check"],
         }.items():
             with self.subTest(args):
