@@ -4,5 +4,13 @@
 
 /* Maximum size of a peer's certificate chain. */
 #define LIMIT_TLS_CHAIN_BYTES (32u * 1024)
+/* Maximum length of a host name. */
+#define LIMIT_RESOLVER_NAME 254
+/* Maximum number of host names in a process's DNS cache. Another name evicts the least recently used one. */
+#define LIMIT_RESOLVER_NAMES 256
+/* Maximum number of addresses of one host name that are tried. Further addresses are ignored. */
+#define LIMIT_RESOLVER_ADDRESSES 8
+/* Maximum age of a cached address of a server that TLS does not authenticate. */
+#define LIMIT_RESOLVER_UNVERIFIED_MS 60000
 
 #endif

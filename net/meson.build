@@ -2,7 +2,7 @@
 net_deps = [base_dep, uv_dep, ssl_dep, nghttp2_dep]
 net_lib = static_library('lapse-net',
   files(
-  'listen.c', 'peer_network.c', 'peer_user.c', 'round_trip.c', 'stream_pair.c', 'tcp_stream.c', 'visitors.c'),
+  'listen.c', 'peer_network.c', 'peer_user.c', 'resolver.c', 'round_trip.c', 'stream_pair.c', 'tcp_stream.c', 'visitors.c'),
   files(
   'tls/certificate.c', 'tls/login_uri.c', 'tls/pem_file.c', 'tls/spiffe.c', 'tls/tls_adopt.c', 'tls/tls_bio.c', 'tls/tls_connect.c', 'tls/tls_error.c', 'tls/tls_identity.c',
   'tls/tls_listen.c', 'tls/tls_loop.c', 'tls/tls_socket.c', 'tls/tls_stream.c',
@@ -15,11 +15,11 @@ net_lib = static_library('lapse-net',
   'grpc/grpc_call.c', 'grpc/grpc_client.c', 'grpc/grpc_http.c', 'grpc/grpc_inbox.c', 'grpc/grpc_outbox.c', 'grpc/grpc_request.c',
   'grpc/grpc_server.c', 'grpc/grpc_trace.c', 'grpc/grpc_wire.c'),
   implicit_include_directories: false, dependencies: net_deps)
+net_dep = declare_dependency(link_with: net_lib, dependencies: net_deps)
 # Its users need libcurl; liblapse does not.
 http_client_lib = static_library('lapse-http-client', 'http_client.c',
-  c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())], implicit_include_directories: false, dependencies: [base_dep, curl_dep])
-http_client_dep = declare_dependency(link_with: http_client_lib, dependencies: [base_dep, curl_dep])
-net_dep = declare_dependency(link_with: net_lib, dependencies: net_deps)
+  c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())], implicit_include_directories: false, dependencies: [net_dep, curl_dep])
+http_client_dep = declare_dependency(link_with: http_client_lib, dependencies: [net_dep, curl_dep])
 # Servers of HTTP/1.1 need libmicrohttpd; liblapse does not.
 http1_lib = static_library('lapse-http1', 'http1/http1_server.c', implicit_include_directories: false, dependencies: [net_dep, mhd_dep])
 http1_dep = declare_dependency(link_with: http1_lib, dependencies: [net_dep, mhd_dep])

@@ -77,7 +77,7 @@ struct tls_options {
     tls_opening_cb opening; /* NULL: TLS begins with the first byte */
     bool foreign_clients;   /* clients may omit the protocol (ALPN) and the certificate; the principal is then "" */
     uint32_t handshake_timeout_ms; /* 0: 5000 */
-    /* 0: 1000, for each address of a name. Also a dialled connection's TCP_USER_TIMEOUT, so a server that is dead (or
+    /* 0: 1000, for the lookup of a name and for each of its addresses. Also a dialled connection's TCP_USER_TIMEOUT, so a server that is dead (or
      * doesn't read for this long) is noticed within it. */
     uint32_t connect_timeout_ms;
     /* 0: 10000: queued bytes that do not move for this long (up to a quarter more) end the stream; an accepted
@@ -130,7 +130,8 @@ void tls_listener_close(struct tls_listener *listener, void (*closed)(void *arg)
  * connected, or not of this kind. */
 void tls_stream_probe_after(struct stream *stream, uint32_t ms);
 
-/* Returns the socket, for queries to the kernel. The stream still owns it. */
+/* Returns the socket, for queries to the kernel. The stream still owns it. While the stream connects, this is the socket of
+ * the oldest attempt in progress. While it resolves a name, this is -1. */
 int tls_stream_socket(const struct stream *stream);
 
 /* Tells that the owner of an open, accepted stream knows the peer, and applies its own limits from now on. */

@@ -1,49 +1,48 @@
-/* How a stream that we dial begins: a name is resolved on libuv's thread pool, its addresses are tried one after
- * another, each for the connect timeout. If nobody waits for the resolver's answer any more, the answer only frees the
- * request. */
+/* Establishes the TCP connection of an outgoing stream. The name is resolved first (net/resolver.h). Its addresses are
+ * then tried in parallel, as in RFC 8305: the next attempt starts after ATTEMPT_DELAY_MS, or as soon as an attempt fails.
+ * The first socket that connects becomes the stream's socket, and the others are closed.
+ *
+ * The stream's phase deadline is the only timer. It ends the wait for the resolver, starts the next attempt, and finally
+ * fails the stream when the last attempt has had the full connect timeout. */
 #include "net/tls/tls_internal.h"
 
+#include <errno.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
 
-/* Nobody has more addresses worth trying; a name server can't make us dial for minutes. */
-#define ADDRESSES_MAX 8
+#include "net/resolver.h"
 
-struct tls_dial {
-    uv_getaddrinfo_t resolve;
-    struct tls_stream *stream; /* NULL: given up while the resolver works */
-    bool resolving;
-    struct sockaddr_storage addresses[ADDRESSES_MAX];
-    unsigned count;
-    unsigned next;
-    unsigned refused;
-    bool timed_out;
-    uv_connect_t connect;
-    bool (*on_connected)(void *arg); /* may be NULL */
-    void *arg;
-    char *expect; /* may be NULL */
-    char *target; /* "host:port" as given, for messages */
+/* The Connection Attempt Delay that RFC 8305 recommends. */
+#define ATTEMPT_DELAY_MS 250u
+
+/* Attempts and the wake-up handle are allocated separately, because the dial may be freed before libuv has closed them. */
+struct attempt {
+    uv_poll_t poll; /* First member: free_handle frees the attempt through it. */
+    int fd;
+    unsigned index; /* Index of its address. */
 };
 
-static void dial_next(struct tls_stream *stream);
+struct tls_dial {
+    char *host;
+    uint16_t port;
+    char *expect;                    /* May be NULL. */
+    bool (*on_connected)(void *arg); /* May be NULL. */
+    void *arg;
+    struct resolver_request request;
+    uv_async_t *resolved; /* NULL unless the request is registered. */
+    struct resolver_addresses addresses;
+    struct attempt *attempts[LIMIT_RESOLVER_ADDRESSES]; /* NULL unless the attempt is in progress. */
+    unsigned started, failed, refused;                  /* Numbers of attempts. */
+    const char *connected_address;                      /* NULL until an attempt succeeds. */
+};
 
-static void destroy(struct tls_dial *dial)
-{
-    free(dial->expect);
-    free(dial->target);
-    free(dial);
-}
+static void start_next_attempt(struct tls_stream *stream);
 
-void tls_dial_free(struct tls_dial *dial)
+static void free_handle(uv_handle_t *handle)
 {
-    if (dial == NULL)
-        return;
-    dial->stream = NULL;
-    if (dial->resolving)
-        (void)uv_cancel((uv_req_t *)&dial->resolve); /* its callback destroys it */
-    else
-        destroy(dial);
+    free(handle);
 }
 
 const char *tls_dial_expect(const struct tls_dial *dial)
@@ -51,142 +50,246 @@ const char *tls_dial_expect(const struct tls_dial *dial)
     return dial->expect;
 }
 
-static void on_socket_closed(uv_handle_t *handle)
-{
-    struct tls_stream *stream = handle->data;
-    if (stream->state == TLS_CLOSED) {
-        tls_stream_handle_closed(stream);
-        return;
-    }
-    stream->handles--;
-    stream->tcp.loop = NULL;
-    dial_next(stream);
-}
-
-/* This address did not answer: the next one once the socket is closed. */
-static void give_up_address(struct tls_stream *stream)
-{
-    stream->phase_deadline = 0;
-    if (!uv_is_closing((uv_handle_t *)&stream->tcp))
-        uv_close((uv_handle_t *)&stream->tcp, on_socket_closed);
-}
-
-static void on_connect(uv_connect_t *request, int status)
-{
-    struct tls_stream *stream = request->handle->data;
-    struct tls_dial *dial = stream->dial;
-    /* Closing: the deadline or the owner was faster. */
-    if (stream->state != TLS_CONNECTING || uv_is_closing((uv_handle_t *)&stream->tcp))
-        return;
-    dial->refused += status == UV_ECONNREFUSED;
-    stream->refused = dial->refused == dial->count;
-    if (status == 0 && dial->on_connected != NULL && !dial->on_connected(dial->arg))
-        tls_stream_abort(stream, LAPSE_OK, "not wanted");
-    else if (status == 0)
-        tls_stream_start(stream);
-    else if (dial->next < dial->count)
-        give_up_address(stream);
-    else
-        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "cannot connect to %s: %s", stream->peer.address,
-                         uv_strerror(status));
-}
-
-void tls_dial_timed_out(struct tls_stream *stream)
-{
-    struct tls_dial *dial = stream->dial;
-    if (stream->state == TLS_CONNECTING && dial->next < dial->count)
-        give_up_address(stream);
-    else
-        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s did not answer within %u ms",
-                         stream->state == TLS_RESOLVING ? "the resolver" : stream->peer.address,
-                         stream->settings.connect_timeout_ms);
-}
-
 bool tls_stream_was_refused(const struct stream *stream)
 {
     return ((const struct tls_stream *)stream)->refused;
 }
 
-static int dial_address(struct tls_stream *stream, const struct sockaddr *address)
+/* ---- Attempts */
+
+int tls_dial_socket(const struct tls_dial *dial)
 {
-    int status = uv_tcp_init_ex(stream->loop->loop, &stream->tcp, address->sa_family);
-    if (status != 0) {
-        stream->tcp.loop = NULL;
-        return status;
-    }
-    stream->tcp.data = stream;
-    stream->handles++;
-    tls_stream_tune(stream, stream->settings.stall_timeout_ms / 2, stream->settings.connect_timeout_ms);
-    /* One SYN and one retry at most; the connect deadline is usually earlier. */
-    uv_os_fd_t fd;
-    int count = 1;
-    if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0)
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_SYNCNT, &count, sizeof count);
-    return uv_tcp_connect(&stream->dial->connect, &stream->tcp, address, on_connect);
+    for (unsigned i = 0; i < dial->started; i++)
+        if (dial->attempts[i] != NULL)
+            return dial->attempts[i]->fd;
+    return -1;
 }
 
-static void dial_next(struct tls_stream *stream)
+/* Stops polling the attempt's socket, and returns the socket. */
+static int detach_attempt(struct tls_dial *dial, struct attempt *attempt)
+{
+    dial->attempts[attempt->index] = NULL;
+    uv_close((uv_handle_t *)&attempt->poll, free_handle);
+    return attempt->fd;
+}
+
+static void cancel_attempts(struct tls_dial *dial)
+{
+    for (unsigned i = 0; i < dial->started; i++)
+        if (dial->attempts[i] != NULL)
+            (void)close(detach_attempt(dial, dial->attempts[i]));
+}
+
+/* Returns the socket address of an attempt, and makes it the address that messages name. */
+static struct sockaddr_storage select_address(struct tls_stream *stream, unsigned index)
+{
+    struct sockaddr_storage address;
+    CHECK(resolver_parse_address(stream->dial->addresses.items[index], stream->dial->port, &address));
+    tls_address_print((const struct sockaddr *)&address, stream->peer.address, sizeof stream->peer.address);
+    return address;
+}
+
+static void fail_attempt(struct tls_stream *stream, unsigned index, int status)
 {
     struct tls_dial *dial = stream->dial;
-    const struct sockaddr *address = (const struct sockaddr *)&dial->addresses[dial->next++];
-    stream->state = TLS_CONNECTING;
-    tls_address_print(address, stream->peer.address, sizeof stream->peer.address);
-    tls_stream_set_deadline(stream, stream->settings.connect_timeout_ms);
-    int status = dial_address(stream, address);
-    if (status == 0)
-        return;
-    if (dial->next < dial->count && stream->tcp.loop != NULL)
-        give_up_address(stream);
-    else
+    dial->failed++;
+    dial->refused += status == UV_ECONNREFUSED;
+    if (dial->started < dial->addresses.count) {
+        start_next_attempt(stream);
+    } else if (dial->failed == dial->addresses.count) {
+        stream->refused = dial->refused == dial->addresses.count;
+        (void)select_address(stream, index);
         tls_stream_abort(stream, LAPSE_UNAVAILABLE, "cannot connect to %s: %s", stream->peer.address,
                          uv_strerror(status));
+    }
 }
 
-static void take_addresses(struct tls_dial *dial, const struct addrinfo *list)
+/* Makes a connected socket the stream's socket. Returns libuv's status, and leaves the socket open on failure. */
+static int adopt_socket(struct tls_stream *stream, int fd)
 {
-    for (; list != NULL && dial->count < ADDRESSES_MAX; list = list->ai_next)
-        if (list->ai_family == AF_INET || list->ai_family == AF_INET6)
-            memcpy(&dial->addresses[dial->count++], list->ai_addr, list->ai_addrlen);
+    CHECK(uv_tcp_init(stream->loop->loop, &stream->tcp) == 0);
+    stream->tcp.data = stream;
+    stream->handles++;
+    const int status = uv_tcp_open(&stream->tcp, fd);
+    if (status == 0)
+        tls_stream_tune(stream, stream->settings.stall_timeout_ms / 2, stream->settings.connect_timeout_ms);
+    return status;
 }
 
-static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *list)
+static void complete_attempt(struct tls_stream *stream, unsigned index, int fd)
 {
-    struct tls_dial *dial = CONTAINER_OF(request, struct tls_dial, resolve);
-    dial->resolving = false;
-    take_addresses(dial, list);
-    uv_freeaddrinfo(list);
-    if (dial->stream == NULL)
-        destroy(dial);
-    else if (dial->stream->state != TLS_RESOLVING)
-        return; /* closing; the stream frees us */
-    else if (status != 0 || dial->count == 0)
-        tls_stream_abort(dial->stream, LAPSE_UNAVAILABLE, "cannot resolve %s: %s", dial->target,
-                         status == 0 ? "no address" : uv_strerror(status));
+    struct tls_dial *dial = stream->dial;
+    cancel_attempts(dial);
+    (void)select_address(stream, index);
+    dial->connected_address = dial->addresses.items[index];
+    const int status = adopt_socket(stream, fd);
+    if (status != 0) {
+        (void)close(fd);
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "cannot connect to %s: %s", stream->peer.address,
+                         uv_strerror(status));
+    } else if (dial->on_connected != NULL && !dial->on_connected(dial->arg)) {
+        tls_stream_abort(stream, LAPSE_OK, "not wanted");
+    } else {
+        tls_stream_start(stream);
+    }
+}
+
+/* libuv reports every socket error as EBADF, so the cause is read from the socket. */
+static void on_attempt_ready(uv_poll_t *poll, int status, int events)
+{
+    struct tls_stream *stream = poll->data;
+    struct attempt *attempt = CONTAINER_OF(poll, struct attempt, poll);
+    const unsigned index = attempt->index;
+    const int fd = detach_attempt(stream->dial, attempt);
+    int cause = 0;
+    (void)events;
+    if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &cause, &(socklen_t){sizeof cause}) != 0)
+        cause = errno;
+    if (cause == 0 && status == 0) {
+        complete_attempt(stream, index, fd);
+        return;
+    }
+    (void)close(fd);
+    fail_attempt(stream, index, cause != 0 ? uv_translate_sys_error(cause) : status);
+}
+
+/* Returns a socket that is connecting, or libuv's negative error code. */
+static int open_socket(const struct sockaddr_storage *address)
+{
+    const socklen_t len = address->ss_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+    const int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return uv_translate_sys_error(errno);
+    /* The kernel retransmits the SYN at most once. The connect timeout usually expires earlier. */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_SYNCNT, &(int){1}, sizeof(int));
+    if (connect(fd, (const struct sockaddr *)address, len) == 0 || errno == EINPROGRESS)
+        return fd;
+    const int status = uv_translate_sys_error(errno);
+    (void)close(fd);
+    return status;
+}
+
+static void start_next_attempt(struct tls_stream *stream)
+{
+    struct tls_dial *dial = stream->dial;
+    const unsigned index = dial->started++;
+    const uint32_t timeout_ms = stream->settings.connect_timeout_ms;
+    const struct sockaddr_storage address = select_address(stream, index);
+    stream->state = TLS_CONNECTING;
+    tls_stream_set_deadline(stream,
+                            dial->started < dial->addresses.count ? MIN(ATTEMPT_DELAY_MS, timeout_ms) : timeout_ms);
+    const int fd = open_socket(&address);
+    if (fd < 0) {
+        fail_attempt(stream, index, fd);
+        return;
+    }
+    struct attempt *attempt = mem_alloc(sizeof *attempt);
+    *attempt = (struct attempt){.fd = fd, .index = index};
+    const int status = uv_poll_init(stream->loop->loop, &attempt->poll, fd);
+    if (status != 0) {
+        free(attempt);
+        (void)close(fd);
+        fail_attempt(stream, index, status);
+        return;
+    }
+    attempt->poll.data = stream;
+    dial->attempts[index] = attempt;
+    CHECK(uv_poll_start(&attempt->poll, UV_WRITABLE, on_attempt_ready) == 0);
+}
+
+/* ---- Resolving */
+
+static void close_wake_handle(struct tls_dial *dial)
+{
+    uv_close((uv_handle_t *)dial->resolved, free_handle);
+    dial->resolved = NULL;
+}
+
+static void finish_resolving(struct tls_stream *stream)
+{
+    struct tls_dial *dial = stream->dial;
+    struct lapse_error error;
+    const lapse_result result = resolver_finish(&dial->request, &dial->addresses, &error);
+    close_wake_handle(dial);
+    if (lapse_is_ok(result))
+        start_next_attempt(stream);
     else
-        dial_next(dial->stream);
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s", error.message);
 }
 
-static bool parse_numeric(struct tls_dial *dial, const char *host, uint16_t port)
+static void on_resolved(uv_async_t *handle)
 {
-    if (uv_ip4_addr(host, port, (struct sockaddr_in *)&dial->addresses[0]) != 0 &&
-        uv_ip6_addr(host, port, (struct sockaddr_in6 *)&dial->addresses[0]) != 0)
-        return false;
-    dial->count = 1;
-    return true;
+    finish_resolving(handle->data);
 }
 
-static lapse_result resolve(struct tls_stream *stream, const char *host, uint16_t port, struct lapse_error *error)
+static void wake_loop(void *handle)
 {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    char service[8];
-    (void)snprintf(service, sizeof service, "%u", port);
-    int status = uv_getaddrinfo(stream->loop->loop, &stream->dial->resolve, on_resolved, host, service, &hints);
-    if (status != 0)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not a host: %s", host, uv_strerror(status));
-    stream->dial->resolving = true;
-    /* The resolver has time outs of its own, longer than ours. */
-    tls_stream_set_deadline(stream, stream->settings.connect_timeout_ms);
-    return lapse_ok();
+    CHECK(uv_async_send(handle) == 0);
+}
+
+static lapse_result begin_resolving(struct tls_stream *stream, struct lapse_error *error)
+{
+    struct tls_dial *dial = stream->dial;
+    uint32_t wait_ms = stream->settings.connect_timeout_ms;
+    dial->resolved = mem_alloc(sizeof *dial->resolved);
+    CHECK(uv_async_init(stream->loop->loop, dial->resolved, on_resolved) == 0);
+    dial->resolved->data = stream;
+    dial->request = (struct resolver_request){.use = RESOLVER_CLUSTER, .wake = wake_loop, .arg = dial->resolved};
+    const lapse_result result = resolver_begin(&dial->request, dial->host, &wait_ms, error);
+    if (!lapse_is_ok(result))
+        close_wake_handle(dial);
+    else if (wait_ms == 0)
+        finish_resolving(stream);
+    else
+        tls_stream_set_deadline(stream, wait_ms);
+    return result;
+}
+
+/* ---- The stream */
+
+void tls_dial_timed_out(struct tls_stream *stream)
+{
+    struct tls_dial *dial = stream->dial;
+    if (stream->state == TLS_RESOLVING) {
+        finish_resolving(stream);
+    } else if (dial->started < dial->addresses.count) {
+        start_next_attempt(stream);
+    } else {
+        unsigned oldest = 0;
+        while (dial->attempts[oldest] == NULL)
+            oldest++;
+        (void)select_address(stream, oldest);
+        tls_stream_abort(stream, LAPSE_UNAVAILABLE, "%s did not answer within %u ms", stream->peer.address,
+                         stream->settings.connect_timeout_ms);
+    }
+}
+
+void tls_dial_cancel(struct tls_stream *stream)
+{
+    struct tls_dial *dial = stream->dial;
+    if (dial->resolved != NULL) {
+        const lapse_result ignored = resolver_finish(&dial->request, &dial->addresses, NULL);
+        (void)ignored;
+        close_wake_handle(dial);
+    }
+    cancel_attempts(dial);
+    if (dial->connected_address == NULL || stream->why.code == LAPSE_OK)
+        return;
+    /* The handshake has failed. The kernel of a frozen server still accepts connections, so this address would win again. */
+    if (dial->addresses.count > 1)
+        resolver_demote(dial->host, dial->connected_address);
+    /* A saved address may belong to another server by now, so the caller should retry until the lookup completes. */
+    if (dial->addresses.is_unconfirmed)
+        stream->why.code = LAPSE_UNAVAILABLE;
+}
+
+void tls_dial_free(struct tls_dial *dial)
+{
+    if (dial == NULL)
+        return;
+    free(dial->host);
+    free(dial->expect);
+    free(dial);
 }
 
 lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const char *expect,
@@ -194,6 +297,7 @@ lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const
                          struct stream_handler handler, void *owner, struct stream **stream, struct lapse_error *error)
 {
     struct tls_settings settings;
+    struct sockaddr_storage numeric;
     lapse_result result = tls_settings_fill(&settings, options, error);
     if (!lapse_is_ok(result))
         return result;
@@ -202,19 +306,19 @@ lapse_result tls_connect(uv_loop_t *loop, const char *host, uint16_t port, const
 
     struct tls_stream *dialled = tls_stream_new(loop, identity, &settings, false);
     struct tls_dial *dial = mem_calloc(1, sizeof *dial);
-    size_t size = strlen(host) + 8;
-    dial->stream = dialled;
+    dial->host = mem_strdup(host);
+    dial->port = port;
+    dial->expect = expect == NULL ? NULL : mem_strdup(expect);
     dial->on_connected = options->on_connected;
     dial->arg = options->arg;
-    dial->expect = expect == NULL ? NULL : mem_strdup(expect);
-    dial->target = mem_alloc(size);
-    (void)snprintf(dial->target, size, "%s:%u", host, port);
     (void)slice_to_cstr(slice_str("?"), dialled->peer.address, sizeof dialled->peer.address);
     dialled->dial = dial;
-    if (parse_numeric(dialled->dial, host, port))
-        dial_next(dialled);
-    else
-        result = resolve(dialled, host, port, error);
+    if (resolver_parse_address(host, port, &numeric)) {
+        CHECK(slice_to_cstr(slice_str(host), dial->addresses.items[dial->addresses.count++], RESOLVER_ADDRESS_SIZE));
+        start_next_attempt(dialled);
+    } else {
+        result = begin_resolving(dialled, error);
+    }
     if (!lapse_is_ok(result)) {
         stream_close(&dialled->stream, NULL); /* no handler yet: it goes silently */
         return result;

@@ -220,9 +220,13 @@ void tls_stream_attach_ssl(struct tls_stream *stream, bool server);
 
 /* tls_connect.c */
 void tls_dial_free(struct tls_dial *dial);
+/* Cancels the wait for the resolver and all connection attempts, because the stream closes before it is open. */
+void tls_dial_cancel(struct tls_stream *stream);
+/* Returns the socket of the oldest connection attempt in progress, or -1. */
+int tls_dial_socket(const struct tls_dial *dial);
 /* The principal that a server must have; NULL: any node. */
 const char *tls_dial_expect(const struct tls_dial *dial);
-/* The connect deadline passed: tries the next address, or fails. */
+/* Handles the phase deadline: stops waiting for the resolver, starts the next connection attempt, or fails. */
 void tls_dial_timed_out(struct tls_stream *stream);
 
 /* tls_time.c: an upper bound for the current time, from what was given to tls_set_latest and from the start of our own

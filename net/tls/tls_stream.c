@@ -62,8 +62,9 @@ static void close_handles(struct tls_stream *stream)
     CHECK(stream->state != TLS_CLOSED);
     stream->state = TLS_CLOSED;
     tls_strangers_leave(stream);
-    /* A dial between two addresses has its socket closing already. */
-    if (stream->tcp.loop != NULL && !uv_is_closing((uv_handle_t *)&stream->tcp))
+    if (stream->dial != NULL)
+        tls_dial_cancel(stream);
+    if (stream->tcp.loop != NULL)
         uv_close((uv_handle_t *)&stream->tcp, on_handle_closed);
     uv_close((uv_handle_t *)&stream->timer, on_handle_closed);
 }
@@ -676,8 +677,11 @@ void tls_stream_probe_after(struct stream *stream, uint32_t ms)
 
 int tls_stream_socket(const struct stream *stream)
 {
+    const struct tls_stream *tls = (const struct tls_stream *)stream;
     uv_os_fd_t fd = -1;
-    (void)uv_fileno((const uv_handle_t *)&((const struct tls_stream *)stream)->tcp, &fd);
+    if (tls->dial != NULL && tls->tcp.loop == NULL)
+        return tls_dial_socket(tls->dial);
+    (void)uv_fileno((const uv_handle_t *)&tls->tcp, &fd);
     return fd;
 }
 

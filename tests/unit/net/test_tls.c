@@ -23,7 +23,7 @@ Test(tls, two_sides_of_one_domain_meet_and_know_each_other)
     expect_eq(server.why.code, LAPSE_UNAVAILABLE);
 }
 
-Test(tls, a_name_is_resolved_and_its_addresses_tried_in_turn)
+Test(tls, a_name_is_resolved_and_its_addresses_are_tried)
 {
     struct end client = {0};
     struct lapse_error error = {0};
