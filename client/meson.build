@@ -27,7 +27,8 @@ client_dep = declare_dependency(link_with: client_lib, sources: schema_tables[1]
 client_map = meson.current_source_dir() / 'lib/lapse.map'
 liblapse = shared_library('lapse', soversion: '4', version: meson.project_version().split('~')[0],
   link_whole: client_lib,
-  link_args: '-Wl,--version-script=' + client_map,
+  # The thread of a DNS lookup may outlive its client, so dlclose must not unmap the code.
+  link_args: ['-Wl,--version-script=' + client_map, '-Wl,-z,nodelete'],
   link_depends: client_map,
   dependencies: client_deps,
   install: true)
@@ -113,7 +114,7 @@ program_dep = declare_dependency(link_with: static_library('lapse-program', file
   implicit_include_directories: false, dependencies: client_dep))
 
 # The MCP gateway, a subcommand, too.
-mcp_deps = [agent_dep, client_dep, curl_dep, http_parser_dep, jansson_dep, program_dep]
+mcp_deps = [agent_dep, client_dep, http_client_dep, http_parser_dep, jansson_dep, program_dep]
 mcp_lib = static_library('lapse-mcp',
   files('mcp/access.c', 'mcp/access_agents.c', 'mcp/access_cluster.c', 'mcp/access_list.c', 'mcp/mapping.c'),
   files('mcp/call.c', 'mcp/config.c', 'mcp/core.c', 'mcp/from_server.c', 'mcp/gateway.c', 'mcp/message.c'),

@@ -4,8 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "base/check.h"
+#include "base/clock.h"
+#include "net/resolver.h"
+
+/* How often a request that waits for a DNS lookup checks whether it was aborted. */
+#define ABORT_CHECK_MS 250
 
 #define SET(client, option, value) CHECK(curl_easy_setopt((client)->curl, option, value) == CURLE_OK)
 
@@ -85,6 +91,66 @@ const char *http_client_fault(struct http_client *client, CURLcode code)
     return client->fault;
 }
 
+/* ---- Names */
+
+/* The prefix "+" makes the entry expire from libcurl's cache, as the result of its own lookup would. */
+static struct curl_slist *format_addresses(const char *host, const char *port, const struct resolver_addresses *found)
+{
+    char entry[LIMIT_RESOLVER_NAME + 16 + LIMIT_RESOLVER_ADDRESSES * (RESOLVER_ADDRESS_SIZE + 3)];
+    size_t len = (size_t)snprintf(entry, sizeof entry, "+%s:%s", host, port);
+    for (unsigned i = 0; i < found->count; i++) {
+        const char *address = found->items[i];
+        if (strchr(address, '%') != NULL)
+            return NULL; /* CURLOPT_RESOLVE accepts no interface name. */
+        len += (size_t)snprintf(entry + len, sizeof entry - len, strchr(address, ':') != NULL ? "%c[%s]" : "%c%s",
+                                i == 0 ? ':' : ',', address);
+    }
+    return curl_slist_append(NULL, entry);
+}
+
+CURLcode http_resolve_url(const char *url, uint32_t timeout_ms, struct curl_slist **addresses)
+{
+    char *scheme = NULL, *host = NULL, *port = NULL;
+    struct sockaddr_storage numeric;
+    struct resolver_addresses found;
+    lapse_result result = lapse_failed(LAPSE_INVALID_ARGUMENT);
+    CURLU *parts = curl_url();
+    CHECK(parts != NULL);
+    if (curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+        curl_url_get(parts, CURLUPART_SCHEME, &scheme, 0) == CURLUE_OK &&
+        curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+        curl_url_get(parts, CURLUPART_PORT, &port, CURLU_DEFAULT_PORT) == CURLUE_OK && host[0] != '[' &&
+        !resolver_parse_address(host, 0, &numeric) && !is_this_machine(host))
+        result = resolver_resolve(host, strcmp(scheme, "https") == 0 ? RESOLVER_VERIFIED : RESOLVER_UNVERIFIED,
+                                  timeout_ms, &found, NULL);
+    *addresses = lapse_is_ok(result) ? format_addresses(host, port, &found) : NULL;
+    curl_free(scheme);
+    curl_free(host);
+    curl_free(port);
+    curl_url_cleanup(parts);
+    if (result.code == LAPSE_DEADLINE_EXCEEDED)
+        return CURLE_OPERATION_TIMEDOUT;
+    return result.code == LAPSE_UNAVAILABLE ? CURLE_COULDNT_RESOLVE_HOST : CURLE_OK;
+}
+
+/* Waits for the addresses of the request's host, and subtracts the time spent from `*timeout_ms`. */
+static CURLcode resolve_request(struct http_client *client, const char *url, uint32_t *timeout_ms,
+                                struct curl_slist **addresses)
+{
+    const int64_t deadline_ms = clock_boot_ms() + *timeout_ms;
+    for (;;) {
+        const CURLcode code = http_resolve_url(url, MIN(*timeout_ms, ABORT_CHECK_MS), addresses);
+        const int64_t left_ms = deadline_ms - clock_boot_ms();
+        *timeout_ms = left_ms > 0 ? (uint32_t)left_ms : 1; /* To libcurl, 0 means no timeout. */
+        if (code != CURLE_OPERATION_TIMEDOUT)
+            return code;
+        if (left_ms <= 0)
+            return CURLE_COULDNT_RESOLVE_HOST;
+        if (atomic_load(&client->break_off))
+            return CURLE_ABORTED_BY_CALLBACK;
+    }
+}
+
 /* ---- */
 
 void http_client_open(struct http_client *client, const char *ca_file, size_t answer_max, bool by_proxy)
@@ -138,8 +204,19 @@ CURLcode http_client_ask(struct http_client *client, const struct http_request *
     *status = 0;
     if (atomic_load(&client->break_off))
         return CURLE_ABORTED_BY_CALLBACK;
-    http_client_prepare(client, request);
-    CURLcode code = curl_easy_perform(client->curl);
+    struct http_request remaining = *request;
+    struct curl_slist *addresses = NULL;
+    CURLcode code = CURLE_OK;
+    /* A proxy resolves the name itself, and this machine may be unable to. */
+    if (!client->by_proxy || !has_proxy() || !may_go_by_proxy(request->url))
+        code = resolve_request(client, request->url, &remaining.timeout_ms, &addresses);
+    if (code != CURLE_OK)
+        return code;
+    http_client_prepare(client, &remaining);
+    SET(client, CURLOPT_RESOLVE, addresses);
+    code = curl_easy_perform(client->curl);
+    SET(client, CURLOPT_RESOLVE, NULL);
+    curl_slist_free_all(addresses);
     (void)curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, status);
     return code;
 }

@@ -46,4 +46,9 @@ int64_t http_client_retry_after_ms(const struct http_client *client);
 void http_client_break_off(struct http_client *client);
 void http_client_close(struct http_client *client);
 
+/* Resolves the host of `url` (net/resolver.h), and blocks for at most `timeout_ms`. `*addresses` gets a list for
+ * CURLOPT_RESOLVE, which the caller frees. It is NULL on failure, and for a host that is left to libcurl, such as a numeric
+ * address. Returns CURLE_OPERATION_TIMEDOUT while the lookup is in progress, or CURLE_COULDNT_RESOLVE_HOST. */
+CURLcode http_resolve_url(const char *url, uint32_t timeout_ms, struct curl_slist **addresses);
+
 #endif

@@ -33,6 +33,7 @@ bool checkup_port_is_open(const struct checkup *checkup, const char *address)
     (void)curl_easy_setopt(curl, CURLOPT_URL, url);
     (void)curl_easy_setopt(curl, CURLOPT_PROXY, "");
     (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    (void)curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* Do not wait for a DNS lookup after the timeout. */
     (void)curl_easy_setopt(curl, CURLOPT_CONNECT_ONLY, 1L);
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)checkup->cli->timeout_ms);
     bool is_open = curl_easy_perform(curl) == CURLE_OK;

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "net/http_client.h"
 
 #define ANSWER_MS 3000L
 #define AGAIN_MS (10 * 60 * 1000)
@@ -47,6 +48,10 @@ static void ask(uv_work_t *work)
     CHECK(curl != NULL && headers != NULL &&
           curl_slist_append(headers, "Accept: application/json, text/event-stream") != NULL);
     (void)curl_easy_setopt(curl, CURLOPT_URL, probe->config->url);
+    struct curl_slist *addresses;
+    (void)http_resolve_url(probe->config->url, 0, &addresses);
+    (void)curl_easy_setopt(curl, CURLOPT_RESOLVE, addresses);
+    (void)curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L); /* A slow lookup must not occupy the thread pool. */
     (void)curl_easy_setopt(curl, CURLOPT_PROXY, "");
     (void)curl_easy_setopt(curl, CURLOPT_USERAGENT, "lapse-probe");
     (void)curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
@@ -63,6 +68,7 @@ static void ask(uv_work_t *work)
     (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &probe->status);
     curl_easy_cleanup(curl);
     curl_slist_free_all(headers);
+    curl_slist_free_all(addresses);
 }
 
 static void on_asked(uv_work_t *work, int ignored)

@@ -24,6 +24,7 @@
 #include "base/check.h"
 #include "client/mcp/http_text.h"
 #include "client/mcp/limits.h"
+#include "net/http_client.h"
 
 #define SET(transfer, option, value) CHECK(curl_easy_setopt((transfer)->easy, option, value) == CURLE_OK)
 
@@ -51,7 +52,7 @@ struct transfer {
     struct mcp_call *call;  /* NULL: it has none, or the core has forgotten it */
     struct transfer *other; /* of a call its cancellation, and the other way round */
     CURL *easy;
-    struct curl_slist *headers;
+    struct curl_slist *headers, *addresses;
     uv_timer_t timer;
     uint64_t start_ms, end_ms; /* by the loop's clock: not before; given up then, unless it is 0 */
     uint64_t again_ms;         /* when to repeat its cancellation; 0: not known yet */
@@ -274,6 +275,9 @@ static struct transfer *transfer_new(struct link *link, enum transfer_kind kind,
     event_reader_init(&transfer->events, LIMIT_MCP_RESULT_BYTES);
     add_headers(transfer, message);
     SET(transfer, CURLOPT_URL, config->url);
+    /* If no address is cached yet, libcurl resolves the name, and later transfers use the result of our lookup. */
+    (void)http_resolve_url(config->url, 0, &transfer->addresses);
+    SET(transfer, CURLOPT_RESOLVE, transfer->addresses);
     SET(transfer, CURLOPT_PROTOCOLS_STR, "http,https");
     SET(transfer, CURLOPT_PROXY, "");
     /* A call has its connection to itself, since the connection's end is its cancellation. */
@@ -360,6 +364,7 @@ static void transfer_free(struct transfer *transfer)
     (void)curl_multi_remove_handle(link->server->multi, transfer->easy);
     curl_easy_cleanup(transfer->easy);
     curl_slist_free_all(transfer->headers);
+    curl_slist_free_all(transfer->addresses);
     buf_free(&transfer->request);
     buf_free(&transfer->received);
     buf_free(&transfer->events.data);
@@ -613,6 +618,9 @@ lapse_result http_server_new(uv_loop_t *loop, const struct mcp_config *config, s
         free(made);
         return result;
     }
+    struct curl_slist *addresses;
+    (void)http_resolve_url(config->url, 0, &addresses); /* Starts the DNS lookup before the first call needs it. */
+    curl_slist_free_all(addresses);
     made->loop = loop;
     made->config = config;
     made->multi = curl_multi_init();

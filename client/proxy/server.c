@@ -8,11 +8,16 @@
 #include "base/check.h"
 #include "client/limits.h"
 #include "client/postgres/pg_message.h"
+#include "net/resolver.h"
 
 #define CONNECT_TIMEOUT_S "5"
 /* A server that has gone, or a network that has, is noticed within it, and as long after a connection fell silent. */
 #define TCP_TIMEOUT_MS "10000"
 #define TCP_SILENCE_S "10"
+/* How long to wait for the resolver before a name is left to libpq. */
+#define RESOLVE_TIMEOUT_MS 250
+/* Upper bound for the list of all addresses of a database's servers. */
+#define LIST_BYTES_MAX (AGENT_PATH_SIZE * LIMIT_RESOLVER_ADDRESSES * RESOLVER_ADDRESS_SIZE)
 
 struct parameters {
     const char *names[24], *values[24];
@@ -30,25 +35,44 @@ static void add(struct parameters *parameters, const char *name, const char *val
 
 /* ---- Where */
 
+/* The values of libpq's parameters host, hostaddr and port: comma-separated lists of equal length. */
 struct address {
-    char hosts[AGENT_PATH_SIZE], ports[AGENT_PATH_SIZE];
+    struct buf hosts, numeric_hosts, ports;
 };
+
+static void append_item(struct buf *list, bool is_first, struct slice item)
+{
+    CHECK(lapse_is_ok(buf_printf(list, "%s%.*s", is_first ? "" : ",", (int)item.len, (const char *)item.data)));
+}
+
+/* Appends one item for each address of the host, because libpq would block for a DNS lookup at every connection. If no
+ * address is known, hostaddr is empty and libpq resolves the name. */
+static void append_host(struct address *place, struct slice host, struct slice port)
+{
+    char name[AGENT_PATH_SIZE];
+    struct resolver_addresses found;
+    if (!slice_to_cstr(host, name, sizeof name) ||
+        !lapse_is_ok(resolver_resolve(name, RESOLVER_VERIFIED, RESOLVE_TIMEOUT_MS, &found, NULL)))
+        found = (struct resolver_addresses){.count = 1};
+    for (unsigned i = 0; i < found.count; i++) {
+        const bool is_first = place->hosts.len == 0;
+        append_item(&place->hosts, is_first, host);
+        append_item(&place->numeric_hosts, is_first, slice_str(found.items[i]));
+        append_item(&place->ports, is_first, port);
+    }
+}
 
 /* "a:1,[::1]:2" as libpq has it: "a,::1" and "1,2". */
 static void split_hosts(const char *server, struct address *place)
 {
-    size_t n_hosts = 0, n_ports = 0;
     while (*server != '\0') {
         size_t len = strcspn(server, ",");
         const char *colon = server + len;
         while (colon > server && *colon != ':')
             colon--;
         bool bracketed = *server == '[' && colon[-1] == ']';
-        const char *comma = n_hosts == 0 ? "" : ",";
-        n_hosts += (size_t)snprintf(place->hosts + n_hosts, sizeof place->hosts - n_hosts, "%s%.*s", comma,
-                                    (int)(colon - server) - 2 * bracketed, server + bracketed);
-        n_ports += (size_t)snprintf(place->ports + n_ports, sizeof place->ports - n_ports, "%s%.*s", comma,
-                                    (int)(server + len - colon) - 1, colon + 1);
+        append_host(place, slice_of(server + bracketed, (size_t)(colon - server - 2 * bracketed)),
+                    slice_of(colon + 1, (size_t)(server + len - colon - 1)));
         server += len + (server[len] == ',');
     }
 }
@@ -57,8 +81,14 @@ static void split_socket(const char *server, struct address *place)
 {
     const char *path = server + strlen("unix:"), *name = strstr(path, "/.s.PGSQL.");
     CHECK(name != NULL); /* config.c */
-    (void)snprintf(place->hosts, sizeof place->hosts, "%.*s", (int)(name - path), path);
-    (void)snprintf(place->ports, sizeof place->ports, "%s", name + strlen("/.s.PGSQL."));
+    append_item(&place->hosts, true, slice_of(path, (size_t)(name - path)));
+    append_item(&place->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
+}
+
+static void add_list(struct parameters *parameters, const char *name, struct buf *list)
+{
+    CHECK(lapse_is_ok(buf_append(list, "", 1)));
+    add(parameters, name, (const char *)list->data);
 }
 
 static void add_place(struct parameters *parameters, const struct proxy_database *database, const char *at,
@@ -67,8 +97,9 @@ static void add_place(struct parameters *parameters, const struct proxy_database
     bool beside = proxy_database_is_beside(database);
     const char *server = at == NULL || *at == '\0' ? database->server : at;
     (beside ? split_socket : split_hosts)(server, place);
-    add(parameters, "host", place->hosts);
-    add(parameters, "port", place->ports);
+    add_list(parameters, "host", &place->hosts);
+    add_list(parameters, "hostaddr", &place->numeric_hosts);
+    add_list(parameters, "port", &place->ports);
     add(parameters, "passfile", database->passwords);
     if (beside)
         return;
@@ -122,8 +153,11 @@ typedef PGconn *(*connect_cb)(const char *const *names, const char *const *value
 static PGconn *make(const struct proxy_database *database, const struct server_login *login, connect_cb connect)
 {
     struct parameters parameters = {.n = 0};
-    struct address place = {.hosts = ""};
+    struct address place;
     struct buf options;
+    buf_init(&place.hosts, LIST_BYTES_MAX);
+    buf_init(&place.numeric_hosts, LIST_BYTES_MAX);
+    buf_init(&place.ports, LIST_BYTES_MAX);
     buf_init(&options, 256 * 1024);
     /* PostgreSQL takes the last of several values, so the person's wishes come after the file's settings. */
     const char *wish = login->wishes == NULL ? "" : login->wishes;
@@ -147,6 +181,9 @@ static PGconn *make(const struct proxy_database *database, const struct server_l
     add(&parameters, "gssencmode", "disable");
     PGconn *made = connect(parameters.names, parameters.values, 0);
     buf_free(&options);
+    buf_free(&place.hosts);
+    buf_free(&place.numeric_hosts);
+    buf_free(&place.ports);
     return made;
 }
 
