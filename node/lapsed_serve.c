@@ -13,6 +13,7 @@
 #include "base/limits.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
+#include "net/resolver.h"
 #include "node/config/host_port.h"
 #include "node/lapsed_signals.h"
 
@@ -103,6 +104,11 @@ static int report_end(lapse_result result, const struct lapse_error *error)
     return lapsed_exit_code(result.code);
 }
 
+static void log_dns_cache_error(const char *message)
+{
+    log_warn("cannot save the DNS cache", LOG_STR("error", message));
+}
+
 int lapsed_serve(const struct lapsed_service *service)
 {
     struct node *node = NULL;
@@ -119,6 +125,8 @@ int lapsed_serve(const struct lapsed_service *service)
         log_warn("core dumps can't be switched off");
     raise_descriptors(&config);
     log_info("starting", LOG_STR("version", LAPSE_VERSION), LOG_STR("data_dir", service->config->data_dir));
+    if (!lapse_is_ok(resolver_use_directory(config.data_dir, log_dns_cache_error, &error)))
+        log_warn("ignoring the DNS cache", LOG_STR("error", error.message));
     signals_start();
     log_queue_start();
     lapse_result result = node_start(&config, &node, &error);

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "client/include/lapse.h"
+#include "net/resolver.h"
 #include "proto/api/metadata.h"
 
 #define HANDSHAKE_TIMEOUT_MS 5000
@@ -67,6 +68,7 @@ static lapse_result endpoint_add(struct link *link, struct slice text, struct la
     if (!slice_to_cstr(text, endpoint->text, sizeof endpoint->text))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "an endpoint is longer than %d characters",
                           LINK_ENDPOINT_SIZE - 1);
+    resolver_prefetch(endpoint->host, RESOLVER_CLUSTER); /* A failover must not wait for DNS. */
     link->n_endpoints++;
     return result;
 }

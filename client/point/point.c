@@ -7,9 +7,12 @@
 #include "base/clock.h"
 #include "base/log_queue.h"
 #include "base/notify.h"
+#include "net/resolver.h"
 
 /* Names of all settings and databases. */
 #define NAMES_MAX (16u * 1024)
+/* How often host names are looked up again, so that a failover finds recent addresses in the DNS cache. */
+#define DNS_REFRESH_MS 30000
 
 /* ---- The guard's thread */
 
@@ -124,6 +127,18 @@ static void on_signal(uv_signal_t *handle, int signal)
     point->callbacks.stop(point, signal);
 }
 
+static void log_dns_cache_error(const char *message)
+{
+    log_warn("cannot save the DNS cache", LOG_STR("error", message));
+}
+
+static void load_dns_cache(const char *directory)
+{
+    struct lapse_error error;
+    if (directory[0] != '\0' && !lapse_is_ok(resolver_use_directory(directory, log_dns_cache_error, &error)))
+        log_warn("ignoring the DNS cache", LOG_STR("error", error.message));
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct point *point = timer->data;
@@ -136,6 +151,7 @@ static void on_timer(uv_timer_t *timer)
     point->put_out = status.state == LAPSE_GUARD_FENCED;
     if (point->callbacks.catalog != NULL)
         catalog_sender_tick(point, status.state == LAPSE_GUARD_DECIDING);
+    resolver_refresh(DNS_REFRESH_MS);
     point->callbacks.tick(point);
 }
 
@@ -160,6 +176,7 @@ lapse_result point_begin(struct point *point, const struct point_options *option
     CHECK(uv_timer_start(&point->timer, on_timer, point->callbacks.tick_ms, point->callbacks.tick_ms) == 0);
     point->timer.data = point;
     tls_watch_start(&point->certificate, &point->loop, &files, read_certificate, point);
+    load_dns_cache(config->state_directory);
     lapse_result result = notify_check_support(error);
     if (lapse_is_ok(result))
         result = history_file_open(config->state_directory, options->accept_new_history, &point->history, error);

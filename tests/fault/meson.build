@@ -12,6 +12,8 @@ endforeach
 
 test('fault strangers', python, args: [files('test_strangers.py')], suite: 'fault', timeout: 600, env: fault_env, depends: [lapsed, lapse_exe])
 test('fault distances', python, args: [files('test_distances.py')], suite: ['fault', 'once'], timeout: 600, env: fault_env, depends: [lapsed, lapse_exe, guard_probe])
+# It needs mount and network namespaces, and is skipped without them.
+test('fault dns', python, args: [files('test_dns.py')], suite: ['fault', 'once'], timeout: 1800, env: fault_env, depends: [lapsed, lapse_exe])
 # faketime must be loaded before all else, and so must the sanitizers.
 test('fault paused machine', python, args: [files('test_paused_machine.py')], suite: ['fault', 'once'], timeout: 1800, priority: 1,
   env: fault_env, depends: [lapsed, lapse_exe, guard_probe])

@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "net/resolver.h"
 #include "node/shared/memory.h"
 #include "node/shared/metrics.h"
 #include "tests/sim/system/runtime/scheduler.h"
@@ -179,6 +180,7 @@ WRAP(void, memory_look, (const struct memory *memory, struct memory_use *use))
 WRAP(uint64_t, memory_of_process, (const struct memory *memory)) { return 0; }
 WRAP(uint64_t, heap_used, (void)) { return 0; }
 WRAP(void, forced_exit_after, (uint32_t ms)) {}
+WRAP(void, resolver_prefetch, (const char *host, enum resolver_use use)) {}
 WRAP(void, thread_set_name, (const char *name)) {}
 WRAP(void, thread_take_short_turns, (void)) {}
 WRAP(void, thread_give_way, (void)) {}

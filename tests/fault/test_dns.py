@@ -1,0 +1,221 @@
+#!/usr/bin/python3
+"""Nodes, enforcement points and commands while DNS is slow or silent, with the C library's own resolver (docs/dns.md)."""
+
+import http.server
+import json
+import math
+import os
+import pathlib
+import shutil
+import signal
+import ssl
+import sys
+import threading
+import unittest
+
+sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[1] / "e2e" / name) for name in ("", "databases", "mcp")]
+
+import slow_dns  # noqa: E402
+import test_proxy  # noqa: E402
+from gateway import Gateway, Raw  # noqa: E402
+from harness import LAPSE, LONG_LEASES, Cluster, eventually, free_ports, run  # noqa: E402
+from postgres import programs, unprivileged  # noqa: E402
+from proxies import Process, fetch  # noqa: E402
+
+# Longer than the connect timeouts of nodes and clients, and than the timeout of the webhook below.
+SLOW_S = 3
+# Shorter than a lookup at a silent server, so a program that waits for the lookup fails the test.
+EXIT_TIMEOUT_S = 90
+SERVER = "server.example.org"
+RESULT = {"content": [{"type": "text", "text": "done"}]}
+
+
+def name_of(node):
+    return f"lapse{node.id}.example.org"
+
+
+class NamedCluster(Cluster):
+    """Members and clients refer to the nodes by name. The nodes listen on numeric addresses."""
+
+    def __init__(self):
+        super().__init__(places=[(f"127.0.1.{i}", ()) for i in (1, 2, 3)])
+        self.zone = {name_of(node): [node.host] for node in self.nodes}
+        self.endpoints = ",".join(f"{name_of(node)}:{node.client_port}" for node in self.nodes)
+        self.command_cache = self.dir / "cache/lapse/dns-cache"
+
+    @property
+    def members(self):
+        return ",".join(f"{node.id}={name_of(node)}:{node.peer_port}" for node in self.nodes)
+
+    def environment(self, user):
+        return {**super().environment(user), "LAPSE_ENDPOINTS": self.endpoints, "XDG_CACHE_HOME": str(self.dir / "cache")}
+
+    def list_grants(self):
+        return self.lapse("operator", "list", timeout=EXIT_TIMEOUT_S)
+
+
+def read_cache(path):
+    lines = path.read_text().splitlines() if path.exists() else []
+    return {name: addresses for name, *addresses in map(str.split, lines)}
+
+
+class Members(unittest.TestCase):
+    def setUp(self):
+        cluster = NamedCluster()
+        self.dns = self.enterContext(slow_dns.NameServer(cluster.zone))
+        self.cluster = self.enterContext(cluster)
+
+    def wait_cached(self, node, other):
+        eventually("the node has saved its peer's address", lambda: read_cache(node.dir / "dns-cache").get(name_of(other)) == [other.host])
+
+    def create_agent(self):
+        """Returns the agent, and a function that returns whether the agent holds a lease."""
+        certificate, key, ca = self.cluster.pki.files("proxy1")
+        http_port, metrics_port = free_ports(2)
+        config = self.cluster.dir / "agent.conf"
+        config.write_text(f"[cluster]\nendpoints = {self.cluster.endpoints}\ncertificate = {certificate}\nkey = {key}\nauthorities = {ca}\n"
+                          f"[point]\nid = web1\nscope = web/*\nstate-directory = {self.cluster.dir}/agent\n[http]\nlisten = 127.0.0.1:{http_port}\n"
+                          f"[metrics]\nlisten = 127.0.0.1:{metrics_port}\n[map all]\nsubject = user:${{header:X-User}}\nresource = web/all\naction = read\n")
+        agent = Process("agent", self.cluster.dir, LAPSE, "agent", "--config", config)
+        self.addCleanup(agent.stop, signal.SIGKILL)
+        return agent, lambda: fetch(metrics_port, "/readyz")[0] == 200
+
+    def test_nodes_agents_and_commands_restart_while_dns_is_silent(self):
+        cluster = self.cluster
+        agent, is_deciding = self.create_agent()
+        agent.start()
+        eventually("the agent has saved all endpoints", lambda: read_cache(cluster.dir / "agent/dns-cache") == cluster.zone)
+        eventually("the command has saved all endpoints", lambda: cluster.list_grants() and read_cache(cluster.command_cache) == cluster.zone)
+        for node in cluster.nodes:
+            for other in set(cluster.nodes) - {node}:
+                self.wait_cached(node, other)
+        eventually("the agent holds a lease", is_deciding)
+        self.assertEqual(agent.stop(), 0)
+        for node in cluster.nodes:
+            node.kill()
+
+        self.dns.delay_s = math.inf
+        for node in cluster.nodes:
+            node.start()
+        cluster.wait_ready()
+        agent.start()
+        eventually("the restarted agent holds a lease", is_deciding)
+        cluster.list_grants()
+
+        for program in (agent, cluster.nodes[0]):
+            program.process.terminate()
+            self.assertEqual(program.process.wait(EXIT_TIMEOUT_S), 0)
+            program.process = None
+
+    def test_late_answers_are_used_when_the_cache_is_damaged(self):
+        cluster, node = self.cluster, self.cluster.followers()[0]
+        node.kill()
+        cluster.command_cache.parent.mkdir(parents=True)
+        for path in (node.dir / "dns-cache", cluster.command_cache):
+            path.write_bytes(b"lapse1.example.org 127.0.\0\xff")
+
+        self.dns.delay_s = SLOW_S
+        node.start()
+        self.assertIn(f"ignoring the DNS cache: line 1 of {cluster.command_cache}", cluster.list_grants().stderr)
+        eventually("the node has rejoined", node.is_ready)
+        self.assertIn("ignoring the DNS cache", node.log())
+        self.wait_cached(node, cluster.leader())
+        eventually("the command has replaced the file", lambda: "DNS cache" not in cluster.list_grants().stderr)
+
+    def test_a_node_is_found_at_its_new_address_while_dns_is_slow(self):
+        cluster, moved = self.cluster, self.cluster.followers()[0]
+        others = [node for node in cluster.nodes if node is not moved]
+        for node in others:
+            self.wait_cached(node, moved)
+        self.dns.delay_s = SLOW_S
+        moved.kill()
+        moved.host = "127.0.1.9"
+        self.dns.zone[name_of(moved)] = [moved.host]
+        moved.start()
+        eventually("the moved node has rejoined", moved.is_ready)
+        for node in others:
+            self.wait_cached(node, moved)
+
+
+class HttpServer(http.server.ThreadingHTTPServer):
+    """Records the JSON body of each POST, and responds with a JSON-RPC result."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            self.server.requests.append(request)
+            body = json.dumps({"jsonrpc": "2.0", "id": request.get("id"), "result": RESULT}).encode()
+            self.send_response(200)
+            self.send_header("Content-Type", "application/json")
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, *_):
+            pass
+
+    def __init__(self, test, certificate=None, key=None):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.requests = []
+        if certificate:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(certificate, key)
+            self.socket = context.wrap_socket(self.socket, server_side=True)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        test.addCleanup(self.server_close)
+        test.addCleanup(self.shutdown)
+
+
+class OtherServers(unittest.TestCase):
+    def setUp(self):
+        self.dns = self.enterContext(slow_dns.NameServer({SERVER: ["::1", "127.0.0.1"]}))
+
+    def test_a_webhook_is_delivered_although_a_lookup_exceeds_its_timeout(self):
+        cluster = Cluster(nodes=1)
+        certificate, key, config = (cluster.dir / name for name in ("receiver.pem", "receiver.key", "webhooks.conf"))
+        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=receiver", "-addext", f"subjectAltName=DNS:{SERVER}",
+            "-out", certificate, "-keyout", key)
+        receiver = HttpServer(self, certificate, key)
+        config.write_text(f"[chat]\nurl = https://{SERVER}:{receiver.server_port}/\nca-file = {certificate}\ntimeout = 2s\nevents = APPROVED\n")
+        cluster.settings["webhooks-file"] = config
+        self.dns.delay_s = SLOW_S
+        with cluster:
+            eventually("the webhook is in place", lambda: cluster.leader().metric("lapse_webhooks") == 1)
+            grant = cluster.request_active()
+            eventually("the event is delivered", lambda: any(event["subject"] == grant.id for event in receiver.requests))
+
+    def test_a_tool_call_succeeds_although_a_lookup_exceeds_the_connect_timeout(self):
+        server = HttpServer(self)
+        self.dns.delay_s = 6
+        with Cluster(nodes=1, settings=LONG_LEASES) as cluster, Gateway(cluster, "tools", f"http://{SERVER}:{server.server_port}/mcp") as gateway:
+            agent = Raw(gateway, gateway.token()[1])
+            eventually("the server's result arrives", lambda: agent.new("tools/call", name="echo", arguments={}).result == RESULT)
+
+    @unittest.skipUnless(programs(), "there is no PostgreSQL server: install postgresql")
+    @unittest.skipIf(pathlib.Path("/proc/self/uid_map").read_text().split()[2] == "1", "PostgreSQL needs a second user: run the test as root")
+    def test_the_proxy_opens_and_terminates_sessions_while_dns_is_silent(self):
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        self.server = self.enterContext(test_proxy.Postgres())
+        self.server.sql(test_proxy.SCHEMA)
+        self.cluster.pki.issue("postgres", "workload/postgres", [SERVER])
+        certificate, key, ca = self.cluster.pki.files("postgres")
+        for path in (certificate, key):
+            os.chown(shutil.copy(path, self.server.data), unprivileged()["user"], unprivileged()["group"])
+        self.server.configure({"ssl": "on", "ssl_cert_file": certificate.name, "ssl_key_file": key.name})
+        self.server.reload()
+        proxy = test_proxy.Proxy(self, lease_ms=60000, server=f"{SERVER}:{self.server.port}", authorities=ca).start()
+        self.addCleanup(proxy.stop, signal.SIGINT)
+        grant = self.cluster.request_active(resource=test_proxy.RESOURCE, actions=("read",))
+        eventually("the proxy admits the user", lambda: proxy.psql("read", "select 1").returncode == 0)
+
+        self.dns.delay_s = math.inf
+        self.server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'lapse_proxy'")
+        eventually("the watchdog has reconnected", lambda: proxy.psql("read", "select 1").returncode == 0)
+        session = self.enterContext(test_proxy.Session(proxy, "read", "orders"))
+        self.cluster.lapse("oncall", "revoke", grant.id, "--reason", "no longer needed")
+        self.assertNotIn(session.pid, self.server.backends("orders_read"))
+
+
+if __name__ == "__main__":
+    slow_dns.enter()
+    unittest.main()
