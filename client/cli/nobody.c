@@ -86,16 +86,29 @@ int nobody_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, c
     return code;
 }
 
-void nobody_tell(struct cli *cli, enum lapse_lock_kind kind, const char *name)
+/* Prints `begin` and the most similar names if `name` does not exist. Returns true if it has printed them. */
+static bool report_unknown(struct cli *cli, const char *begin, enum lapse_lock_kind kind, const char *name)
 {
     const struct lapse_find_args args = {.kind = kind, .name = name};
     struct lapse_found found;
     struct lapse_error error;
     if (!lapse_is_ok(lapse_find(cli->client, &args, cli->timeout_ms, &found, &error)))
-        return;
-    if (!found.known)
-        print_unknown("Note: ", kind, &found);
+        return false;
+    const bool is_unknown = !found.known;
+    if (is_unknown)
+        print_unknown(begin, kind, &found);
     lapse_found_free(&found);
+    return is_unknown;
+}
+
+void nobody_tell(struct cli *cli, enum lapse_lock_kind kind, const char *name)
+{
+    (void)report_unknown(cli, "Note: ", kind, name);
+}
+
+int nobody_require(struct cli *cli, enum lapse_lock_kind kind, const char *name)
+{
+    return report_unknown(cli, "lapse: ", kind, name) ? CLI_NOBODY : CLI_OK;
 }
 
 /* Roles are for callers, and these are people or have a SPIFFE ID: nobody ever calls as "workload:NAME". */

@@ -17,8 +17,10 @@ int nobody_check(struct cli *cli, enum lapse_lock_kind kind, const char *name, c
 int nobody_check_member(struct cli *cli, const char *member);
 /* Only prints a note when `name` doesn't exist. */
 void nobody_tell(struct cli *cli, enum lapse_lock_kind kind, const char *name);
+/* Prints an error and returns CLI_NOBODY if `name` does not exist. Otherwise returns CLI_OK. */
+int nobody_require(struct cli *cli, enum lapse_lock_kind kind, const char *name);
 
-/* The same for each name in a filter that has matched nothing. */
+/* Prints the note for each name in a filter that has matched nothing. */
 void nobody_tell_filter(struct cli *cli, const struct lapse_filter *filter);
 
 /* Prints the error, with a suggestion when the first operand is unknown. Returns the exit code. */

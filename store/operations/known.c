@@ -94,16 +94,25 @@ static void visit_locked(const struct store *store, int kind, struct visiting *v
     }
 }
 
+/* The ID of an enforcement point stays reserved for its owner after its last instance has ended. */
+static void visit_points(const struct store *store, struct visiting *visiting)
+{
+    struct point point;
+    const struct object *owner;
+    for (uint32_t i = 0; store_point_at(store, i, &point); i++)
+        visiting->visit(visiting->arg, point.id);
+    for (uint32_t i = 0; (owner = object_at(&store->objects, OBJECT_POINT_OWNER, i)) != NULL; i++)
+        visiting->visit(visiting->arg, owner->name);
+}
+
 void store_each_name(const struct store *store, int kind, store_name_cb visit, void *arg)
 {
     struct visiting visiting = {visit, arg};
-    struct point point;
     visit_locked(store, kind, &visiting);
     if (kind == LOCK_RESOURCE)
         visit_resources(store, &visiting);
     else if (kind == LOCK_SUBJECT)
         visit_people(store, &visiting);
     else
-        for (uint32_t i = 0; store_point_at(store, i, &point); i++)
-            visit(arg, point.id);
+        visit_points(store, &visiting);
 }

@@ -56,6 +56,18 @@ class Exposures(unittest.TestCase):
         self.assertEqual(self.exposures("--point", "listed"), [])
         self.lapse("exposures", "resolve", exposure, "--reason", "checked", code=3)
 
+    def test_an_unknown_grant_or_point_is_an_error(self):
+        grant = self.cluster.request_active(resource="spelled/db")
+        with self.point("spelled"):
+            for known in (["--grant", grant.id], ["--point", "spelled"]):
+                self.assertIn("No open exposures", self.lapse("exposures", *known).stdout)
+            unknown = self.lapse("exposures", "--point", "speled", code=6)
+            self.assertRegex(unknown.stderr, r"no enforcement point .* speled.*did you mean spelled\?")
+            self.assertEqual(unknown.stdout, "")
+        unknown = self.lapse("exposures", "--grant", grant.id[:-12] + "0" * 12, code=3)
+        self.assertIn("doesn't exist", unknown.stderr)
+        self.assertEqual(unknown.stdout, "")
+
     def test_a_selector_attests_only_its_part(self):
         first, second = (self.cluster.request_active(resource=f"divided/{name}") for name in ("a", "b"))
         self.abandon("divided")

@@ -27,20 +27,6 @@ static int parse_selector(const struct cli *cli, struct lapse_exposure_selector 
     return CLI_OK;
 }
 
-static int cmd_exposures(struct cli *cli)
-{
-    struct lapse_list_exposures_args args = {.page_token = cli->page_token};
-    const int code = parse_selector(cli, &args.selector);
-    if (code != CLI_OK)
-        return code;
-    struct cli_table table = exposures_table;
-    const struct lapse_filter names = {.subject = args.selector.subject, .resource = args.selector.resource};
-    table.filter = &names;
-    return cli_list_print(cli, &cli_exposures, &args, &table);
-}
-
-/* --- Attestations --- */
-
 struct exposure_ids {
     uint64_t *ids;
     size_t n;
@@ -66,6 +52,56 @@ static int list_ids(struct cli *cli, const struct lapse_exposure_selector *selec
     struct lapse_error error;
     return lapse_is_ok(cli_list_each(cli, &cli_exposures, &args, collect_id, list, &error)) ? CLI_OK : cli_fail(&error);
 }
+
+/* Fails unless the ID names a grant or a task. A task can outlast its first grant. Returns an exit code. */
+static int require_grant(struct cli *cli, const char *id)
+{
+    struct lapse_grant_view view;
+    struct lapse_task_list tasks;
+    struct lapse_error error;
+    if (lapse_is_ok(lapse_get(cli->client, &(struct lapse_get_args){.grant_id = id}, cli->timeout_ms, &view, &error))) {
+        lapse_grant_view_free(&view);
+        return CLI_OK;
+    }
+    struct lapse_error task_error;
+    if (error.code != LAPSE_NOT_FOUND ||
+        !lapse_is_ok(lapse_list_tasks(cli->client, &(struct lapse_list_objects_args){.prefix = id}, cli->timeout_ms,
+                                      &tasks, &task_error)))
+        return cli_fail(&error);
+    const bool is_task = tasks.n_tasks > 0;
+    lapse_task_list_free(&tasks);
+    return is_task ? CLI_OK : cli_fail(&error);
+}
+
+/* Fails if the selector matches nothing and names an unknown grant or enforcement point, because an empty list would read
+ * as evidence. Returns an exit code, and has printed the error. */
+static int require_known_names(struct cli *cli, const struct lapse_exposure_selector *selector)
+{
+    struct exposure_ids list = {0};
+    if (selector->grant_id == NULL && selector->point == NULL)
+        return CLI_OK;
+    int code = list_ids(cli, selector, &list);
+    free(list.ids);
+    if (code == CLI_OK && list.n == 0 && selector->grant_id != NULL)
+        code = require_grant(cli, selector->grant_id);
+    if (code == CLI_OK && list.n == 0 && selector->point != NULL)
+        code = nobody_require(cli, LAPSE_LOCK_POINT, selector->point);
+    return code;
+}
+
+static int cmd_exposures(struct cli *cli)
+{
+    struct lapse_list_exposures_args args = {.page_token = cli->page_token};
+    int code = parse_selector(cli, &args.selector);
+    if (code != CLI_OK || (code = require_known_names(cli, &args.selector)) != CLI_OK)
+        return code;
+    struct cli_table table = exposures_table;
+    const struct lapse_filter names = {.subject = args.selector.subject, .resource = args.selector.resource};
+    table.filter = &names;
+    return cli_list_print(cli, &cli_exposures, &args, &table);
+}
+
+/* --- Attestations --- */
 
 static int parse_ids(const struct cli *cli, struct exposure_ids *list)
 {
@@ -233,7 +269,7 @@ EXAMPLES(exposures_examples) = {
     {"the exposures that concern one person", "lapse exposures --subject user:dev1 --output json", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_exposures = {
     "exposures", "", 0, 0, "list access that may still be open although no grant allows it",
-    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command that ends access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its cause, and the action that resolves it. Requires the role operator or auditor, except with --grant for a grant that you may see.\n\n"
+    "An exposure is a record that a session, a database role or a tool call may have outlived its grant. A command that ends access exits with 5 or 7 while an exposure matches it. The list shows when each exposure began, its cause, and the action that resolves it. Requires the role operator or auditor, except with --grant for a grant that you may see. The exit code is 3 if --grant names an unknown grant, and 6 if --point names an unknown enforcement point.\n\n"
     "The kind SESSION means that the enforcement point could not verify a termination, and CANCEL_REQUESTED that it could only request one. TRUNCATED means that the point has too many such sessions to report. UNCONFIRMED means that it did not confirm a revocation within its lease. ABSENT means that the point has stopped or lost its lease, and its work may continue. RESTORE and MERGED result from a restore and from the limit on the number of exposures; only an attestation resolves these two.",
     exposures_flags, exposures_examples, cmd_exposures, true};
 
