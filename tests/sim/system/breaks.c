@@ -8,6 +8,7 @@
 #include "node/shared/promise_gate.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
+#include "tests/sim/system/faults.h"
 #include "tests/sim/system/features.h"
 #include "tests/sim/system/runtime/scheduler.h"
 #include "tests/sim/system/runtime/wrap.h"
@@ -115,19 +116,25 @@ WRAP(bool, location_next, (struct slice * locations, struct slice *pattern, stru
     return has_next;
 }
 
+static bool is_reporting;
+static uint64_t committed_version; /* Of the instance whose report is being applied. */
+
 WRAP(lapse_result, exposure_report_decode,
      (struct slice bytes, struct exposure_report *report, struct lapse_error *error))
 {
     const lapse_result result = __real_exposure_report_decode(bytes, report, error);
     if (is_broken(BREAK_TRUNCATED))
         report->truncated = false;
+    if (is_broken(BREAK_REPORT_STALE) && is_reporting && report->version < committed_version)
+        report->version = committed_version;
     return result;
 }
 
-static bool is_reporting;
-
 WRAP(lapse_result, exposures_apply_report, (struct apply * apply))
 {
+    const uint32_t point = points_find(&apply->store->points, &apply->command->instance);
+    committed_version = point == 0 ? 0 : points_at(&apply->store->points, point)->report_version;
+    faults_keep_report(apply->command);
     is_reporting = true;
     const lapse_result result = __real_exposures_apply_report(apply);
     is_reporting = false;

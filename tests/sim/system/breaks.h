@@ -24,6 +24,8 @@
     X(BREAK_PUT_BACK, "put-back", "an enforcement point forgets its history when it restarts")                         \
     X(BREAK_RESTORE, "restore", "a restore keeps the grants of the backup")                                            \
     X(BREAK_REPORT_ONCE, "report-once", "E1: a guard does not repeat a report that was lost")                          \
+    X(BREAK_REPORT_STALE, "report-stale",                                                                              \
+      "E1: the store accepts a report whose version is older than the committed one")                                  \
     X(BREAK_TRUNCATED, "truncated", "E1: the store takes a truncated report for a complete one")                       \
     X(BREAK_ABANDONED, "abandoned", "E1: a guard treats an abandoned session as terminated")                           \
     X(BREAK_CONFIRM_CLOSING, "confirm-closing", "E2: a guard confirms while a session is still closing")               \

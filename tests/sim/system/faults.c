@@ -348,6 +348,34 @@ static void inject_transient_points(void *unused)
         points_run_transient(grant);
 }
 
+/* The first distinct exposure reports of the run. */
+static struct command kept_reports[64];
+static uint32_t n_kept_reports;
+
+void faults_keep_report(const struct command *command)
+{
+    if (!feature_is_enabled(WITH_DELAYED_REPORTS) || n_kept_reports == ARRAY_LEN(kept_reports))
+        return;
+    for (const struct command *kept = kept_reports; kept < kept_reports + n_kept_reports; kept++)
+        if (random_id_equal(&kept->instance, &command->instance) && slice_equal(kept->value, command->value))
+            return;
+    void *value = memcpy(mem_alloc(command->value.len), command->value.data, command->value.len);
+    kept_reports[n_kept_reports++] = (struct command){.type = COMMAND_REPORT_EXPOSURES,
+                                                      .principal = slice_str(ENFORCER),
+                                                      .instance = command->instance,
+                                                      .value = slice_of(value, command->value.len)};
+}
+
+/* A slow node can commit its copy of a report after the point has sent that report and later ones to another node. */
+static void inject_delayed_reports(void *unused)
+{
+    while (sim_now_us() < world.active_until_us) {
+        thread_sleep(sim_spread(50 * MILLISECOND, SECOND));
+        if (n_kept_reports > 0)
+            (void)cluster_commit(CORE_WRITE, &kept_reports[sim_below(n_kept_reports)]);
+    }
+}
+
 void faults_run(void *unused)
 {
     struct thread *threads[FAULTS_MAX / 8];
@@ -357,6 +385,8 @@ void faults_run(void *unused)
     operator= cluster_connect(OPERATOR, NULL);
     if (feature_is_enabled(WITH_TRANSIENT_POINTS) && host_find("pods") == NULL)
         threads[n++] = thread_spawn(inject_transient_points, NULL);
+    if (feature_is_enabled(WITH_DELAYED_REPORTS))
+        threads[n++] = thread_spawn(inject_delayed_reports, NULL);
     for (;;) {
         if (thread_wait(&command_began, sim_now_us() + sim_between(0, 2 * gap_us)))
             thread_sleep(sim_spread(100, SECOND));

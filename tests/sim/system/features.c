@@ -13,7 +13,7 @@ static uint64_t enabled;
 void features_draw(uint64_t with, uint64_t without)
 {
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
-        enabled |= sim_chance(features[feature].percent) ? FEATURE_BIT(feature) : 0;
+        enabled |= features[feature].percent > 0 && sim_chance(features[feature].percent) ? FEATURE_BIT(feature) : 0;
     enabled = (enabled | with) & ~without;
     for (enum feature feature = 0; feature < FEATURE_COUNT; feature++)
         if (feature_is_enabled(feature))

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* X(identifier, name, percentage of seeds that enable it) */
+/* X(identifier, name, percentage of seeds that enable it; 0: only --with does) */
 #define COMMAND_FEATURES(X)                                                                                            \
     X(WITH_REVOKE, "revoke", 100)                                                                                      \
     X(WITH_REVOKE_RECEIVED, "revoke-received", 15)                                                                     \
@@ -72,7 +72,8 @@
     X(WITH_CLOCK_DRIFT, "clock-drift", 50)                                                                             \
     X(WITH_PREEMPTION, "preemption", 40)                                                                               \
     X(WITH_RESTORE, "restore", 4)                                                                                      \
-    X(WITH_ROLLBACK, "rollback", 5)
+    X(WITH_ROLLBACK, "rollback", 5)                                                                                    \
+    X(WITH_DELAYED_REPORTS, "delayed-reports", 0)
 
 #define FEATURE_IDENTIFIER(identifier, name, percent) identifier,
 enum feature { FEATURES(FEATURE_IDENTIFIER) FEATURE_COUNT };
