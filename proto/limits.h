@@ -11,5 +11,8 @@
 #define LIMIT_USE_PAUSE_MS_MAX (1024 * 1000)
 /* Accounts of one person. Each of their requests looks at all of them. */
 #define LIMIT_ACCOUNTS_PER_PERSON 32u
+/* Maximum number of disabled accounts. At most half of them may be accounts that have never logged in. The lock
+ * of a disabled person counts against this limit, not against LIMIT_LOCKS. */
+#define LIMIT_LEAVERS 262144u
 
 #endif

@@ -46,8 +46,6 @@
 #define LIMIT_BULK_REVOCATIONS_KEPT 16u
 /* Accounts of people. Each keeps a name and the last groups. */
 #define LIMIT_ACCOUNTS 65536u
-/* Maximum number of disabled accounts. At most half of them may be accounts that have never logged in. */
-#define LIMIT_LEAVERS 262144u
 /* Maximum number of eligibilities. */
 #define LIMIT_ELIGIBILITIES 65536u
 /* Maximum number of recertification campaigns. */

@@ -12,6 +12,7 @@
 #include "client/cli/lists.h"
 #include "client/include/lapse_governance.h"
 #include "client/include/lapse_login.h"
+#include "proto/grant/lock.h"
 
 #define HOUR_MS (3600LL * 1000)
 #define ROLES_MAX 5
@@ -143,6 +144,8 @@ static void on_record(void *arg, const struct lapse_audit_record *record, const 
             record->hash.len != start->hash.len || memcmp(record->hash.data, start->hash.data, start->hash.len) != 0;
     if (record->revision <= start->revision)
         return;
+    if (lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))))
+        return; /* It follows from the events of the leaver. */
     if (strcmp(type, "EVENT_LOCKED") == 0) {
         bool is_login = strcmp(audit_text(event, "lock.kind"), "LOCK_LOGIN") == 0;
         json_object_set(since->known[is_login ? LOGOUTS : LOCKS],

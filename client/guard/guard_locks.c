@@ -23,9 +23,19 @@ struct known_lock {
     char name[];
 };
 
+/* As in the store, the locks on logins and on leavers have separate limits. */
+enum quota { QUOTA_OPERATORS, QUOTA_LOGINS, QUOTA_LEAVERS, QUOTAS };
+static const uint32_t quota_limits[QUOTAS] = {LIMIT_LOCKS, LIMIT_LOGINS, LIMIT_LEAVERS};
+
+static enum quota quota_of(enum lock_kind kind, const char *name)
+{
+    return kind == LOCK_LOGIN ? QUOTA_LOGINS : lock_is_of_leaver(slice_str(name)) ? QUOTA_LEAVERS : QUOTA_OPERATORS;
+}
+
 struct guard_locks {
-    struct known_lock **known;
-    uint32_t n, capacity, n_logins, n_targets;
+    struct known_lock **known; /* sorted by name, like a snapshot */
+    uint32_t n, capacity, n_targets;
+    uint32_t n_in_quota[QUOTAS];
     size_t text; /* bytes of all targets */
 };
 
@@ -49,31 +59,38 @@ uint32_t guard_locks_count(const struct guard_locks *locks)
     return locks->n;
 }
 
-/* The place of that name; `n` when it isn't there. */
-static uint32_t place_of(const struct guard_locks *locks, const char *name)
+/* Returns true if a lock has this name. Sets `*place` to its index, or to the index at which it belongs. */
+static bool find_lock(const struct guard_locks *locks, const char *name, uint32_t *place)
 {
-    uint32_t i = 0;
-    while (i < locks->n && strcmp(locks->known[i]->name, name) != 0)
-        i++;
-    return i;
+    uint32_t low = 0, high = locks->n;
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        if (strcmp(locks->known[middle]->name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    *place = low;
+    return low < locks->n && strcmp(locks->known[low]->name, name) == 0;
 }
 
 static void take_out(struct guard_locks *locks, uint32_t place)
 {
     struct known_lock *lock = locks->known[place];
     locks->n_targets -= lock->n_targets;
-    locks->n_logins -= lock->kind == LOCK_LOGIN;
+    locks->n_in_quota[quota_of(lock->kind, lock->name)]--;
     locks->text -= lock->targets_len;
-    locks->known[place] = locks->known[--locks->n];
+    memmove(locks->known + place, locks->known + place + 1, (--locks->n - place) * sizeof *locks->known);
     free(lock);
 }
 
-static void put_in(struct guard_locks *locks, struct known_lock *lock)
+static void put_in(struct guard_locks *locks, uint32_t place, struct known_lock *lock)
 {
     ARRAY_GROW(locks->known, locks->n, locks->capacity);
-    locks->known[locks->n++] = lock;
+    memmove(locks->known + place + 1, locks->known + place, (locks->n++ - place) * sizeof *locks->known);
+    locks->known[place] = lock;
     locks->n_targets += lock->n_targets;
-    locks->n_logins += lock->kind == LOCK_LOGIN;
+    locks->n_in_quota[quota_of(lock->kind, lock->name)]++;
     locks->text += lock->targets_len;
 }
 
@@ -117,24 +134,23 @@ bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
 {
     if (lock->kind != LAPSE_LOCK_SUBJECT && lock->kind != LAPSE_LOCK_RESOURCE && lock->kind != LAPSE_LOCK_LOGIN)
         return true;
-    uint32_t place = place_of(locks, lock->name);
-    /* As in the store: locks by others leave room for each logout. */
-    if (!is_well_formed(lock) ||
-        (place == locks->n &&
-         !(lock->kind == LAPSE_LOCK_LOGIN ? locks->n_logins < LIMIT_LOGINS : locks->n - locks->n_logins < LIMIT_LOCKS)))
+    uint32_t place;
+    const bool is_known = find_lock(locks, lock->name, &place);
+    const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
+    if (!is_well_formed(lock) || (!is_known && locks->n_in_quota[quota] >= quota_limits[quota]))
         return false;
-    if (place < locks->n && locks->known[place]->revision > lock->revision)
+    if (is_known && locks->known[place]->revision > lock->revision)
         return true;
-    if (place < locks->n)
+    if (is_known)
         take_out(locks, place);
-    put_in(locks, copy_lock(lock));
+    put_in(locks, place, copy_lock(lock));
     return true;
 }
 
 void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revision)
 {
-    uint32_t place = place_of(locks, name);
-    if (place < locks->n && locks->known[place]->revision <= revision)
+    uint32_t place;
+    if (find_lock(locks, name, &place) && locks->known[place]->revision <= revision)
         take_out(locks, place);
 }
 

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "client/auditor/audit_event.h"
 #include "client/text/value.h"
+#include "proto/grant/lock.h"
 
 struct undo {
     const json_t *actors;
@@ -351,8 +352,9 @@ void undo_add(struct undo *undo, const json_t *event)
         const json_t *object = audit_member(event, kinds[i].member);
         /* An expected key is not bound to an account yet, and expires by itself. */
         /* An ended login is not put back: its owner logs in again, with a new key. */
+        /* Only the cluster puts and lifts the lock of a leaver. */
         if (object == NULL || strcmp(audit_text(event, "lock.kind"), "LOCK_LOGIN") == 0 ||
-            audit_text(event, "account.key")[0] != '\0')
+            lock_is_of_leaver(slice_str(audit_text(event, "lock.name"))) || audit_text(event, "account.key")[0] != '\0')
             continue;
         json_t *known = known_of(undo, i, object), *last = json_object_get(known, "theirs");
         last = last != NULL ? last : json_object_get(known, "before");

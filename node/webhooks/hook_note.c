@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "base/text.h"
+#include "proto/grant/lock.h"
 
 #define URL_SIZE 1200 /* a console's address, and a page of it */
 
@@ -309,12 +310,12 @@ static bool write_grant(struct hook_note *note, const struct hook_event *event, 
 
 /* --- all else ----------------------------------------------------------------------------------------------------- */
 
-/* Logins end every day, and each leaves a lock behind. */
+/* Logins end every day, and each leaves a lock behind. A leaver has a note for the event DISABLED. */
 static bool write_lock(struct hook_note *note, const struct hook_event *event)
 {
     const json_t *lock = json_object_get(event->value, "lock");
     bool locked = event->type == STORE_EVENT_LOCKED;
-    if (strcmp(hook_text(lock, "kind"), "LOCK_LOGIN") == 0)
+    if (strcmp(hook_text(lock, "kind"), "LOCK_LOGIN") == 0 || lock_is_of_leaver(slice_str(hook_text(lock, "name"))))
         return false;
     say_actor(note, event);
     say(note, !locked                                             ? " lifted the lock on "

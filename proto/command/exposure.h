@@ -5,6 +5,7 @@
 
 #include "base/wire.h"
 #include "proto/command/command.h"
+#include "proto/grant/lock.h"
 
 /* Maximum encoded size of the sessions in one ExposureReport. */
 #define LIMIT_EXPOSURE_REPORT_BYTES (16u * 1024)
@@ -98,7 +99,7 @@ enum selector_kind {
     SELECT_RESOURCE_LOCK = 4, /* `filter.resource` */
     SELECT_LOGOUT = 5,        /* the logins of `filter.person`; with `login`, only that one */
     SELECT_HOLD = 6,          /* the grants that `by` revoked between the barrier's ID and its revision */
-    SELECT_LEAVERS = 7        /* the people who were disabled between the barrier's ID and its revision */
+    SELECT_LEAVERS = 7        /* the people whom the confirmed hold has disabled */
 };
 
 /* The access that a command ends. */
@@ -109,6 +110,8 @@ struct selector {
     bool disallowed;
     struct slice login; /* SHA-256 of the login's key, 32 bytes */
     struct slice by;
+    /* All names of `filter.person` and of `filter.responsible`, at the time of the command. */
+    struct person_names person_names, responsible_names;
 };
 
 /* Returns the outcome of a command whose selector matches an exposure of this kind. */

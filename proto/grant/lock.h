@@ -15,9 +15,17 @@ struct person_names {
     uint32_t n;
 };
 
+static inline bool person_has_name(const struct person_names *person, struct slice name)
+{
+    for (uint32_t i = 0; i < person->n; i++)
+        if (slice_equal(person->names[i], name))
+            return true;
+    return false;
+}
+
 /* As lapse.v1.Lock; slices are borrowed. */
 struct lock {
-    struct slice name; /* "subject:...", "resource:...", "point:...", "login:..." */
+    struct slice name; /* "subject:...", "resource:...", "point:...", "login:...", "leaver:..." */
     enum lock_kind kind;
     struct slice target;
     struct slice reason;
@@ -38,6 +46,14 @@ struct lock {
 _Static_assert(LOCK_NAME_SIZE <= LIMIT_OBJECT_NAME && LIMIT_RESOURCE >= LIMIT_PRINCIPAL, "each name fits");
 /* Writes the name of the lock on a target that is no longer than LIMIT_RESOURCE; the slice is of `name`. */
 struct slice lock_name(enum lock_kind kind, struct slice target, char name[LOCK_NAME_SIZE]);
+
+/* The cluster keeps a subject lock with the name "leaver:PERSON" for each person whom a SCIM client has disabled. It is
+ * independent of an operator's lock on the same person. */
+#define LEAVER_LOCK_PREFIX "leaver:"
+static inline bool lock_is_of_leaver(struct slice name)
+{
+    return slice_starts_with(name, slice_str(LEAVER_LOCK_PREFIX));
+}
 
 /* Whether the lock is in force at `now_ms`. */
 static inline bool lock_holds(const struct lock *lock, int64_t now_ms)

@@ -395,14 +395,33 @@ static void open_unfinished(struct apply *apply, struct grant_id grant, struct s
     digest_add(&store->sum, digest_of_barrier(store, item));
 }
 
-void barrier_begin(struct apply *apply, struct slice scope, const struct selector *selector)
+static struct slice encode_selector(struct store *store, const struct selector *selector)
 {
-    struct buf *encoded = &apply->store->receipts;
-    struct wire_writer writer = wire_writer(encoded);
-    buf_clear(encoded);
+    struct wire_writer writer = wire_writer(&store->receipts);
+    buf_clear(&store->receipts);
     selector_write(&writer, selector);
     CHECK(!writer.failed);
-    open_unfinished(apply, (struct grant_id){{0}}, scope, buf_slice(encoded));
+    return buf_slice(&store->receipts);
+}
+
+/* The names of one person and the strings of a filter, each with a tag and a length, leave room for the numbers. */
+_Static_assert((1 + LIMIT_ACCOUNTS_PER_PERSON + 6) * (LIMIT_PRINCIPAL + 3) + LIMIT_RESOURCE + LIMIT_TICKET +
+                       LIMIT_POLICY + LIMIT_LABEL_KEY + LIMIT_LABEL_VALUE + 256 <=
+                   STRING_BYTES_MAX,
+               "a selector with the names of one person is stored as one string");
+
+void barrier_begin(struct apply *apply, struct slice scope, const struct selector *selector)
+{
+    struct store *store = apply->store;
+    struct selector stored = *selector;
+    selector_record_names(store, &stored);
+    struct slice encoded = encode_selector(store, &stored);
+    if (encoded.len > STRING_BYTES_MAX) { /* Without the second person, the selector covers more access. */
+        stored.filter.responsible = (struct slice){0};
+        stored.responsible_names.n = 0;
+        encoded = encode_selector(store, &stored);
+    }
+    open_unfinished(apply, (struct grant_id){{0}}, scope, encoded);
 }
 
 void barrier_begin_grant(struct apply *apply, uint32_t slot, struct slice scope)

@@ -17,6 +17,12 @@ static int64_t access_began_ms(const struct grant *grant)
     return grant->access_began_ms != 0 ? grant->access_began_ms : grant->activated_ms;
 }
 
+void selector_record_names(const struct store *store, struct selector *selector)
+{
+    selector->person_names = accounts_names(store, selector->filter.person);
+    selector->responsible_names = accounts_names(store, selector->filter.responsible);
+}
+
 static void prepare_selection(struct selection *selection)
 {
     const struct store *store = selection->store;
@@ -24,7 +30,6 @@ static void prepare_selection(struct selection *selection)
     const struct store_filter *filter = &selector->filter;
     struct grant grant;
     struct task task;
-    selection->person = accounts_names(store, filter->person.len > 0 ? filter->person : filter->responsible);
     if (filter->states != 0 && (filter->states & 1u << GRANT_ACTIVE) == 0)
         selection->began_ms = INT64_MAX;
     if (!grant_id_is_zero(filter->task_id) && tasks_find(store, filter->task_id, &task))
@@ -63,6 +68,7 @@ void selection_of_operator(const struct store *store, const struct exposure_sele
     *selection = (struct selection){.store = store, .scope = slice_str("*"), .id = UINT64_MAX, .revision = UINT64_MAX};
     if (selector->subject.len > 0) {
         selection->selector = (struct selector){.kind = SELECT_FILTER, .filter.person = selector->subject};
+        selector_record_names(store, &selection->selector);
     } else if (selector->resource.len > 0) {
         selection->selector.kind = SELECT_RESOURCE_LOCK;
         selection->scope = selector->resource;
@@ -88,18 +94,17 @@ void selection_of_operator(const struct store *store, const struct exposure_sele
 
 /* --- Grants --- */
 
+/* Returns the names of the filter's person, or else of its responsible person. */
+static const struct person_names *selected_names(const struct selector *selector)
+{
+    return selector->filter.person.len > 0 ? &selector->person_names : &selector->responsible_names;
+}
+
 static bool has_name(const struct selection *selection, struct slice name)
 {
-    if (name.len > 0 && selection->selector.kind == SELECT_LEAVERS) {
-        const struct object *object = leavers_of(selection->store, accounts_person(selection->store, name));
-        struct leaver leaver = {0};
-        return object != NULL && leaver_read(object->value, &leaver) && leaver.barrier >= selection->id &&
-               leaver.barrier <= selection->revision;
-    }
-    for (uint32_t i = 0; i < selection->person.n; i++)
-        if (slice_equal(selection->person.names[i], name))
-            return true;
-    return false;
+    if (selection->selector.kind == SELECT_LEAVERS)
+        return leavers_hold_covers(selection->store, selection->id, name);
+    return person_has_name(selected_names(&selection->selector), name);
 }
 
 /* Returns true if the command ends everything of the person, as an offboarding does. */
@@ -115,6 +120,20 @@ static bool was_revoked_by_command(const struct selection *selection, const stru
            grant->ended_revision <= selection->revision;
 }
 
+/* Returns true if the policy that the command applied may have disallowed the grant. The command has revoked each such
+ * grant that was live. An earlier grant can be judged only until the policy changes again. */
+static bool was_disallowed(const struct selection *selection, const struct grant *grant, uint32_t slot)
+{
+    if (was_revoked_by_command(selection, grant))
+        return true;
+    if (!policies_changed_since(selection->store, grant->policy, selection->id))
+        return policies_disallow(selection->store, slot);
+    const struct barriers *barriers = &selection->store->barriers;
+    const int64_t command_ms = (int64_t)u48_get(barrier_at(barriers, barriers_find(barriers, selection->id))->time_ms);
+    return grant->deadline_ms <= command_ms ||
+           (grant_state_is_ended(grant->state) && grant->ended_revision <= selection->revision);
+}
+
 static bool is_selected_by_filter(const struct selection *selection, const struct grant *grant, uint32_t slot)
 {
     struct store_filter filter = selection->selector.filter;
@@ -125,14 +144,12 @@ static bool is_selected_by_filter(const struct selection *selection, const struc
             !has_name(selection, grant->responsible))
             return false;
     }
-    if (filter.responsible.len > 0 && !accounts_same(selection->store, filter.responsible, grant->responsible))
+    if (filter.responsible.len > 0 && !person_has_name(&selection->selector.responsible_names, grant->responsible))
         return false;
     filter.person = filter.responsible = (struct slice){0};
     filter.states = 0; /* an expired grant may still have a session */
-    /* A later version of the policy may allow a grant again, but that does not undo its revocation. */
     return store_filter_matches(&filter, grant) &&
-           (!selection->selector.disallowed || was_revoked_by_command(selection, grant) ||
-            policies_disallow(selection->store, slot));
+           (!selection->selector.disallowed || was_disallowed(selection, grant, slot));
 }
 
 static bool is_same_access(const struct selection *selection, const struct grant *grant, uint32_t slot)
@@ -343,13 +360,14 @@ bool selection_was_checked(const struct selection *selection, struct slice scope
         return search.is_found;
 
     /* The scope has too many grants. The subject index can still rule out a person who has only their own. */
+    const struct person_names *person = selected_names(selector);
     struct barrier barrier;
     barrier_read(&store->barriers, barriers_find(&store->barriers, selection->id), store->strings.chunks, &barrier);
-    if (barrier.grants > 0 || (selection->person.n == 0 && selector->filter.subject.len == 0))
+    if (barrier.grants > 0 || (person->n == 0 && selector->filter.subject.len == 0))
         return true;
-    for (uint32_t i = 0; i < selection->person.n; i++) {
-        const struct requester *requester = requesters_find(store, selection->person.names[i]);
-        if ((requester != NULL && requester->for_others > 0) || search_subject(&search, selection->person.names[i]))
+    for (uint32_t i = 0; i < person->n; i++) {
+        const struct requester *requester = requesters_find(store, person->names[i]);
+        if ((requester != NULL && requester->for_others > 0) || search_subject(&search, person->names[i]))
             return true;
     }
     return search_subject(&search, selector->filter.subject);

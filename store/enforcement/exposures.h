@@ -63,9 +63,8 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
 struct selection {
     const struct store *store;
     struct selector selector;
-    struct slice scope;         /* covers all resources of the selected access */
-    uint64_t id, revision;      /* of the barrier; UINT64_MAX for an operator's selector */
-    struct person_names person; /* of filter.person, or else of filter.responsible */
+    struct slice scope;    /* covers all resources of the selected access */
+    uint64_t id, revision; /* of the barrier; UINT64_MAX for an operator's selector */
     /* SELECT_GRANT: the grant's slot, or 0 if the store has dropped it. */
     uint32_t slot;
     /* When the selected access began. INT64_MAX: it never did. 0: that is unknown. */
@@ -73,6 +72,8 @@ struct selection {
     bool is_unlisted; /* no exposure lists a selected grant */
 };
 
+/* Records the current names of the filter's people, so that a later change of accounts does not change the selector. */
+void selector_record_names(const struct store *store, struct selector *selector);
 void selection_of_barrier(const struct store *store, uint32_t item, struct selection *selection);
 /* Ignores `selector->point`. */
 void selection_of_operator(const struct store *store, const struct exposure_selector *selector,

@@ -293,9 +293,11 @@ static void forget(struct apply *apply, const struct object *object)
     const bool is_name = account_is_certificate(&account);
     tell_movers(apply, &account);
     governance_remove(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
+    locks_update_leaver(apply, person); /* The name of a retired person is free without accounts. */
     if (is_name) {
         locks_update_names(apply, person);
         locks_update_names(apply, id);
+        locks_update_leaver(apply, id);
     }
 }
 

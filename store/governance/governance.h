@@ -106,6 +106,8 @@ void policies_each_person(const struct store *store, store_name_cb visit, void *
 void policies_free(struct store *store);
 /* 0: there is no policy of this name. */
 uint64_t policies_version(const struct store *store, struct slice name);
+/* Returns true if the policy was replaced after that revision, or does not exist. */
+bool policies_changed_since(const struct store *store, struct slice name, uint64_t revision);
 
 /* locks.c */
 lapse_result locks_validate(const struct command *command, struct lapse_error *error) LAPSE_MUST_USE;
@@ -119,6 +121,9 @@ const struct object *locks_of_point(const struct store *store, struct slice id, 
 const struct object *locks_of_login(const struct store *store, struct slice key, int64_t now_ms);
 /* Updates Lock.other_names in the locks on the names of this principal's person, after the names have changed. */
 void locks_update_names(struct apply *apply, struct slice principal);
+/* Puts or lifts the lock "leaver:PERSON", so that it exists exactly while the person is disabled. The store itself decides
+ * by the leavers; enforcement points and watchers decide by this lock. Call it after a change of the person's leavers. */
+void locks_update_leaver(struct apply *apply, struct slice person);
 /* Ends a live login: locks its key until the login's time is over. */
 void locks_put_login(struct apply *apply, const struct login *login);
 /* FAILED_PRECONDITION, with the lock and its reason, when the principal or the resource is locked. An empty name is not

@@ -14,7 +14,9 @@
  *   ? SENDER REVISION   a leaver that is held
  *   ! PERSON HASH       a leaver that is the last operator
  *   # SENDER REVISION   somebody was disabled within the last hour
- *   > SENDER REVISION   a hold has ended, and its leavers are being dealt with; the value is who confirmed it, or empty */
+ *   > SENDER REVISION   a hold has ended, and its leavers are being dealt with; the value is who confirmed it, or empty
+ *   @ NAME BARRIER      the confirmed hold with that barrier has disabled the person with this name
+ *   @ * BARRIER         all such names of that hold are recorded */
 #include "store/governance/leavers.h"
 
 #include <inttypes.h>
@@ -33,8 +35,6 @@
 #include "store/governance/power.h"
 #include "store/limits.h"
 
-/* Who is said to have revoked a leaver's grants; the reason names the sender. */
-#define SCIM_PRINCIPAL "lapse:scim"
 #define HOLD_PREFIX "leavers:"
 _Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_SENDER_NAME <= LIMIT_HOLD_NAME, "each sender can have a hold");
 
@@ -45,6 +45,7 @@ _Static_assert(sizeof HOLD_PREFIX - 1 + LIMIT_SCIM_SENDER_NAME <= LIMIT_HOLD_NAM
 /* Leavers of a hold that are dealt with in one millisecond. */
 #define RELEASED_AT_ONCE 8u
 #define REVISION_DIGITS 16
+#define ALL_RECORDED slice_str("*")
 
 static struct leaver read_leaver(const struct object *object)
 {
@@ -199,6 +200,18 @@ uint32_t store_operators_spared(const struct store *store)
     return store_objects_count(store, OBJECT_SCIM_KEY, slice_str("! "));
 }
 
+static bool has_covered_key(const struct store *store, struct slice name, uint64_t barrier)
+{
+    char buf[LIMIT_OBJECT_NAME];
+    return store_object(store, OBJECT_SCIM_KEY, key_at_revision('@', name, barrier, buf)) != NULL;
+}
+
+bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct slice name)
+{
+    return name.len > 0 && (!has_covered_key(store, ALL_RECORDED, barrier) ||
+                            (name.len <= LIMIT_PRINCIPAL && has_covered_key(store, name, barrier)));
+}
+
 bool leavers_are_held(const struct store *store, struct slice sender)
 {
     return first_key(store, '?', sender) != NULL;
@@ -257,11 +270,20 @@ static void forget_key(struct store *store, struct slice name)
     scim_forget(store, OBJECT_SCIM_KEY, key_of(&leaver, room));
 }
 
+/* Returns a copy of the stored leaver's person, or an empty slice. */
+static struct slice copy_person(const struct store *store, struct slice name, char buf[LIMIT_PRINCIPAL + 1])
+{
+    const struct object *object = store_object(store, OBJECT_LEAVER, name);
+    CHECK(slice_to_cstr(object == NULL ? slice_str("") : read_leaver(object).person, buf, LIMIT_PRINCIPAL + 1));
+    return slice_str(buf);
+}
+
 /* With an event of that type, or with 0 without one. Afterwards `leaver` borrows from the new object. */
 static void put(struct apply *apply, enum store_event_type type, struct leaver *leaver)
 {
     struct store *store = apply->store;
-    char room[LIMIT_OBJECT_NAME];
+    char room[LIMIT_OBJECT_NAME], person[LIMIT_PRINCIPAL + 1];
+    const struct slice previous_person = copy_person(store, leaver->name, person);
     forget_key(store, leaver->name);
     if (type != 0)
         leaver->revision = store->revision + 1;
@@ -272,6 +294,8 @@ static void put(struct apply *apply, enum store_event_type type, struct leaver *
         governance_touch(store, &(struct object){OBJECT_SCIM_KEY, key, leaver->name});
     if (type != 0)
         transition_tell(apply, &(struct store_event){.type = type, .object = now});
+    locks_update_leaver(apply, previous_person);
+    locks_update_leaver(apply, leaver->person);
 }
 
 static struct slice hold_of(struct slice sender, char room[LIMIT_HOLD_NAME + 1])
@@ -298,12 +322,15 @@ static void leave_hold(struct apply *apply, const struct leaver *leaver)
 static void remove_one(struct apply *apply, const struct object *object, struct slice why)
 {
     struct leaver leaver = read_leaver(object);
+    char buf[LIMIT_PRINCIPAL + 1];
+    const struct slice person = copy_person(apply->store, object->name, buf);
     if (leaver.state == LEAVER_HELD)
         leave_hold(apply, &leaver);
     forget_key(apply->store, object->name);
     leaver.reason = why;
     const struct object last = encode(apply, &leaver);
     governance_remove(apply, STORE_EVENT_ENABLED, OBJECT_LEAVER, object->name, &last);
+    locks_update_leaver(apply, person);
 }
 
 /* --- disabling ---------------------------------------------------------------------------------------------------- */
@@ -312,6 +339,12 @@ static struct slice reason_of(const struct leaver *leaver, char room[LIMIT_REASO
 {
     (void)snprintf(room, LIMIT_REASON, "disabled by SCIM sender %.*s", SHOWN(leaver->sender));
     return slice_str(room);
+}
+
+struct slice leavers_format_reason(const struct object *object, char buf[LIMIT_REASON])
+{
+    const struct leaver leaver = read_leaver(object);
+    return reason_of(&leaver, buf);
 }
 
 /* Does the same to each of the person's names. What it ends takes its reason from the command, which may be an ADVANCE. */
@@ -494,6 +527,27 @@ lapse_result leavers_apply(struct apply *apply)
 
 /* --- holds -------------------------------------------------------------------------------------------------------- */
 
+/* Records that the hold's barrier covers this name. At the limit, the barrier covers all names instead (E6). */
+static void record_covered(struct apply *apply, struct slice name, uint64_t barrier)
+{
+    struct store *store = apply->store;
+    char buf[LIMIT_OBJECT_NAME];
+    if (store_objects_count(store, OBJECT_SCIM_KEY, slice_str("@ ")) < LIMIT_LEAVERS)
+        governance_touch(store, &(struct object){OBJECT_SCIM_KEY, key_at_revision('@', name, barrier, buf),
+                                                 .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
+    else
+        scim_forget(store, OBJECT_SCIM_KEY, key_at_revision('@', ALL_RECORDED, barrier, buf));
+}
+
+/* Disables a leaver of the confirmed hold with this barrier. */
+static void disable_held(struct apply *apply, struct leaver *leaver, uint64_t barrier)
+{
+    disable(apply, leaver);
+    const struct person_names person = accounts_names(apply->store, leaver->person);
+    for (uint32_t i = 0; i < person.n && is_shut_out(leaver); i++)
+        record_covered(apply, person.names[i], barrier);
+}
+
 static void begin_release(struct apply *apply, struct slice hold, struct slice by)
 {
     const struct slice sender = slice_of(hold.data + strlen(HOLD_PREFIX), hold.len - strlen(HOLD_PREFIX));
@@ -524,6 +578,7 @@ static void confirm(struct apply *apply, struct slice hold)
     transition_tell(apply, &(struct store_event){.type = STORE_EVENT_SWEEP_BEGAN, .bulk_revocation = &all});
     apply->outcome->revision = all.id;
     barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_LEAVERS});
+    record_covered(apply, ALL_RECORDED, all.id);
     begin_release(apply, hold, all.by);
 }
 
@@ -559,7 +614,7 @@ static bool release_some(struct apply *apply, const struct object *work, struct 
         struct leaver leaver = object == NULL ? (struct leaver){0} : read_leaver(object);
         scim_forget(store, OBJECT_SCIM_KEY, key->name);
         if (leaver.state == LEAVER_HELD && confirmed)
-            disable(apply, &leaver);
+            disable_held(apply, &leaver, revision_of(work));
         else if (leaver.state == LEAVER_HELD)
             remove_one(apply, object, slice_str("its hold was dismissed"));
     }
@@ -597,17 +652,21 @@ static const char *check_key(const struct store *store, const struct object *key
                        key->due_ms > 0 && revision_of(key) > 0 && key->value.len <= LIMIT_PRINCIPAL
                    ? NULL
                    : "bad work on a hold of leavers";
-    bool is_leavers = memchr("=?!#", key->name.data[0], 4) != NULL;
+    bool is_leavers = memchr("=?!#@", key->name.data[0], 5) != NULL;
     return is_leavers || (key->name.len > SCIM_ID_LEN && scim_id_is_valid(scim_id_of(key->name))) ? NULL
                                                                                                   : "bad SCIM key";
 }
 
 static void key_due(struct apply *apply, const struct object *key)
 {
+    struct store *store = apply->store;
     if (key->name.data[0] == '>')
         release(apply, key);
+    else if (key->name.data[0] == '@' && barriers_find(&store->barriers, revision_of(key)) != 0)
+        governance_touch(
+            store, &(struct object){key->kind, key->name, .due_ms = cluster_time_after(store, apply->now_ms, HOUR_MS)});
     else
-        scim_forget(apply->store, OBJECT_SCIM_KEY, key->name);
+        scim_forget(store, OBJECT_SCIM_KEY, key->name);
 }
 
 const struct object_module scim_key_module = {.check = check_key, .due = key_due};

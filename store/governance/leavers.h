@@ -6,6 +6,9 @@
 #include "proto/policy/scim.h"
 #include "store/governance/governance.h"
 
+/* The actor that revokes a leaver's grants and locks the person. The reason names the SCIM client. */
+#define SCIM_PRINCIPAL "lapse:scim"
+
 extern const struct object_module scim_sender_module, scim_resource_module, scim_member_module, scim_key_module,
     leaver_module;
 
@@ -34,6 +37,8 @@ lapse_result leavers_validate(const struct command *command, struct lapse_error 
 lapse_result leavers_apply(struct apply *apply) LAPSE_MUST_USE; /* ENABLE */
 /* The leaver by which a person is disabled, by the person's own name; NULL: they aren't. */
 const struct object *leavers_of(const struct store *store, struct slice person);
+/* Writes the reason for the revocations and the lock of this leaver, and returns it. */
+struct slice leavers_format_reason(const struct object *leaver, char buf[LIMIT_REASON]);
 /* By any of the person's names. locks_of_principal() asks it, too. */
 bool leavers_is_disabled(const struct store *store, struct slice name);
 /* Fails with that code, and says who is disabled and what to do. */
@@ -51,6 +56,9 @@ void leavers_disable(struct apply *apply, const struct scim_sender *sender, stru
 void leavers_enable(struct apply *apply, const struct scim_sender *sender, struct slice id);
 /* How many confirmed holds of leavers are being carried out: under this barrier, or with 0 under any. */
 uint32_t leavers_confirmed(const struct store *store, uint64_t barrier);
+/* Returns true if the confirmed hold with this barrier has disabled the person with this name, or may have. Later changes
+ * of leavers and accounts do not affect the result. */
+bool leavers_hold_covers(const struct store *store, uint64_t barrier, struct slice name);
 /* Whether leavers of this sender wait for an operator. */
 bool leavers_are_held(const struct store *store, struct slice sender);
 

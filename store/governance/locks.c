@@ -36,14 +36,38 @@ static struct lock read_lock(const struct object *object)
     return lock;
 }
 
+static struct slice leaver_lock_name(struct slice person, char name[LOCK_NAME_SIZE])
+{
+    const size_t len = strlen(LEAVER_LOCK_PREFIX);
+    CHECK(len + person.len <= LOCK_NAME_SIZE);
+    memcpy(name, LEAVER_LOCK_PREFIX, len);
+    memcpy(name + len, person.data, person.len);
+    return slice_of(name, len + person.len);
+}
+
+/* Returns the name that the lock must have. Only `lock->name` shows that it is a leaver's. */
+static struct slice format_name(const struct lock *lock, char name[LOCK_NAME_SIZE])
+{
+    return lock->kind == LOCK_SUBJECT && lock_is_of_leaver(lock->name) ? leaver_lock_name(lock->target, name)
+                                                                       : lock_name(lock->kind, lock->target, name);
+}
+
 /* --- how many ----------------------------------------------------------------------------------------------------- */
+
+static uint32_t count_leaver_locks(const struct store *store)
+{
+    char end[] = LEAVER_LOCK_PREFIX;
+    end[sizeof end - 2]++; /* It sorts after all names with the prefix. */
+    return store_object_from(store, OBJECT_LOCK, slice_str(end)) -
+           store_object_from(store, OBJECT_LOCK, slice_str(LEAVER_LOCK_PREFIX));
+}
 
 /* Mostly there are no locks, and then nothing is looked up. */
 static void count(struct store *store, const struct object *object, uint32_t more)
 {
     const struct lock lock = read_lock(object);
     enum lock_kind kind = lock.kind;
-    store->locked_subjects += kind == LOCK_SUBJECT ? more : 0;
+    store->locked_subjects += kind == LOCK_SUBJECT && !lock_is_of_leaver(lock.name) ? more : 0;
     store->locked_resources += kind == LOCK_RESOURCE ? more : 0;
     store->locked_logins += kind == LOCK_LOGIN ? more : 0;
     if (kind == LOCK_LOGIN)
@@ -221,10 +245,11 @@ lapse_result locks_validate(const struct command *command, struct lapse_error *e
 
 /* --- LOCK, UNLOCK ------------------------------------------------------------------------------------------------- */
 
-/* Locks on logins have room of their own: there are never more of them than logins, and they end with them. */
+/* Locks on logins and leavers are not counted, because the limits on logins and leavers bound them. */
 static lapse_result check_room(struct apply *apply, uint32_t most)
 {
-    if (apply->store->objects.kinds[OBJECT_LOCK].n - apply->store->locked_logins < most)
+    const struct store *store = apply->store;
+    if (store->objects.kinds[OBJECT_LOCK].n - store->locked_logins - count_leaver_locks(store) < most)
         return lapse_ok();
     return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
                       "%u locks are there, which is the limit; lift some, of people who left long ago, too: once their "
@@ -274,7 +299,7 @@ static void publish_lock(struct apply *apply, struct lock lock)
     for (uint32_t i = 0; i < person.n && lock.n_other_names < ARRAY_LEN(lock.other_names); i++)
         if (!slice_equal(person.names[i], lock.target))
             lock.other_names[lock.n_other_names++] = person.names[i];
-    lock.name = lock_name(lock.kind, lock.target, name);
+    lock.name = format_name(&lock, name);
     lock.revision = store->revision + 1;
     buf_clear(&store->scratch);
     lapse_result encoded = lock_encode(&lock, &store->scratch);
@@ -304,6 +329,9 @@ void locks_update_names(struct apply *apply, struct slice principal)
         if (object != NULL)
             publish_lock(apply, read_lock(object));
     }
+    const struct object *of_leaver = store_object(apply->store, OBJECT_LOCK, leaver_lock_name(person.names[0], name));
+    if (of_leaver != NULL)
+        publish_lock(apply, read_lock(of_leaver));
 }
 
 void locks_put_login(struct apply *apply, const struct login *login)
@@ -370,6 +398,28 @@ static void lift(struct apply *apply, const struct object *object, struct slice 
     governance_remove(apply, STORE_EVENT_UNLOCKED, OBJECT_LOCK, object->name, &last);
 }
 
+void locks_update_leaver(struct apply *apply, struct slice person)
+{
+    const struct store *store = apply->store;
+    char name_buf[LOCK_NAME_SIZE], reason[LIMIT_REASON];
+    if (person.len == 0)
+        return;
+    const struct slice name = leaver_lock_name(person, name_buf);
+    const struct object *lock = store_object(store, OBJECT_LOCK, name);
+    /* As in locks_of_principal(), a leaver has no effect on a name that now belongs to another person. */
+    const struct object *leaver =
+        slice_equal(accounts_person(store, person), person) ? leavers_of(store, person) : NULL;
+    if (leaver == NULL && lock != NULL)
+        lift(apply, lock, slice_str("the person is no longer disabled"));
+    else if (leaver != NULL && lock == NULL)
+        publish_lock(apply, (struct lock){.name = name,
+                                          .kind = LOCK_SUBJECT,
+                                          .target = person,
+                                          .reason = leavers_format_reason(leaver, reason),
+                                          .locked_by = slice_str(SCIM_PRINCIPAL),
+                                          .locked_ms = apply->now_ms});
+}
+
 static lapse_result apply_unlock(struct apply *apply)
 {
     const struct object *object = object_find(&apply->store->objects, OBJECT_LOCK, apply->command->name);
@@ -378,6 +428,10 @@ static lapse_result apply_unlock(struct apply *apply)
     if (read_lock(object).kind == LOCK_LOGIN)
         return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
                           "a login that was ended doesn't come back; log in again, which takes a new key");
+    if (lock_is_of_leaver(object->name))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "cannot lift the lock, because a SCIM client has disabled the person. Enable the account at "
+                          "the identity provider, or with `lapse scim enable`");
     if (!apply_acts(apply, lapse_ok()))
         return lapse_ok();
     /* An offboarding has put one lock for each name, and any of them would still deny the person. */
@@ -467,9 +521,9 @@ static const char *check(const struct store *store, const struct object *object)
     char name[LOCK_NAME_SIZE];
     if (!lapse_is_ok(lock_decode(object->value, &lock, NULL)) || !is_canonical(&lock, object->value))
         return "bad lock";
-    bool good = slice_equal(object->name, lock_name(lock.kind, lock.target, name)) &&
-                slice_equal(object->name, lock.name) && object->due_ms == lock.until_ms && lock.until_ms >= 0 &&
-                lock.lifted.len == 0 && lapse_is_ok(reason_validate(lock.reason, NULL)) &&
+    bool good = slice_equal(object->name, format_name(&lock, name)) && slice_equal(object->name, lock.name) &&
+                object->due_ms == lock.until_ms && lock.until_ms >= 0 && lock.lifted.len == 0 &&
+                lapse_is_ok(reason_validate(lock.reason, NULL)) &&
                 lapse_is_ok(principal_validate(lock.locked_by, "locked_by", NULL));
     good = good && lock.locked_ms <= store->time_ms && lock.revision > 0 && lock.revision <= store->revision &&
            (!lock.offboarded || (lock.kind == LOCK_SUBJECT && lock.until_ms == 0)) &&

@@ -91,6 +91,12 @@ uint64_t policies_version(const struct store *store, struct slice name)
     return policy == NULL ? 0 : policy->version;
 }
 
+bool policies_changed_since(const struct store *store, struct slice name, uint64_t revision)
+{
+    const struct policy *policy = find(store, name);
+    return policy == NULL || policy->revision > revision;
+}
+
 static uint32_t rules_in_all(const struct store *store)
 {
     return store->policies == NULL ? 0 : store->policies->n_rules;

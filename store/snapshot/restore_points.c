@@ -132,7 +132,7 @@ static bool outcome_valid(const struct disk_barrier *barrier)
         return false;
     if (!grant_id_is_zero(barrier->grant))
         return barrier->selector.len == 0;
-    return barrier->selector.len <= STRING_BYTES_MAX / 2 && selector_read(barrier->selector, &selector);
+    return barrier->selector.len <= STRING_BYTES_MAX && selector_read(barrier->selector, &selector);
 }
 
 static bool barrier_valid(const struct store *store, const struct disk_barrier *barrier)

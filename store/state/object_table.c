@@ -15,7 +15,7 @@ uint32_t object_kind_max(enum object_kind kind)
 {
     static const uint32_t most[OBJECT_KINDS] = {
         [OBJECT_POLICY] = LIMIT_POLICIES,
-        [OBJECT_LOCK] = LIMIT_LOCKS + LIMIT_LOGINS, /* those on logins: see locks.c */
+        [OBJECT_LOCK] = LIMIT_LOCKS + LIMIT_LOGINS + LIMIT_LEAVERS, /* see check_room() in locks.c */
         [OBJECT_ELIGIBILITY] = LIMIT_ELIGIBILITIES,
         [OBJECT_CAMPAIGN] = LIMIT_CAMPAIGNS,
         [OBJECT_REVIEW] = LIMIT_REVIEWS,
@@ -28,7 +28,7 @@ uint32_t object_kind_max(enum object_kind kind)
         [OBJECT_SCIM_SENDER] = LIMIT_SCIM_SENDERS,
         [OBJECT_SCIM_RESOURCE] = LIMIT_SCIM_RESOURCES,
         [OBJECT_SCIM_MEMBER] = LIMIT_SCIM_MEMBERS,
-        [OBJECT_SCIM_KEY] = 2 * LIMIT_SCIM_RESOURCES + 2 * LIMIT_LEAVERS + LIMIT_SCIM_SENDERS * LIMIT_ACCOUNTS,
+        [OBJECT_SCIM_KEY] = 2 * LIMIT_SCIM_RESOURCES + 3 * LIMIT_LEAVERS + LIMIT_SCIM_SENDERS * LIMIT_ACCOUNTS,
         [OBJECT_LEAVER] = LIMIT_LEAVERS,
         [OBJECT_DOOR] = LIMIT_DOORS,
         [OBJECT_CATALOG] = LIMIT_CATALOGS,

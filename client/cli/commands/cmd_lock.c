@@ -11,6 +11,7 @@
 #include "client/include/lapse_governance.h"
 #include "client/lib/schema.h"
 #include "client/text/value.h"
+#include "proto/grant/lock.h"
 
 static int cmd_lock(struct cli *cli)
 {
@@ -68,8 +69,11 @@ static void add_lock(struct output_table *table, const void *item, int64_t now_m
     value_format_time(lock->locked_ms, now_ms, since, sizeof since);
     if (lock->until_ms != 0)
         value_format_time(lock->until_ms, now_ms, until, sizeof until);
-    output_table_texts(table, lock->name, lock->offboarded ? "offboarded" : until, since, lock->locked_by, lock->reason,
-                       NULL);
+    output_table_texts(table, lock->name,
+                       lock->offboarded                           ? "offboarded"
+                       : lock_is_of_leaver(slice_str(lock->name)) ? "disabled"
+                                                                  : until,
+                       since, lock->locked_by, lock->reason, NULL);
 }
 
 static int cmd_locks(struct cli *cli)

@@ -17,9 +17,10 @@ from senders import GROUP, PROVIDERS, Authentik, Entra, Issuer, Okta, OktaWizard
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "databases"))
 import documents  # noqa: E402
 import test_proxy  # noqa: E402
-from harness import LONG_LEASES, eventually, principal, rounds  # noqa: E402
+from harness import LONG_LEASES, eventually, messages, principal, rounds  # noqa: E402
 from point import Point  # noqa: E402
 from postgres import Postgres, Session, programs  # noqa: E402
+from test_watch import Subscriber  # noqa: E402
 
 
 class Scim(unittest.TestCase):
@@ -115,6 +116,28 @@ class Scim(unittest.TestCase):
         okta.set_active(user, True)
         person.log_in("--issuer", "corp")  # until then they are still shut out
         eventually("it is no leaver's any more", lambda: not left(), pause_s=0.3)
+
+    def test_G7_a_watcher_has_a_lock_on_a_person_while_they_are_disabled(self):
+        def is_locked(subscriber):
+            subscriber.apply_until(self.cluster.call("operator", "Locks", "List").revision)
+            return "user:watched" in [lock.target for lock in subscriber.locks.values() if lock.kind == messages("objects").LOCK_SUBJECT]
+
+        def subscribe():
+            subscriber = Subscriber(self.cluster, "auditor", {"resource": "other/*"})
+            self.addCleanup(subscriber.stream.cancel)
+            return subscriber
+
+        person, okta, early = self.log_in("watched"), self.sender(Okta, "watched"), subscribe()
+        self.assertFalse(is_locked(early))
+        user = okta.create("watched")
+        okta.set_active(user, False)
+        self.assertTrue(is_locked(early))
+        self.assertTrue(is_locked(subscribe()))
+        self.assertRegex(self.operator("locks"), r"leaver:user:watched +disabled ")
+        okta.set_active(user, True)
+        self.assertTrue(is_locked(early))
+        person.log_in("--issuer", "corp")
+        self.assertFalse(is_locked(early))
 
     def test_the_receipt_agrees_with_a_lock_while_a_point_is_absent(self):
         self.log_in("exposed")

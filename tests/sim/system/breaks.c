@@ -169,8 +169,8 @@ WRAP(bool, exposure_matches, (const struct selection *selection, const struct ex
         return true;
     if (is_broken(BREAK_LINKED) && find_done_revision(selection) != 0 && exposure->id > find_done_revision(selection))
         return false;
-    if (is_broken(BREAK_OTHER_NAMES) && changed.person.n > 1)
-        changed.person.n = 1;
+    if (is_broken(BREAK_OTHER_NAMES) && changed.selector.person_names.n > 1)
+        changed.selector.person_names.n = 1;
     is_matching = true;
     const bool matches = __real_exposure_matches(&changed, exposure);
     is_matching = false;

@@ -124,6 +124,11 @@ Test(guard_locks, what_is_none_is_refused_and_what_is_not_for_guards_is_left_out
     const struct grant_query query = {.resource = slice_str("db/7")}, other = {.resource = slice_str("db/7000")};
     expect(denies(locks, &query));
     expect_not(denies(locks, &other));
+    struct lapse_lock leaver = make(LAPSE_LOCK_SUBJECT, "user:dev1", 3);
+    leaver.name = "leaver:user:dev1";
+    expect(guard_locks_put(locks, &leaver), "the locks of leavers have a separate limit");
+    expect(
+        denies(locks, &(struct grant_query){.subject = slice_str("user:dev2"), .spiffe_id = slice_str("user:dev1")}));
     guard_locks_free(locks);
 }
 

@@ -370,6 +370,10 @@ Test(store_leavers, more_are_disabled_than_there_can_be_locks)
         say(store, i, name, false);
         expect(is_disabled(store, name));
     }
+    struct command lock = by_operator(COMMAND_LOCK, NULL);
+    lock.value = VALUE(lock_write,
+                       &(struct lock){.kind = LOCK_SUBJECT, .target = slice_str(DEV1), .reason = slice_str("stolen")});
+    fixture_must(store, lock, T0);
     store_free(store);
 }
 
@@ -391,6 +395,31 @@ Test(store_leavers, a_confirmed_hold_covers_only_the_people_whom_it_disables)
         expect_eq(points_barrier(store, id).outcome, i == 0 ? OUTCOME_ENFORCED : OUTCOME_FAILED, "%s", subjects[i]);
         points_finish(store);
     }
+}
+
+Test(store_leavers, G5_a_confirmed_hold_still_covers_a_leaver_who_is_enabled_again)
+{
+    struct store *store = store_with_sender();
+    struct barrier barrier;
+    set_lifecycle(store, (struct lifecycle_settings){.leavers_max = 2});
+    register_proxy(store);
+    disable_many(store, 1, 3);
+    add_account(store, "user:p3", CERTIFICATE_ISSUER, "user:spare");
+    activate(store, 1, "user:req1", "user:req1");
+    struct unverified_session session = fixture_unverified(1, 1);
+    session.presenter = slice_str("user:spare");
+    fixture_must(store, fixture_report(7, (struct exposure_report){.version = 2}, &session, 1), T0);
+    const uint64_t id = fixture_must(store, by_operator(COMMAND_CONFIRM_HOLD, "leavers:hr"), T0).revision;
+    pass(store, 1);
+    fixture_must(store, fixture_receipt(id, 7, RECEIPT_ENFORCED, T0), T0);
+    fixture_must(store, by_operator(COMMAND_ENABLE, "corp user:p3"), T0);
+    do {
+        expect_eq(points_barrier(store, id).outcome, OUTCOME_FAILED);
+        pass(store, HOUR_MS / 2);
+    } while (store_barrier_get(store, id, &barrier));
+    pass(store, HOUR_MS);
+    expect_eq(store_objects_count(store, OBJECT_SCIM_KEY, slice_str("@ ")), 0, "the names go with the barrier");
+    points_finish(store);
 }
 
 Test(store_leavers, past_the_operators_number_the_rest_waits_for_a_word)

@@ -58,16 +58,21 @@ static struct store *store_with_person(void)
 /* Checks the store's verdict, and the verdict of the stored locks, which are all that a guard receives. */
 static void expect_locked(const struct store *store, const char *name, bool is_locked)
 {
-    const struct grant_query query = {.subject = S(name), .resource = S("db/x")};
-    const struct object *object;
-    bool is_denied = false;
-    for (uint32_t i = 0; (object = store_object_at(store, OBJECT_LOCK, i)) != NULL; i++) {
-        struct lock lock;
-        expect(lapse_is_ok(lock_decode(object->value, &lock, NULL)));
-        is_denied = is_denied || lock_denies(&lock, &query, T0);
+    const struct grant_query queries[] = {
+        {.subject = S(name), .resource = S("db/x")},
+        {.subject = S(HELPER), .resource = S("db/x"), .spiffe_id = S(name)},
+    };
+    for (const struct grant_query *query = queries; query < queries + ARRAY_LEN(queries); query++) {
+        const struct object *object;
+        bool is_denied = false;
+        for (uint32_t i = 0; (object = store_object_at(store, OBJECT_LOCK, i)) != NULL; i++) {
+            struct lock lock;
+            expect(lapse_is_ok(lock_decode(object->value, &lock, NULL)));
+            is_denied = is_denied || lock_denies(&lock, query, T0);
+        }
+        expect_eq(is_denied, is_locked, "%s at a guard", name);
+        expect_eq(locks_deny(store, query, T0), is_locked, "%s in the store", name);
     }
-    expect_eq(is_denied, is_locked, "%s at a guard", name);
-    expect_eq(locks_deny(store, &query, T0), is_locked, "%s in the store", name);
 }
 
 /* Advances until the bulk revocation has revoked all of its grants. */
@@ -132,6 +137,61 @@ Test(store_person, lifting_an_offboarding_unlocks_all_names)
     expect_locked(store, FIRST, false);
     expect_locked(store, SECOND, false);
     points_finish(store);
+}
+
+Test(store_person, G5_a_disabled_person_is_denied_at_guards_until_they_are_enabled)
+{
+    struct store *store = store_with_person();
+    fixture_must(store, lock_subject(FIRST), T0);
+    fixture_must(store, scim_disable(store, FIRST), T0);
+    fixture_must(store, by_operator(COMMAND_UNLOCK, "subject:" FIRST), T0);
+    store = tasks_restored(store);
+    expect_locked(store, FIRST, true);
+    expect_locked(store, SECOND, true);
+    expect_locked(store, "user:dev2", false);
+    expect_refused(store, by_operator(COMMAND_UNLOCK, "leaver:" FIRST), LAPSE_FAILED_PRECONDITION, "lapse scim enable");
+    fixture_must(store, by_operator(COMMAND_ENABLE, "corp " FIRST), T0);
+    expect_locked(store, FIRST, false);
+    expect_locked(store, SECOND, false);
+    points_finish(store);
+}
+
+Test(store_person, guards_follow_the_removal_of_a_retired_person_s_names_and_accounts)
+{
+    struct store *store = store_with_person();
+    fixture_must(store, scim_disable(store, FIRST), T0);
+    tasks_advance(store, T0 + 31 * 24LL * HOUR_MS);
+    expect_locked(store, SECOND, true);
+    fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " " SECOND), T0);
+    expect_locked(store, FIRST, true);
+    expect_locked(store, SECOND, false);
+    fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, "corp " FIRST), T0);
+    expect_locked(store, FIRST, false);
+    points_finish(store);
+}
+
+Test(store_person, G5_a_barrier_covers_a_name_that_is_removed_after_its_command)
+{
+    for (int way = 0; way < 5; way++) {
+        struct store *store = store_with_person();
+        fixture_must(store, fixture_register("gateway", 7, "db/*"), T0);
+        fixture_must(store, task_ask(1, SECOND, way < 3 ? SECOND : HELPER, "db/x"), T0);
+        const struct command commands[] = {
+            offboard(FIRST), lock_subject(FIRST), revoke_matching((struct store_filter){.person = S(FIRST)}),
+            revoke_matching((struct store_filter){.responsible = S(SECOND)}),
+            revoke_matching((struct store_filter){.person = S(HELPER), .responsible = S(SECOND)})};
+        struct unverified_session session = fixture_unverified(1, 1);
+        session.subject = fixture_get(store, 1).subject;
+        session.resource = S("db/x");
+        fixture_must(store, fixture_report(7, (struct exposure_report){.version = 2}, &session, 1), T0);
+        const uint64_t id = finish_revocation(store, fixture_must(store, commands[way], T0).revision).id;
+        fixture_must(store, fixture_receipt(id, 7, RECEIPT_ENFORCED, T0), T0);
+        expect_eq(points_barrier(store, id).outcome, OUTCOME_FAILED, "way %d", way);
+        fixture_must(store, by_operator(COMMAND_REMOVE_ACCOUNT, CERTIFICATE_ISSUER " " SECOND), T0);
+        store = tasks_restored(store);
+        expect_eq(points_barrier(store, id).outcome, OUTCOME_FAILED, "way %d, after the removal", way);
+        points_finish(store);
+    }
 }
 
 Test(store_person, G5_the_grants_of_all_names_are_revoked_under_one_barrier)
