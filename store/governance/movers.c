@@ -29,6 +29,7 @@
 #include "store/governance/basis.h"
 #include "store/governance/holds.h"
 #include "store/governance/limits.h"
+#include "store/governance/tasks.h"
 #include "store/limits.h"
 
 #define WORK slice_str("work")
@@ -507,7 +508,9 @@ void movers_advance(struct apply *apply, uint32_t count)
     }
     run.person = (struct slice){0};
     run.round = work->walk;
-    if (work->walk != 0 && look_at_all(&run, count)) {
+    /* The barrier of a confirmation also waits for the tasks that have lost their roots. */
+    if (work->walk != 0 && look_at_all(&run, count) &&
+        (movers_confirmed(store, 0) == 0 || tasks_end_stopped(apply, count))) {
         finish_confirmed(&run);
         *work = (struct movers_work){.round = work->round, .wanted = settle(&run) || work->wanted};
     }

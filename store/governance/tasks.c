@@ -2,9 +2,8 @@
  *
  * A task whose root was revoked by another command than its own end is *stopped*: it has its last state and no
  * `ended_ms`, and is due at once. That command may be in the middle of a barrier's events, so the end is emitted and the
- * other grants are revoked afterwards. REVOKE, COMPLETE and bulk revocations do that before they finish their
- * barrier (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does
- * it. */
+ * other grants are revoked afterwards. A command with a barrier does that before it finishes the barrier
+ * (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
 #include "store/governance/tasks.h"
 
 #include "base/check.h"
@@ -392,12 +391,14 @@ void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
     }
 }
 
-static bool has_name(const struct person_names *person, struct slice name)
+void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reason)
 {
-    for (uint32_t i = 0; i < person->n; i++)
-        if (slice_equal(person->names[i], name))
-            return true;
-    return false;
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = read_task(object);
+        if (tasks_state_at(apply->store, &task, apply->now_ms) == TASK_REVOKED)
+            stop(apply->store, &task, by, reason);
+    }
 }
 
 bool tasks_have_responsible(const struct store *store, const struct person_names *person)
@@ -405,7 +406,7 @@ bool tasks_have_responsible(const struct store *store, const struct person_names
     const struct object *object;
     for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
         const struct task task = read_task(object);
-        if (task.ended_ms == 0 && has_name(person, task.responsible))
+        if (task.ended_ms == 0 && person_has_name(person, task.responsible))
             return true;
     }
     return false;
@@ -441,33 +442,54 @@ static bool revokes_root(const struct apply *apply, const struct bulk_revocation
     return false;
 }
 
-struct slice tasks_scope_below(const struct apply *apply, uint32_t slot)
+/* If the revocation of the grant in `root` would stop a task, widens `*scope` to cover the task and `resource`. */
+static void cover_task(const struct apply *apply, uint32_t root, struct slice resource, struct slice *scope)
+{
+    struct grant terms;
+    struct task task;
+    if (!is_decided_root(apply, root))
+        return;
+    slot_read_shared(apply->store, root, &terms);
+    if (!tasks_find(apply->store, terms.task_id, &task) || task.ended_ms > 0 || apply->now_ms >= task.deadline_ms)
+        return;
+    if (!resource_covers(resource, task.scope))
+        *scope = slice_str("*");
+    else if (scope->len == 0)
+        *scope = resource;
+}
+
+static bool is_below(const struct store *store, uint32_t slot, uint32_t ancestor)
+{
+    while (slot != 0 && (slot = parent_index_parent(store, slot)) != ancestor)
+        ;
+    return slot != 0;
+}
+
+void tasks_widen_scope(const struct apply *apply, uint32_t slot, bool is_revoked, struct slice *scope)
 {
     const struct store *store = apply->store;
     const struct slice resource = store_string(store, store_record(store, slot)->resource);
-    struct slice scope = {0};
     if (store->task_grants.n == 0)
-        return scope;
-    uint32_t series[1 + LIMIT_EXTENSIONS] = {slot}, below[LIMIT_CASCADE];
-    for (uint32_t i = 1 + extension_others(apply, slot, series + 1); i-- > 0;)
-        for (uint32_t k = parent_index_live_below(store, series[i], below); k-- > 0;) {
-            struct task task;
-            /* A derived grant cannot be extended, so a derived root has its task's ID. */
-            if (!is_decided_root(apply, below[k]) || !tasks_find(store, store_record(store, below[k])->id, &task) ||
-                task.ended_ms > 0 || apply->now_ms >= task.deadline_ms)
-                continue;
-            if (!resource_covers(resource, task.scope))
-                return slice_str("*");
-            scope = resource;
-        }
-    return scope;
+        return;
+    if (is_revoked)
+        cover_task(apply, slot, resource, scope);
+    uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
+    for (uint32_t i = 0; i < n; i++)
+        cover_task(apply, below[i], resource, scope);
+    /* The grant may have more descendants. A derived grant cannot be extended, so a derived root has its task's ID. */
+    const struct object *object;
+    for (uint32_t i = 0; n == LIMIT_CASCADE && (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        const uint32_t root = slot_find(store, read_task(object).id);
+        if (is_below(store, root, slot))
+            cover_task(apply, root, resource, scope);
+    }
 }
 
 static bool is_of_person(const struct task *task, const struct store_filter *filter, const struct person_names *person)
 {
-    return filter_has_only_person(filter) &&
-           (has_name(person, task->responsible) ||
-            (filter->person.len > 0 && (has_name(person, task->agent) || has_name(person, task->requester))));
+    return filter_has_only_person(filter) && (person_has_name(person, task->responsible) ||
+                                              (filter->person.len > 0 && (person_has_name(person, task->agent) ||
+                                                                          person_has_name(person, task->requester))));
 }
 
 struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_revocation_entry *entry)

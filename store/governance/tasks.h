@@ -72,9 +72,12 @@ struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_r
 /* Emits the end of stopped tasks and revokes their grants, until about `count` events have been emitted. Returns true if
  * no stopped task is left. No barrier may be announced. */
 bool tasks_end_stopped(struct apply *apply, uint32_t count);
-/* Returns a scope that covers the grant in `slot` and the tasks that its revocation would stop, because their roots are
- * derived from it or from one of its extensions. Returns an empty slice if there are no such tasks. */
-struct slice tasks_scope_below(const struct apply *apply, uint32_t slot);
+/* Stops the tasks whose roots count as revoked, but have not been reached by a cascade yet. Emits no event. */
+void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reason);
+/* Widens `*scope` to cover the grant in `slot` and the tasks that its end would stop. These are the tasks whose roots are
+ * derived from the grant and, if `is_revoked`, the task whose root it is. Without such tasks, `*scope` is unchanged. It
+ * must be empty, "*" or the grant's resource. */
+void tasks_widen_scope(const struct apply *apply, uint32_t slot, bool is_revoked, struct slice *scope);
 
 /* task_requests.c */
 

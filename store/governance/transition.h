@@ -83,17 +83,17 @@ void transition_end_below(struct apply *apply, uint32_t ancestor, uint32_t slot)
 /* Ends a grant because a grant above it ends; `by` ended that one. */
 void transition_orphan(struct apply *apply, uint32_t slot, struct slice by);
 /* Ends the grants that parent_index_live_below() found below an ended one. If there are more, the timers of their
- * parents are due. */
+ * parents are due, and the tasks whose roots are among them are stopped. */
 void transition_cascade(struct apply *apply, const uint32_t *below, uint32_t n);
-/* Ends the grant and those derived from it. Enforcement points confirm a revocation, and any end that takes access from
- * others than the caller, since nobody else tells them. The outcome's
- * revision is that of the last end, and so the barrier's id; later events are the barrier's own. */
+/* Ends the grant, those derived from it, and the tasks that lose their roots. Enforcement points confirm a revocation,
+ * and any end that takes access from others than the caller. The barrier also waits for the grants of those tasks. The
+ * outcome's revision is that of the family's last end, and so the barrier's id. */
 void transition_end_family(struct apply *apply, uint32_t slot, const struct transition *transition,
                            struct slice reason);
-/* Likewise, and then ends the stopped tasks. The barrier has the scope from tasks_scope_below(), and its points confirm
- * the end of the tasks' grants too. */
-void transition_end_family_and_tasks(struct apply *apply, uint32_t slot, const struct transition *transition,
-                                     struct slice reason, struct slice scope);
+/* Likewise for all grants that extend one another, since they are the same access. The grant in `slot` ends last, so its
+ * barrier follows the ends of the others. */
+void transition_end_series(struct apply *apply, uint32_t slot, const struct transition *transition,
+                           struct slice reason);
 
 /* Removes an ended grant without children. If it was the last child, its parent may leave next. No event. */
 void transition_drop(struct store *store, uint32_t slot);

@@ -17,7 +17,6 @@
 #include "store/enforcement/apply_points.h"
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/bulk_revocations.h"
-#include "store/governance/extensions.h"
 #include "store/governance/governance.h"
 #include "store/governance/power.h"
 #include "store/governance/tasks.h"
@@ -67,23 +66,6 @@ lapse_result apply_find(struct apply *apply, uint32_t *slot, const struct transi
     return transitions_permit(apply->store, *transition, command, *slot, apply_error(apply));
 }
 
-/* Grants that extend one another are the same access: whoever ends one ends all. The others end before the grant that
- * the command names, so that the outcome's revision and its barrier are behind all of them. */
-static void end_extensions(struct apply *apply, uint32_t slot)
-{
-    const struct command *command = apply->command;
-    uint32_t others[LIMIT_EXTENSIONS], n = extension_others(apply, slot, others);
-    for (uint32_t i = 0; i < n; i++) {
-        int state = store_record(apply->store, others[i])->state;
-        const struct transition *transition = transitions_find(command->type, state);
-        if (transition != NULL)
-            transition_end_family(apply, others[i], transition, command->text);
-        else /* undecided: it is withdrawn */
-            transition_end(apply, others[i], transitions_find(TRANSITION_PARENT_ENDED, state), command->principal,
-                           command->text);
-    }
-}
-
 /* DENY, CANCEL, COMPLETE, REVOKE */
 static lapse_result apply_end(struct apply *apply)
 {
@@ -96,12 +78,8 @@ static lapse_result apply_end(struct apply *apply)
     if (!apply_acts(apply, result))
         return result;
     tasks_note_denial(apply, slot);
-    const bool ends_access = apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE;
-    const struct slice task_scope = ends_access ? tasks_scope_below(apply, slot) : (struct slice){0};
-    if (ends_access)
-        end_extensions(apply, slot);
-    if (task_scope.len > 0)
-        transition_end_family_and_tasks(apply, slot, transition, apply->command->text, task_scope);
+    if (apply->command->type == COMMAND_COMPLETE || apply->command->type == COMMAND_REVOKE)
+        transition_end_series(apply, slot, transition, apply->command->text);
     else
         transition_end_family(apply, slot, transition, apply->command->text);
     return lapse_ok();

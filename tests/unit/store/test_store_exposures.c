@@ -7,6 +7,7 @@
 #include "store/enforcement/limits.h"
 #include "store/exposures.h"
 #include "store/limits.h"
+#include "tests/unit/store/governance/movers_fixture.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -766,6 +767,28 @@ Test(store_exposures, E7_a_policy_change_covers_its_revocations_after_the_policy
     points_finish(store);
 }
 
+Test(store_exposures, E7_a_policy_change_covers_an_expired_grant_after_the_policy_allows_it_again)
+{
+    struct store *store = new_store(POINT_ENDS_SESSIONS);
+    struct policy_rule rule;
+    struct policy policy = fixture_open_policy(&rule);
+    struct barrier barrier;
+    policy.end_disallowed = rule.automatic = true;
+    run(store, fixture_applying(&policy));
+    run(store, task_ask(3, "user:req1", "user:dev1", "db/test/y"));
+    advance_to(store, T0 + MINUTE_MS);
+    run(store, task_ask(4, "user:req1", "user:dev1", "db/test/y"));
+    report_grant(store, 1, 2, 3);
+    rule.max_duration_ms = 1000;
+    run(store, fixture_applying(&policy));
+    expect(store_barrier_next_open(store, 0, &barrier));
+    expect_eq(confirm(store, barrier.id), OUTCOME_FAILED);
+    rule.max_duration_ms = 0;
+    run(store, fixture_applying(&policy));
+    expect_eq(outcome_of(store, barrier.id), OUTCOME_FAILED);
+    points_finish(store);
+}
+
 Test(store_exposures, E7_a_deactivation_covers_the_person_s_expired_grants)
 {
     for (uint64_t grant = 1; grant <= 2; grant++) {
@@ -846,9 +869,8 @@ Test(store_exposures, E7_a_session_with_an_unknown_grant_matches_if_a_descendant
 
 /* --- Tasks --- */
 
-/* Grant 2 is the root of a task, and is derived from grant 5 if `has_ancestor`. Grant 3 is a helper's grant in the task,
- * on db/x. Instance 1 guards the root's resource, and instance 2 the helper's. Grant 4 is outside the task. */
-static struct store *store_with_task(bool has_ancestor)
+/* A grant on mcp/work/a starts a task. Instance 1 guards that resource, and instance 2 guards db/x. */
+static struct store *store_for_tasks(void)
 {
     struct store *store = store_with_issuer();
     struct slice all = S("*"), resources[] = {S("mcp/work/a"), all};
@@ -864,6 +886,14 @@ static struct store *store_with_task(bool has_ancestor)
     run(store, fixture_applying(&(struct policy){.name = S("p"), .rules = rules, .n_rules = ARRAY_LEN(rules)}));
     add_point(store, "mcp", 1, "mcp/*");
     add_point(store, "db", 2, "db/*");
+    return store;
+}
+
+/* Grant 2 is the root of a task, and is derived from grant 5 if `has_ancestor`. Grant 3 is a helper's grant in the task,
+ * on db/x. Grant 4 is outside the task. */
+static struct store *store_with_task(bool has_ancestor)
+{
+    struct store *store = store_for_tasks();
     run(store, task_ask(4, HELPER2, NULL, "db/x"));
     struct command request = task_ask(5, AGENT, NULL, "mcp/*");
     request.terms.ticket = S("T-5");
@@ -908,6 +938,100 @@ Test(store_exposures, revoking_the_ancestor_of_a_task_s_root_waits_for_the_task_
         expect_eq(list(store, (struct exposure_selector){.grant = barrier.grant}).n, (uint32_t)(i & 1));
         points_finish(store);
     }
+}
+
+/* Starts a task with the request for grant 2. The session of its helper's grant 3 cannot be terminated. */
+static void start_stuck_task(struct store *store, struct command root)
+{
+    run(store, root);
+    const struct grant helper = task_got(store, task_ask(3, AGENT, HELPER, "db/x"), T0);
+    expect(task_has(&helper, 2) && helper.state == GRANT_ACTIVE);
+    report_grant(store, 2, 2, 3);
+}
+
+/* The oldest open barrier must wait for the revocation of grant 3, and fail because of its session. Frees the store. */
+static void expect_helper_covered(struct store *store)
+{
+    struct barrier barrier;
+    tasks_advance(store, T0);
+    store = tasks_restored(store);
+    expect(store_barrier_next_open(store, 0, &barrier));
+    expect_eq(fixture_state(store, 3), GRANT_REVOKED);
+    expect_geq(barrier.revision, fixture_get(store, 3).ended_revision);
+    expect(store_barrier_waits_for(store, barrier.id, fixture_random_id(2)));
+    expect_eq(confirm(store, barrier.id), OUTCOME_FAILED);
+    points_finish(store);
+}
+
+Test(store_exposures, G5_the_last_use_of_the_ancestor_of_a_task_s_root_waits_for_the_task_s_helpers)
+{
+    struct store *store = store_for_tasks();
+    struct command ancestor = task_ask(5, AGENT, NULL, "mcp/*");
+    ancestor.terms.max_uses = 2;
+    run(store, ancestor);
+    struct command root = task_pass_on(2, 5, AGENT, AGENT);
+    root.terms.max_uses = 1;
+    start_stuck_task(store, root);
+    run(store, task_use(5, 2 - fixture_get(store, 5).uses));
+    expect_helper_covered(store);
+}
+
+/* user:p1 has started a task for the agent, and then loses the role requester. So does user:p2. */
+static struct store *store_with_movers(uint32_t movers_max, bool has_ancestor)
+{
+    struct store *store = store_for_tasks();
+    run(store, company_limit(movers_max));
+    run(store, give_roles("user:p*", ROLE_REQUESTER));
+    if (has_ancestor)
+        run(store, task_ask(5, "user:p1", NULL, "mcp/*"));
+    start_stuck_task(store,
+                     has_ancestor ? task_pass_on(2, 5, "user:p1", AGENT) : task_ask(2, "user:p1", AGENT, "mcp/work/a"));
+    run(store, task_ask(6, "user:p2", NULL, "web/x"));
+    run(store, give_roles("user:p*", 0));
+    advance_to(store, T0);
+    return store;
+}
+
+Test(store_exposures, G5_a_mover_s_revocation_of_the_ancestor_of_a_task_s_root_waits_for_the_task_s_helpers)
+{
+    expect_helper_covered(store_with_movers(2, true));
+}
+
+Test(store_exposures, G5_a_mover_s_revocation_of_a_task_s_root_waits_for_the_task_s_helpers)
+{
+    expect_helper_covered(store_with_movers(2, false));
+}
+
+Test(store_exposures, G5_a_confirmed_hold_of_movers_waits_for_the_helpers_of_their_tasks)
+{
+    struct store *store = store_with_movers(1, true);
+    expect_eq(fixture_state(store, 5), GRANT_ACTIVE);
+    run(store, company_named(COMMAND_CONFIRM_HOLD, "roles"));
+    expect_helper_covered(store);
+}
+
+Test(store_exposures, G5_the_barrier_of_an_extended_grant_waits_for_the_helpers_of_the_tasks_below_it)
+{
+    struct store *store = store_with_task(true);
+    extend(store, 6, 5, AGENT, "");
+    report_grant(store, 2, 2, 3);
+    run(store, revocation(6));
+    expect_helper_covered(store);
+}
+
+Test(store_exposures, G5_a_revocation_waits_for_the_helpers_of_a_task_whose_root_is_beyond_the_first_cascade)
+{
+    struct store *store = store_for_tasks();
+    run(store, task_ask(5, HELPER2, NULL, "mcp/*"));
+    for (uint32_t i = 0; i < 2 * LIMIT_CASCADE; i++) {
+        struct command child = task_pass_on(10 + i, 5, HELPER2, HELPER2);
+        child.terms.resource = S("mcp/other");
+        run(store, child);
+        if (i == LIMIT_CASCADE - 1) /* The root is in the middle, so the order of the cascade does not matter. */
+            start_stuck_task(store, task_pass_on(2, 5, HELPER2, AGENT));
+    }
+    run(store, revocation(5));
+    expect_helper_covered(store);
 }
 
 Test(store_exposures, completing_the_ancestor_of_a_task_s_root_waits_for_the_task_s_helpers)

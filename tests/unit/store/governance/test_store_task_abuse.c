@@ -81,7 +81,7 @@ Test(store_task_abuse, an_operator_who_was_made_a_helper_still_revokes_from_outs
 }
 
 /* Grant 1 of AGENT is from before its rule had a budget. */
-static struct store *with_grant_from_outside(uint32_t max_uses)
+static struct store *with_grant_from_outside(void)
 {
     struct store *store = tasks_store(wide, false);
     struct policy_rule rule;
@@ -90,7 +90,6 @@ static struct store *with_grant_from_outside(uint32_t max_uses)
     struct command outside = task_ask(1, AGENT, NULL, "mcp/work/*");
     rule.requesters.items = &all, rule.automatic = true, rule.delegation_depth = 1;
     outside.terms.policy = policy.name = S("q");
-    outside.terms.max_uses = max_uses;
     fixture_must(store, fixture_applying(&policy), T0);
     fixture_must(store, outside, T0);
     rule.budget = wide;
@@ -100,7 +99,7 @@ static struct store *with_grant_from_outside(uint32_t max_uses)
 
 Test(store_task_abuse, G5_an_extension_begins_none_whose_end_would_leave_what_it_extends)
 {
-    struct store *store = with_grant_from_outside(0);
+    struct store *store = with_grant_from_outside();
     struct command extension = {.type = COMMAND_REQUEST, .principal = S(AGENT), .grant = fixture_id(2)};
     extension.terms = (struct grant){.extends = fixture_id(1), .justification = S("more")};
     task_refuses(store, extension, T0 + 1, LAPSE_FAILED_PRECONDITION, "request a new one");
@@ -109,14 +108,17 @@ Test(store_task_abuse, G5_an_extension_begins_none_whose_end_would_leave_what_it
 
 Test(store_task_abuse, G5_its_id_names_no_barrier_while_grants_of_it_go_on)
 {
-    struct store *store = with_grant_from_outside(1);
+    struct store *store = tasks_store(wide, false);
     struct barrier barrier;
-    fixture_must(store, task_pass_on(2, 1, AGENT, HELPER), T0);
-    fixture_must(store, task_ask(3, HELPER, NULL, "db/a"), T0);
-    fixture_must(store, task_use(1, 1), T0); /* REVOKE and COMPLETE would end the task at once. */
-    expect(fixture_state(store, 2) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
+    struct command root = task_ask(2, AGENT, NULL, "mcp/work/a");
+    root.terms.max_uses = 1;
+    fixture_must(store, root, T0);
+    fixture_must(store, task_ask(3, AGENT, HELPER, "db/a"), T0);
+    fixture_must(store, task_pass_on(4, 2, AGENT, HELPER), T0);
+    fixture_must(store, task_use(2, 1), T0); /* The end of the root has a barrier, but the task continues. */
+    expect(fixture_state(store, 4) == GRANT_REVOKED && fixture_state(store, 3) == GRANT_ACTIVE);
     expect_not(store_barrier_of(store, fixture_id(2), &barrier));
-    tasks_advance(store, T0);
+    fixture_must(store, fixture_about(COMMAND_REVOKE, 2, "user:ops"), T0);
     expect(store_barrier_of(store, fixture_id(2), &barrier) && barrier.id == task_numbered(store, 2).barrier_id);
     points_finish(store);
 }
