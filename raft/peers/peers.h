@@ -66,10 +66,10 @@ struct peers_options {
                             verify */
     const char *listen_host;
     uint16_t listen_port;         /* 0: any */
-    uint16_t login_port;          /* Announced to the other nodes; 0: this node has none. */
     size_t queue_max;             /* bytes a link may have queued before frames are dropped; 0: 32 MiB */
     uint32_t retry_ms_max;        /* reconnect back-off cap; 0: 500 (starts at 4, doubles, jitter) */
     uint64_t seed;                /* for the jitter */
+    uint16_t login_port;          /* Announced to the other nodes; 0: this node has none. */
     uint64_t directory_id;        /* of our data directory */
     struct log_position position; /* of our log, as it was found */
     const char *release;          /* our version, for people; NULL: not sent */
