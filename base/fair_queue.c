@@ -7,12 +7,12 @@
 
 void fair_queue_init(struct fair_queue *queue)
 {
-    TAILQ_INIT(&queue->busy);
-    for (uint32_t i = 0; i < FAIR_LANES; i++)
-        TAILQ_INIT(&queue->lanes[i].entries);
+    TAILQ_INIT(&queue->turns);
+    for (uint32_t i = 0; i < FAIR_BUCKETS; i++)
+        LIST_INIT(&queue->buckets[i]);
 }
 
-/* Hashes with a random seed, so that nobody outside can choose a name that shares another one's lane. */
+/* Hashes with a random seed, so that a client cannot choose a name with the hash of another name. */
 static uint64_t salt(void)
 {
     static _Atomic(uint64_t) made;
@@ -36,44 +36,60 @@ uint32_t fair_queue_owner(struct slice name)
 
 void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry)
 {
-    struct fair_lane *lane = &queue->lanes[owner % FAIR_LANES];
-    CHECK(entry->lane == NULL);
-    if (TAILQ_EMPTY(&lane->entries))
-        TAILQ_INSERT_TAIL(&queue->busy, lane, next);
-    TAILQ_INSERT_TAIL(&lane->entries, entry, next);
-    entry->lane = lane;
+    struct fair_entry *first = LIST_FIRST(&queue->buckets[owner % FAIR_BUCKETS]);
+    CHECK(!entry->is_queued);
+    while (first != NULL && first->owner != owner)
+        first = LIST_NEXT(first, bucket);
+    *entry = (struct fair_entry){.is_queued = true, .is_first = first == NULL, .owner = owner};
+    if (first == NULL) {
+        entry->next = entry->previous = entry;
+        TAILQ_INSERT_TAIL(&queue->turns, entry, turn);
+        LIST_INSERT_HEAD(&queue->buckets[owner % FAIR_BUCKETS], entry, bucket);
+    } else {
+        entry->next = first;
+        entry->previous = first->previous;
+        first->previous->next = entry;
+        first->previous = entry;
+    }
 }
 
-static struct fair_entry *take_from(struct fair_queue *queue, struct fair_lane *lane)
+static struct fair_entry *take_first(struct fair_queue *queue, struct fair_entry *first)
 {
-    struct fair_entry *entry = TAILQ_FIRST(&lane->entries);
-    TAILQ_REMOVE(&queue->busy, lane, next);
-    TAILQ_INSERT_TAIL(&queue->busy, lane, next);
-    fair_queue_remove(queue, entry);
-    return entry;
+    TAILQ_REMOVE(&queue->turns, first, turn);
+    TAILQ_INSERT_TAIL(&queue->turns, first, turn);
+    fair_queue_remove(queue, first);
+    return first;
 }
 
 struct fair_entry *fair_queue_take(struct fair_queue *queue)
 {
-    return take_from(queue, TAILQ_FIRST(&queue->busy));
+    return take_first(queue, TAILQ_FIRST(&queue->turns));
 }
 
 struct fair_entry *fair_queue_take_if(struct fair_queue *queue, bool (*may)(void *arg, const struct fair_entry *first),
                                       void *arg)
 {
-    struct fair_lane *lane = TAILQ_FIRST(&queue->busy);
-    while (lane != NULL && !may(arg, TAILQ_FIRST(&lane->entries)))
-        lane = TAILQ_NEXT(lane, next);
-    return lane == NULL ? NULL : take_from(queue, lane);
+    struct fair_entry *first = TAILQ_FIRST(&queue->turns);
+    while (first != NULL && !may(arg, first))
+        first = TAILQ_NEXT(first, turn);
+    return first == NULL ? NULL : take_first(queue, first);
 }
 
 void fair_queue_remove(struct fair_queue *queue, struct fair_entry *entry)
 {
-    struct fair_lane *lane = entry->lane;
-    if (lane == NULL)
+    struct fair_entry *next = entry->next;
+    if (!entry->is_queued)
         return;
-    TAILQ_REMOVE(&lane->entries, entry, next);
-    if (TAILQ_EMPTY(&lane->entries))
-        TAILQ_REMOVE(&queue->busy, lane, next);
-    entry->lane = NULL;
+    if (entry->is_first && next != entry) {
+        next->is_first = true;
+        TAILQ_INSERT_AFTER(&queue->turns, entry, next, turn);
+        LIST_INSERT_AFTER(entry, next, bucket);
+    }
+    if (entry->is_first) {
+        TAILQ_REMOVE(&queue->turns, entry, turn);
+        LIST_REMOVE(entry, bucket);
+    }
+    entry->previous->next = next;
+    next->previous = entry->previous;
+    *entry = (struct fair_entry){0};
 }

@@ -2,8 +2,8 @@
  *
  *   a: 1 2 3 4 5 ...      b: 1      c: 1 2       are taken as a1 b1 c1 a2 c2 a3 a4 ...
  *
- * Owners are told apart by a hash of their names. Two owners with the same lane share its turns; which ones do is
- * different in each process. */
+ * An owner is a 32-bit number. The queue allocates no memory: an owner's first entry represents the owner in the order
+ * of turns and in a hash table. */
 #ifndef LAPSE_BASE_FAIR_QUEUE_H
 #define LAPSE_BASE_FAIR_QUEUE_H
 
@@ -11,29 +11,29 @@
 
 #include "base/bytes.h"
 
-#define FAIR_LANES 256u
+#define FAIR_BUCKETS 256u
 
-struct fair_lane;
+/* A zeroed entry is in no queue. */
 struct fair_entry {
-    struct fair_lane *lane; /* NULL: in no queue */
-    TAILQ_ENTRY(fair_entry) next;
-};
-
-struct fair_lane {
-    TAILQ_HEAD(, fair_entry) entries;
-    TAILQ_ENTRY(fair_lane) next;
+    bool is_queued;
+    bool is_first; /* Set for the oldest entry of its owner, which alone uses `turn` and `bucket`. */
+    uint32_t owner;
+    struct fair_entry *next, *previous; /* Circular list of the owner's entries. */
+    TAILQ_ENTRY(fair_entry) turn;
+    LIST_ENTRY(fair_entry) bucket;
 };
 
 struct fair_queue {
-    TAILQ_HEAD(, fair_lane) busy; /* lanes with entries; the first one has its turn */
-    struct fair_lane lanes[FAIR_LANES];
+    TAILQ_HEAD(, fair_entry) turns;
+    LIST_HEAD(, fair_entry) buckets[FAIR_BUCKETS];
 };
 
 void fair_queue_init(struct fair_queue *queue);
 static inline bool fair_queue_is_empty(const struct fair_queue *queue)
 {
-    return TAILQ_EMPTY(&queue->busy);
+    return TAILQ_EMPTY(&queue->turns);
 }
+/* Returns the owner number of a name: a hash whose seed is random in each process. */
 uint32_t fair_queue_owner(struct slice name);
 /* Adds an entry behind the others of its owner. */
 void fair_queue_put(struct fair_queue *queue, uint32_t owner, struct fair_entry *entry);

@@ -170,7 +170,7 @@ void tls_loop_mark(struct tls_stream *stream)
 void tls_loop_queue(struct tls_stream *stream)
 {
     struct tls_loop *loop = stream->loop;
-    if (stream->queue_entry.lane != NULL)
+    if (stream->queue_entry.is_queued)
         return;
     fair_queue_put(&loop->queue, stream->turns_as, &stream->queue_entry);
     CHECK(uv_idle_start(&loop->idle, on_idle) == 0);

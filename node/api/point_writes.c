@@ -226,7 +226,7 @@ static bool has_place(const struct point_reports *reports)
 static void take_turns(struct point_stream *stream)
 {
     const struct point_reports *reports = reports_of(stream);
-    while (stream->in_line.lane == NULL && is_ready(stream)) {
+    while (!stream->in_line.is_queued && is_ready(stream)) {
         if (stream->waiting.head->repeats || (has_place(reports) && fair_queue_is_empty(&reports->line)))
             take_one(stream);
         else

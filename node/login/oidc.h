@@ -16,6 +16,9 @@
 #include "node/shared/mailbox.h"
 #include "proto/policy/issuer.h"
 
+/* Number of per-owner counters of a provider. Owners with the same remainder share a quota. */
+#define OIDC_SHARES 256u
+
 enum oidc_op {
     OIDC_DESCRIBE,     /* where browsers go: authorization_endpoint */
     OIDC_BEGIN_DEVICE, /* RFC 8628: device */

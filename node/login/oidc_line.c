@@ -95,12 +95,12 @@ bool oidc_line_put(struct oidc_line *line, struct oidc_ask *ask)
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
     /* However greedy an owner is, as many places stay free for others as they have. */
-    if (waiting->by_owner[ask->owner % FAIR_LANES] >= LIMIT_OIDC_QUEUE - waiting->n)
+    if (waiting->by_owner[ask->owner % OIDC_SHARES] >= LIMIT_OIDC_QUEUE - waiting->n)
         return false;
-    waiting->by_owner[ask->owner % FAIR_LANES]++;
+    waiting->by_owner[ask->owner % OIDC_SHARES]++;
     waiting->n++;
     ask->behind = NULL;
-    ask->turn = (struct fair_entry){.lane = NULL};
+    ask->turn = (struct fair_entry){0};
     fair_queue_put(&waiting->queue, ask->owner, &ask->turn);
     return true;
 }
@@ -128,7 +128,7 @@ static bool has_share(void *arg, const struct fair_entry *first)
 {
     const struct share *share = arg;
     const struct oidc_ask *ask = CONTAINER_OF(first, struct oidc_ask, turn);
-    return share->waiting->asked_by_owner[ask->owner % FAIR_LANES] < share->left;
+    return share->waiting->asked_by_owner[ask->owner % OIDC_SHARES] < share->left;
 }
 
 static struct oidc_ask *take_from(struct oidc_line *line, struct oidc_waiting *waiting)
@@ -144,7 +144,7 @@ static void count_asked(struct oidc_line *line, const struct oidc_ask *ask, int 
 {
     struct oidc_waiting *waiting = waiting_of(line, ask);
     waiting->n_asked += (uint32_t)more;
-    waiting->asked_by_owner[ask->owner % FAIR_LANES] += (uint32_t)more;
+    waiting->asked_by_owner[ask->owner % OIDC_SHARES] += (uint32_t)more;
 }
 
 struct oidc_ask *oidc_line_take(struct oidc_line *line, int64_t now_ms)
@@ -170,7 +170,7 @@ void oidc_line_done(struct oidc_line *line, struct oidc_ask *ask, int64_t now_ms
     struct oidc_waiting *waiting = waiting_of(line, ask);
     TAILQ_REMOVE(&line->under_way, ask, under_way);
     count_asked(line, ask, -1);
-    waiting->by_owner[ask->owner % FAIR_LANES]--;
+    waiting->by_owner[ask->owner % OIDC_SHARES]--;
     waiting->n--;
     if (ask->op == OIDC_REFRESH && ask->new_refresh_token.len > 0)
         keep_token(line, ask, now_ms);

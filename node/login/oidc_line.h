@@ -16,8 +16,8 @@
 
 struct oidc_waiting {
     struct fair_queue queue;
-    uint32_t n, by_owner[FAIR_LANES]; /* those under way included */
-    uint32_t n_asked, asked_by_owner[FAIR_LANES];
+    uint32_t n, by_owner[OIDC_SHARES]; /* those under way included */
+    uint32_t n_asked, asked_by_owner[OIDC_SHARES];
 };
 
 struct oidc_exchanged {

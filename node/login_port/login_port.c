@@ -14,8 +14,8 @@
 #include "proto/api/json_call.h"
 
 #define DOUBT_MS (3600LL * 1000)
-/* The first lanes at an issuer are for those of whom there may be any number. */
-#define LANES_APART 16u
+/* The first shares of an issuer are for clients whose number is unbounded: device logins and suspect networks. */
+#define DEVICE_SHARES 16u
 #define IN_DOUBT 0u
 
 /* --- asking others ------------------------------------------------------------------------------------------------ */
@@ -66,8 +66,8 @@ static uint32_t owner_of(const struct login_visit *visit)
     if (doubt->network == network && clock_boot_ms() < doubt->until_ms)
         return IN_DOUBT;
     if (visit->ask.op == OIDC_BEGIN_DEVICE || visit->ask.op == OIDC_DEVICE)
-        return 1 + network % (LANES_APART - 1);
-    return LANES_APART + network % (FAIR_LANES - LANES_APART);
+        return 1 + network % (DEVICE_SHARES - 1);
+    return DEVICE_SHARES + network % (OIDC_SHARES - DEVICE_SHARES);
 }
 
 /* When the visit is over, since a client may go while the issuer is asked. */

@@ -650,6 +650,21 @@ Test(fair_queue, every_owner_has_its_turn_however_many_entries_the_others_have)
     expect(fair_queue_is_empty(&queue));
 }
 
+Test(fair_queue, owners_in_one_hash_bucket_have_separate_turns)
+{
+    struct fair_queue queue;
+    struct fair_entry greedy[3] = {0}, modest = {0};
+    fair_queue_init(&queue);
+    for (size_t i = 0; i < ARRAY_LEN(greedy); i++)
+        fair_queue_put(&queue, 1, &greedy[i]);
+    fair_queue_put(&queue, 1 + FAIR_BUCKETS, &modest);
+    fair_queue_remove(&queue, &greedy[0]); /* The owner keeps its position. */
+    expect_eq(fair_queue_take(&queue), &greedy[1]);
+    expect_eq(fair_queue_take(&queue), &modest);
+    expect_eq(fair_queue_take(&queue), &greedy[2]);
+    expect(fair_queue_is_empty(&queue));
+}
+
 Test(fair_queue, an_owner_is_always_the_same)
 {
     expect_eq(fair_queue_owner(slice_str("user:dev1")), fair_queue_owner(slice_str("user:dev1")));

@@ -302,7 +302,7 @@ Test(tls_stream, those_who_are_in_go_before_a_crowd_of_handshakes_which_still_ge
         uint64_t began_ms = served->loop->turn_at;
         (void)uv_run(&loop, UV_RUN_ONCE);
         uint64_t earned = 1 + (served->loop->turn_at - began_ms) / 4;
-        if (served->queue_entry.lane != NULL && earned < LIMIT_HANDSHAKE_STEPS) {
+        if (served->queue_entry.is_queued && earned < LIMIT_HANDSHAKE_STEPS) {
             expect_eq(served->loop->handshake_steps, earned);
             shown++;
         }
@@ -342,7 +342,7 @@ Test(tls_stream, a_close_while_its_input_waits_for_a_turn_calls_back_once)
     RUN_UNTIL(client.opened && server.opened);
     server.busy_ns = LIMIT_TURN_NS;
     expect(lapse_is_ok(stream_write(client.stream, slice_of(block, sizeof block))));
-    RUN_UNTIL(((struct tls_stream *)server.stream)->queue_entry.lane != NULL);
+    RUN_UNTIL(((struct tls_stream *)server.stream)->queue_entry.is_queued);
     stream_close(server.stream, NULL);
     close_both(&client);
 }
