@@ -27,6 +27,7 @@ struct stream_peer {
      * certificate's own expiry applies only to new connections and new calls: open ones continue. */
     bool login;
     int64_t login_certificate_end_s; /* Unix seconds; 0: not a login's certificate */
+    uint64_t login_signer; /* ID of the node whose signer has issued a login's certificate; 0 for other certificates. */
     struct validity validity;
 };
 

@@ -10,7 +10,7 @@
 /* Maximum size of a frame between nodes. It holds one AppendEntries with several entries, or a snapshot chunk. */
 #define LIMIT_PEER_FRAME (8u * 1024 * 1024)
 /* Maximum size of the first frame on a connection between nodes, before which the sender is unknown. */
-#define LIMIT_PEER_HELLO 1024u
+#define LIMIT_PEER_HELLO 1536u
 /* Reports of refused connections on the peer port, per 10 s. */
 #define LIMIT_PEER_REFUSALS 20u
 

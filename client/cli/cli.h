@@ -15,6 +15,8 @@
 #include "client/cli/profile.h"
 #include "client/include/lapse.h"
 
+#define CLI_CACHE_PATH_SIZE 1024
+
 /* Exit codes: documented in the manual, since scripts rely on them. */
 enum cli_exit {
     CLI_OK = 0,
@@ -116,11 +118,13 @@ struct cli {
     bool help;
     FILE *out;
     struct profiles profiles;
-    const char *profile;         /* the profile whose settings are in `values`; NULL: none */
-    bool logged_in;              /* the profile has its certificate from `lapse login` */
-    bool in_part;                /* flags or variables override a part of the profile */
-    struct lapse_client *client; /* of remote commands */
-    struct login_keeper *keeper; /* NULL: not logged in, or not connected */
+    const char *profile;      /* the profile whose settings are in `values`; NULL: none */
+    bool logged_in;           /* the profile has its certificate from `lapse login` */
+    bool has_fixed_endpoints; /* --endpoints is on the command line, so only these nodes are used. */
+    char membership_file[CLI_CACHE_PATH_SIZE + 32]; /* "": the membership is not stored. */
+    bool in_part;                                   /* flags or variables override a part of the profile */
+    struct lapse_client *client;                    /* of remote commands */
+    struct login_keeper *keeper;                    /* NULL: not logged in, or not connected */
     uint32_t timeout_ms;
     char page_token[1024]; /* start of the next page of the list being read; see lists.h */
 };
@@ -150,6 +154,10 @@ enum cli_output cli_output(const struct cli *cli);
 
 /* Connects `cli->client`, and renews a login until cli_disconnect. Returns an exit code, and has printed the error. */
 int cli_connect(struct cli *cli);
+/* Creates the user's cache directory for Lapse, and writes its path. Returns false if the user has no home directory. */
+bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE]);
+/* Returns the file that stores the membership of this command's cluster, or NULL. `cli` owns the string. */
+const char *cli_membership_file(struct cli *cli);
 /* Call before a fork and at the end, also when not connected. */
 void cli_disconnect(struct cli *cli);
 

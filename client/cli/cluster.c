@@ -1,7 +1,11 @@
 /* The connection to the cluster. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
+#include "base/check.h"
+#include "base/sha256.h"
 #include "client/cli/cli.h"
 #include "client/login/login.h"
 #include "client/text/value.h"
@@ -22,15 +26,57 @@ static int begin_stale(struct cli *cli)
 }
 
 /* The login's directory has the certificate and its other files. */
+static const char *login_directory(const struct cli *cli, char directory[LOGIN_PATH_SIZE])
+{
+    const char *certificate = cli_text(cli, "cert");
+    (void)snprintf(directory, LOGIN_PATH_SIZE, "%.*s", (int)(strrchr(certificate, '/') - certificate), certificate);
+    return directory;
+}
+
 static lapse_result keep_login(struct cli *cli, struct lapse_error *error)
 {
     char directory[LOGIN_PATH_SIZE];
-    const char *certificate = cli_text(cli, "cert");
-    (void)snprintf(directory, sizeof directory, "%.*s", (int)(strrchr(certificate, '/') - certificate), certificate);
-    lapse_result result = login_keep(directory, error);
+    lapse_result result = login_keep(login_directory(cli, directory), error);
     if (lapse_is_ok(result))
         cli->keeper = login_keeper_start(directory);
     return result;
+}
+
+bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE])
+{
+    const char *cache = getenv("XDG_CACHE_HOME"), *home = getenv("HOME");
+    const bool has_cache = cache != NULL && *cache == '/';
+    if (!has_cache && (home == NULL || *home != '/'))
+        return false;
+    if (snprintf(directory, CLI_CACHE_PATH_SIZE, "%s%s/lapse", has_cache ? cache : home, has_cache ? "" : "/.cache") >=
+        CLI_CACHE_PATH_SIZE)
+        return false;
+    char *slash = strrchr(directory, '/');
+    *slash = '\0';
+    (void)mkdir(directory, 0700);
+    *slash = '/';
+    (void)mkdir(directory, 0700);
+    return true;
+}
+
+/* Each combination of seeds and CA file has its own membership, so that a command never reaches another cluster. */
+const char *cli_membership_file(struct cli *cli)
+{
+    char directory[CLI_CACHE_PATH_SIZE], name[17];
+    uint8_t digest[SHA256_BYTES];
+    _Static_assert(sizeof directory >= LOGIN_PATH_SIZE, "a login's path fits");
+    if (cli->logged_in)
+        return login_file(login_directory(cli, directory), LOGIN_MEMBERS_FILE, cli->membership_file);
+    char *ca_file = realpath(cli_text(cli, "ca"), NULL);
+    const bool is_stored = ca_file != NULL && cli_cache_directory(directory);
+    if (is_stored) {
+        const struct slice key[] = {slice_str(cli_text(cli, "endpoints")), slice_str(ca_file)};
+        sha256_of(key, ARRAY_LEN(key), digest);
+        slice_to_hex(slice_of(digest, sizeof name / 2), name);
+        (void)snprintf(cli->membership_file, sizeof cli->membership_file, "%s/members-%s", directory, name);
+    }
+    free(ca_file);
+    return is_stored ? cli->membership_file : NULL;
 }
 
 int cli_connect(struct cli *cli)
@@ -39,7 +85,9 @@ int cli_connect(struct cli *cli)
                                                  .certificate = cli_text(cli, "cert"),
                                                  .key = cli_text(cli, "key"),
                                                  .authorities = cli_text(cli, "ca"),
-                                                 .stale = cli_given(cli, "stale")};
+                                                 .stale = cli_given(cli, "stale"),
+                                                 .fixed_endpoints = cli->has_fixed_endpoints,
+                                                 .membership_file = cli_membership_file(cli)};
     struct lapse_error error;
     cli->timeout_ms = (uint32_t)cli_number(cli, "timeout");
     if (cli->logged_in && !lapse_is_ok(keep_login(cli, &error)))

@@ -15,7 +15,7 @@
 /* The settings of a profile. */
 #define CLUSTER_FLAGS \
     {.name = "endpoints", .value = "HOST:PORT,...", .kind = CLI_TEXT, .environment = "LAPSE_ENDPOINTS", .setting = PROFILE_ENDPOINTS, .required = true, \
-     .help = "addresses of the cluster's nodes; one is enough, more keep working when it fails"}, \
+     .help = "addresses of the cluster's nodes; from the environment or a profile they are seeds, and the other members are used, too"}, \
     {.name = "cert", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_CERTIFICATE", .setting = PROFILE_CERTIFICATE, .required = true, \
      .help = "your certificate, PEM"}, \
     {.name = "key", .value = "FILE", .kind = CLI_FILE, .environment = "LAPSE_KEY", .setting = PROFILE_KEY, .required = true, \

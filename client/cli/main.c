@@ -4,25 +4,16 @@
 #include "client/program/init.h"
 #include "net/resolver.h"
 
-#include <limits.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <string.h>
 
 /* A failure to save the cache is not reported, because a read-only home directory is no reason for a warning. */
 static void load_dns_cache(void)
 {
-    const char *cache = getenv("XDG_CACHE_HOME"), *home = getenv("HOME");
-    char directory[PATH_MAX];
+    char directory[CLI_CACHE_PATH_SIZE];
     struct lapse_error error;
-    if (cache != NULL && *cache == '/')
-        (void)snprintf(directory, sizeof directory, "%s/lapse", cache);
-    else if (home != NULL && *home == '/')
-        (void)snprintf(directory, sizeof directory, "%s/.cache/lapse", home);
-    else
-        return;
-    if (!lapse_is_ok(resolver_use_directory(directory, NULL, &error)))
+    if (cli_cache_directory(directory) && !lapse_is_ok(resolver_use_directory(directory, NULL, &error)))
         fprintf(stderr, "lapse: warning: ignoring the DNS cache: %s\n", error.message);
 }
 

@@ -259,6 +259,7 @@ static lapse_result take_environment(struct cli *cli, struct lapse_error *error)
 {
     lapse_result result = lapse_ok();
     const bool by_profile = cli_given(cli, "profile");
+    cli->has_fixed_endpoints = cli_given(cli, "endpoints");
     for (const struct cli_flag *flag = cli_global_flags; flag->name != NULL && lapse_is_ok(result); flag++) {
         const char *text = flag->environment == NULL ? NULL : getenv(flag->environment);
         bool counts = !by_profile || flag->setting == PROFILE_NONE;

@@ -24,6 +24,8 @@ struct console_credentials {
     const char *endpoints, *certificate, *key, *authorities;
     const char *profile; /* NULL: none */
     enum console_kind kind;
+    bool fixed_endpoints;        /* As in lapse_client_options. */
+    const char *membership_file; /* As in lapse_client_options; only person_new reads it. */
 };
 
 /* For a company: behind an HTTPS server, with a login for each person. */

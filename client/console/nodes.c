@@ -73,7 +73,8 @@ static lapse_result add(struct nodes *nodes, const char *endpoints, struct lapse
                                                  .certificate = nodes->credentials->certificate,
                                                  .key = nodes->credentials->key,
                                                  .authorities = nodes->credentials->authorities,
-                                                 .stale = true};
+                                                 .stale = true,
+                                                 .fixed_endpoints = true};
     lapse_result result = lapse_client_new(&options, client, error);
     if (!lapse_is_ok(result))
         return result;

@@ -25,7 +25,9 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
     const struct lapse_client_options options = {.endpoints = credentials->endpoints,
                                                  .certificate = credentials->certificate,
                                                  .key = credentials->key,
-                                                 .authorities = credentials->authorities};
+                                                 .authorities = credentials->authorities,
+                                                 .fixed_endpoints = credentials->fixed_endpoints,
+                                                 .membership_file = credentials->membership_file};
     struct person *person = mem_calloc(1, sizeof *person);
     CHECK(pthread_mutex_init(&person->ending, NULL) == 0);
     person->refs = 1;
@@ -35,6 +37,7 @@ lapse_result person_new(const struct console_credentials *credentials, struct fe
     person->credentials.key = copy(credentials->key);
     person->credentials.authorities = copy(credentials->authorities);
     person->credentials.profile = copy(credentials->profile);
+    person->credentials.membership_file = NULL;
     lapse_result result = lapse_client_new(&options, &person->client, error);
     if (!lapse_is_ok(result)) {
         person_unref(person);

@@ -217,6 +217,7 @@ static void run_renew(struct agent_job *job)
     lapse_result kept = login_keep(session->directory, NULL);
     sessions_lock(sessions);
     session->busy = false;
+    session->attempted_s = clock_wall_ms() / 1000;
     session_read_times(session);
     if (kept.code == LAPSE_UNAUTHENTICATED || session->over)
         session_retire(session);
@@ -236,6 +237,13 @@ static bool is_over(const struct session *session)
     return silent_ms > SILENT_MS || ends_s <= clock_wall_ms() / 1000;
 }
 
+static bool is_renewal_due(const struct session *session)
+{
+    const int64_t now_s = clock_wall_ms() / 1000;
+    return session->renew_s <= now_s ||
+           (session->attempted_s + RENEW_AGAIN_S <= now_s && login_is_signer_removed(session->directory));
+}
+
 void sessions_keep(struct sessions *sessions)
 {
     struct session *session, *next;
@@ -246,7 +254,7 @@ void sessions_keep(struct sessions *sessions)
             continue;
         } else if (session->over || is_over(session)) {
             session_retire(session);
-        } else if (session->person != NULL && session->replaced_s == 0 && session->renew_s <= clock_wall_ms() / 1000) {
+        } else if (session->person != NULL && session->replaced_s == 0 && is_renewal_due(session)) {
             session->busy = true;
             session->busy = session_submit(session, run_renew, NULL, NULL);
         }

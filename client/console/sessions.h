@@ -29,6 +29,7 @@ struct session {
     char subject[LIMIT_PRINCIPAL + 1];
     int64_t used_ms;         /* CLOCK_BOOTTIME */
     int64_t renew_s, ends_s; /* wall clock: when to renew the certificate, and when the login ends */
+    int64_t attempted_s;     /* Unix time of the last attempt to renew; 0 before the first. */
     int64_t replaced_s;      /* wall clock: when the same person logged in again in this browser; 0: not */
     bool busy;               /* a worker uses it */
     bool over;               /* it is to be ended */

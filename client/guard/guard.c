@@ -54,6 +54,7 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
     view->cache = guard->cache;
     view->locks = guard->lock_set;
     view->domains = guard->domains;
+    view->members = guard->members;
     view->settings = &guard->settings;
     view->tally = guard->tally;
     view->process = guard->process;
@@ -95,6 +96,32 @@ void guard_publish_domains(struct lapse_guard *guard, const char *text)
     guard->domains = domains_new(text);
     guard_publish(guard);
     guard_reaper_defer(guard->reaper, &old->garbage, domains_release);
+}
+
+static bool has_removed_signer(void *arg, const struct lapse_guard_session *session)
+{
+    const struct lapse_guard *guard = arg;
+    return guard_is_signer_removed(&guard->members, session->login_signer);
+}
+
+/* Denies the logins that a former member has signed, and terminates their sessions. */
+static void on_membership(void *arg)
+{
+    struct lapse_guard *guard = arg;
+    const struct membership *membership = link_membership(guard->client->link);
+    const struct session_end end = {.reason = "SIGNER_REMOVED", .detail = ""};
+    struct guard_members members = {0};
+    for (uint32_t i = 0; i < membership->n_nodes; i++)
+        members.ids[i] = membership->nodes[i].id;
+    if (guard->closing || memcmp(&members, &guard->members, sizeof members) == 0)
+        return;
+    pthread_mutex_lock(&guard->lock);
+    guard->members = members;
+    const struct session_time now = guard_session_time(guard);
+    guard_sessions_end_those(&guard->sessions, has_removed_signer, guard, &end, &now);
+    pthread_mutex_unlock(&guard->lock);
+    guard_publish(guard);
+    guard_wake(guard);
 }
 
 static bool is_missing(void *arg, struct grant_id grant)
@@ -646,6 +673,9 @@ lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guar
         guard_free(guard);
         return result;
     }
+    link_confirm_nodes(guard->client->link);
+    guard->client->on_membership = on_membership;
+    guard->client->on_membership_arg = guard;
     guard->cache = guard_cache_new(guard->reaper, settings.grants_max);
     guard_cache_share(guard->cache);
     atomic_store(&guard->view, view_new(guard));

@@ -90,6 +90,7 @@ static lapse_result begin(struct lapse_guard *guard, const struct lapse_guard_se
     struct guard_view view = *guard_view(guard);
     view.cache = guard->cache;
     view.locks = guard->lock_set;
+    view.members = guard->members;
     const struct guard_entry *entry =
         options->grant == NULL ? guard_decide(&view, &options->query, now_us, &question, &decided)
                                : guard_decide_under(&view, &options->query, named, now_us, &question, &decided);
@@ -102,6 +103,7 @@ static lapse_result begin(struct lapse_guard *guard, const struct lapse_guard_se
         const struct session_terms terms = {.query = &question.query,
                                             .description = options->description == NULL ? "" : options->description,
                                             .data = options->data,
+                                            .login_signer = options->query.login_signer,
                                             .stays = options->stays,
                                             .unrecorded = options->unrecorded || adopts_denied};
         struct session_grant grant = {.id = named};

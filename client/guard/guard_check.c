@@ -86,7 +86,7 @@ static bool is_in_scope(const struct guard_settings *settings, struct slice reso
     return false;
 }
 
-/* False: the guard doesn't decide, or nobody can have such a name. */
+/* Returns false if the guard does not decide, or if the query has an invalid name or certificate. */
 static bool begin(const struct guard_view *view, const struct lapse_guard_query *query, int64_t now_us,
                   struct guard_question *question, struct lapse_guard_decision *decision)
 {
@@ -101,7 +101,12 @@ static bool begin(const struct guard_view *view, const struct lapse_guard_query 
     if (state == LAPSE_GUARD_DECIDING)
         decision->verdict = "BAD_VALUE";
     /* Also where nothing is decided: the refusal is somebody's. */
-    return guard_question_of(view, query, question) && state == LAPSE_GUARD_DECIDING;
+    if (!guard_question_of(view, query, question) || state != LAPSE_GUARD_DECIDING)
+        return false;
+    if (!guard_is_signer_removed(&view->members, query->login_signer))
+        return true;
+    decision->verdict = "SIGNER_REMOVED";
+    return false;
 }
 
 /* `entry`: the token's; NULL: there is no token, and nothing is left to ask. */

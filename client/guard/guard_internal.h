@@ -38,12 +38,27 @@ struct guard_domains {
     char text[];
 };
 
+/* The IDs of the cluster's members. Only their signers issue valid logins. */
+struct guard_members {
+    uint64_t ids[LIMIT_PEERS]; /* Unused entries are 0. */
+};
+
+/* Returns whether a query with this `login_signer` has to be denied. */
+static inline bool guard_is_signer_removed(const struct guard_members *members, uint64_t login_signer)
+{
+    for (size_t i = 0; login_signer != 0 && i < ARRAY_LEN(members->ids); i++)
+        if (members->ids[i] == login_signer)
+            return false;
+    return login_signer != 0;
+}
+
 struct guard_view {
     struct guard_garbage garbage;
     struct guard_state state;
     const struct guard_cache *cache;
     const struct guard_lock_set *locks;  /* NULL: there is none */
     const struct guard_domains *domains; /* NULL: there is none */
+    struct guard_members members;
     const struct guard_settings *settings;
     struct guard_tally *tally;
     uint32_t process; /* who may decide from it: guard_process() of its guard */
@@ -156,6 +171,7 @@ struct lapse_guard {
     /* The published ones: changed by the guard's thread only, under the lock. */
     struct guard_cache *cache;
     struct guard_lock_set *lock_set; /* NULL: nothing is locked */
+    struct guard_members members;    /* Written under the lock. */
     struct guard_domains *domains;
     struct guard_sessions sessions;
     struct lapse_guard_session *calling; /* its on_end_session runs */

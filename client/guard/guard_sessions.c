@@ -366,6 +366,7 @@ struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions
     keep_texts(session, terms);
     session->data = terms->data;
     session->stays = terms->stays;
+    session->login_signer = terms->login_signer;
     session->began_ms = time_ms;
     session->unrecorded = terms->unrecorded;
     session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);

@@ -83,6 +83,7 @@ struct lapse_guard_session {
     _Atomic(int64_t) until_ms; /* its grant's deadline; 0: it has to end. Read without the lock */
     struct grant_query query;  /* The query that admitted the session; points into `strings` */
     const char *description;   /* likewise */
+    uint64_t login_signer;     /* As in lapse_guard_query. */
     struct session_group *group;
     TAILQ_ENTRY(lapse_guard_session) in_group;
     SLIST_HEAD(, session_tie) ties;
@@ -162,6 +163,7 @@ struct session_terms {
     const struct grant_query *query; /* copied */
     const char *description;         /* copied */
     void *data;
+    uint64_t login_signer;
     bool stays, unrecorded;
 };
 /* NULL when there are too many, or too many to be told of. */

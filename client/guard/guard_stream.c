@@ -332,9 +332,17 @@ static void take_head(struct lapse_guard *guard, struct lapse_bytes bytes)
 
 /* ---- Messages */
 
+static void take_membership(struct lapse_guard *guard, struct lapse_bytes bytes)
+{
+    if (!link_take_membership(guard->stream.connection, slice_of(bytes.data, bytes.len)))
+        guard_stream_leave(guard, "the node is not a member of the cluster");
+}
+
 static void take(struct lapse_guard *guard, const struct guard_message *message)
 {
-    guard->stream.settled = guard->stream.admitted;
+    /* The membership follows the registration at once, before a resync may have arrived. */
+    if (message->membership.len == 0)
+        guard->stream.settled = guard->stream.admitted;
     if (message->has_ended)
         take_ended(guard, &message->ended);
     else if (message->has_registered)
@@ -355,6 +363,8 @@ static void take(struct lapse_guard *guard, const struct guard_message *message)
         take_snapshot_end(guard, message);
     else if (message->head.len > 0)
         take_head(guard, message->head);
+    else if (message->membership.len > 0)
+        take_membership(guard, message->membership);
     else if (message->has_pong)
         take_pong(guard, message);
     else if (message->has_write_result && !guard_batches_result(guard, &message->write_result) &&

@@ -59,7 +59,8 @@ struct lapse_client;
 
 struct lapse_client_options {
     /* "host:port", several separated by commas; IPv6 as "[::1]:7400". 1 to 16 of them. All must be nodes of one
-     * cluster. The client takes the nearest that serves, and returns to it; the order doesn't matter. */
+     * cluster. The client takes the nearest that serves, and returns to it; the order doesn't matter. They are seeds:
+     * the client learns the addresses of all members from the first node that it reaches (docs/membership.md). */
     const char *endpoints;
     /* PEM files: this client's certificate (leaf first) with one URI SAN, its key, and the authorities it trusts. */
     const char *certificate;
@@ -77,6 +78,11 @@ struct lapse_client_options {
      * no quorum: what the others have decided since is missing. Checks, watches and changes are not answered so. */
     bool stale;
     uint32_t calls_max; /* calls open at once; 0: 1024. One more gets RESOURCE_EXHAUSTED */
+    /* If true, the client connects only to `endpoints`. It still rejects nodes that it knows to be removed. */
+    bool fixed_endpoints;
+    /* Path of a file in which the client stores the membership for the next process. Its directory must exist. NULL: the
+     * membership is kept in memory. A guard trusts this file, so it must not share it with a plain client. */
+    const char *membership_file;
 };
 
 /* Reads the files and starts the client's thread. Connects with the first call or watch, not before.

@@ -192,6 +192,9 @@ struct lapse_guard_query {
     /* SHA-256 of the public key (SubjectPublicKeyInfo, DER) of the certificate that was shown, 32 bytes: who was logged
      * out is denied by it. */
     struct lapse_bytes key_sha256;
+    /* For a login's certificate, the N in its issuer's common name, "Lapse login signer of node N"; otherwise 0. If that
+     * node is not a member of the cluster, the query is denied with SIGNER_REMOVED, and its sessions are terminated. */
+    uint64_t login_signer;
     /* Nobody is let in by this answer: it is a look ahead, or a second look. Otherwise each permission is recorded as a
      * use of its grant. */
     bool only_asks;

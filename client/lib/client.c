@@ -219,6 +219,13 @@ static bool on_link_nearer(void *arg, int64_t trip_us)
     return true;
 }
 
+static void on_link_membership(void *arg)
+{
+    struct lapse_client *client = arg;
+    if (client->on_membership != NULL && !client->ending)
+        client->on_membership(client->on_membership_arg);
+}
+
 static void run_tasks(struct lapse_client *client, bool *stop)
 {
     struct client_task *task;
@@ -242,8 +249,8 @@ static void on_link_closed(void *arg)
     uv_close((uv_handle_t *)&client->timer, on_timer_closed);
 }
 
-static const struct link_handler link_handler = {on_link_ready, on_link_failure, on_link_asks, on_link_nearer,
-                                                 on_link_closed};
+static const struct link_handler link_handler = {on_link_ready,  on_link_failure,    on_link_asks,
+                                                 on_link_nearer, on_link_membership, on_link_closed};
 
 /* ---- Life */
 

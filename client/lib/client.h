@@ -73,6 +73,8 @@ struct lapse_client {
     void *on_call_end_arg;
     bool (*on_nearer)(void *arg, int64_t trip_us); /* as in link_handler, for a guard's stream; NULL: there is none */
     void *on_nearer_arg;
+    void (*on_membership)(void *arg); /* As in link_handler; may be NULL. Set it before the first call. */
+    void *on_membership_arg;
     _Atomic uint32_t calls_open;
     uint32_t calls_max;
 };

@@ -2,16 +2,20 @@
 #include "client/lib/link_internal.h"
 
 #include <openssl/rand.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/include/lapse.h"
 #include "net/resolver.h"
 #include "proto/api/metadata.h"
 
 #define HANDSHAKE_TIMEOUT_MS 5000
 #define SHARE_MS_MIN 500
+#define BACKOFF_DOUBLINGS_MAX 30
 /* The kernel's probes find a dead node while no call is open. With a longer keepalive they would also come during calls,
  * and a lost one would end them. */
 #define PROBES_UP_TO_MS 3000
@@ -57,19 +61,25 @@ lapse_result link_endpoint_parse(struct slice text, char host[LINK_ENDPOINT_SIZE
     return lapse_ok();
 }
 
-static lapse_result endpoint_add(struct link *link, struct slice text, struct lapse_error *error)
+lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_seed, struct lapse_error *error)
 {
-    if (link->n_endpoints == LINK_ENDPOINTS_MAX)
+    struct endpoint parsed = {.references = 1, .is_seed = is_seed, .is_fallback = !is_seed};
+    if (is_seed && link->n_seeds == LINK_ENDPOINTS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "more than %d endpoints", LINK_ENDPOINTS_MAX);
-    struct endpoint *endpoint = &link->endpoints[link->n_endpoints];
-    lapse_result result = link_endpoint_parse(text, endpoint->host, &endpoint->port, error);
+    lapse_result result = link_endpoint_parse(text, parsed.host, &parsed.port, error);
     if (!lapse_is_ok(result))
         return result;
-    if (!slice_to_cstr(text, endpoint->text, sizeof endpoint->text))
+    if (!slice_to_cstr(text, parsed.text, sizeof parsed.text))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "an endpoint is longer than %d characters",
                           LINK_ENDPOINT_SIZE - 1);
-    resolver_prefetch(endpoint->host, RESOLVER_CLUSTER); /* A failover must not wait for DNS. */
-    link->n_endpoints++;
+    resolver_prefetch(parsed.host, RESOLVER_CLUSTER); /* A failover must not wait for DNS. */
+    /* The random order spreads clients over equal nodes, at the start and when their node fails. */
+    const uint32_t position = link_random_below(link->n_endpoints + 1);
+    CHECK(link->n_endpoints < ARRAY_LEN(link->endpoints));
+    link->endpoints[link->n_endpoints++] = link->endpoints[position];
+    link->endpoints[position] = mem_alloc(sizeof parsed);
+    *link->endpoints[position] = parsed;
+    link->n_seeds += is_seed;
     return result;
 }
 
@@ -84,7 +94,7 @@ static lapse_result endpoints_parse(struct link *link, const char *list, struct 
         size_t trimmed = len;
         while (trimmed > 0 && at[trimmed - 1] == ' ')
             trimmed--;
-        lapse_result result = endpoint_add(link, slice_of(at, trimmed), error);
+        lapse_result result = link_endpoint_add(link, slice_of(at, trimmed), true, error);
         if (!lapse_is_ok(result))
             return result;
         at += len;
@@ -115,6 +125,10 @@ void link_free(struct link *link)
     free(link->key);
     free(link->authorities);
     free(link->server);
+    free(link->membership_file);
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        link_endpoint_unref(link->endpoints[i]);
+    link_endpoint_unref(link->only);
     tls_identity_unref(link->identity);
     free(link);
 }
@@ -145,6 +159,8 @@ static lapse_result settings_take(struct link *link, const struct lapse_client_o
     link->authorities = mem_strdup(options->authorities);
     link->server = options->server == NULL ? NULL : mem_strdup(options->server);
     link->stale = options->stale;
+    link->has_fixed_endpoints = options->fixed_endpoints;
+    link->membership_file = options->membership_file == NULL ? NULL : mem_strdup(options->membership_file);
     link->connect_timeout_ms = or_default(options->connect_timeout_ms, 1000);
     link->keepalive_ms = or_default(options->keepalive_ms, 2000);
     link->keepalive_timeout_ms = or_default(options->keepalive_timeout_ms, 2000);
@@ -168,12 +184,7 @@ lapse_result link_new(const struct lapse_client_options *options, const struct l
     }
     link->handler = *handler;
     link->arg = arg;
-    /* So clients spread over equal nodes, at the start and when their node dies. */
-    for (uint32_t i = 1; i < link->n_endpoints; i++) {
-        struct endpoint *other = &link->endpoints[link_random_below(i + 1)], was = *other;
-        *other = link->endpoints[i];
-        link->endpoints[i] = was;
-    }
+    link_members_load(link);
     link->survey_ms = 10 * (link->backoff_max_ms < 60000 ? link->backoff_max_ms : 60000);
     TAILQ_INIT(&link->connections);
     *out = link;
@@ -185,8 +196,14 @@ void link_start(struct link *link, uv_loop_t *loop)
     link->loop = loop;
     CHECK(uv_timer_init(loop, &link->pause) == 0);
     CHECK(uv_timer_init(loop, &link->near) == 0);
-    link->pause.data = link->near.data = link;
-    link->timers_open = 2;
+    CHECK(uv_timer_init(loop, &link->refresh) == 0);
+    link->pause.data = link->near.data = link->refresh.data = link;
+    link->timers_open = 3;
+}
+
+void link_confirm_nodes(struct link *link)
+{
+    link->confirms_nodes = true;
 }
 
 static void connection_close(struct link_connection *connection)
@@ -222,6 +239,7 @@ void link_close(struct link *link)
         connection_close(connection);
     uv_close((uv_handle_t *)&link->pause, on_timer_closed);
     uv_close((uv_handle_t *)&link->near, on_timer_closed);
+    uv_close((uv_handle_t *)&link->refresh, on_timer_closed);
 }
 
 /* ---- Failing and trying again */
@@ -234,48 +252,76 @@ static void on_pause_over(uv_timer_t *timer)
         dial(link);
 }
 
-/* Half of the delay is fixed, half random: clients that lost the same node don't come back in step. */
-static uint32_t pause_after(const struct link *link)
-{
-    uint32_t round = link->failures / link->n_endpoints;
-    if (link->failures % link->n_endpoints != 0)
-        return 0;
-    uint64_t delay = link->backoff_max_ms;
-    if (round <= 16 && (uint64_t)link->backoff_min_ms << (round - 1) < delay)
-        delay = (uint64_t)link->backoff_min_ms << (round - 1);
-    return (uint32_t)(delay / 2) + link_random_below((uint32_t)(delay / 2) + 1);
-}
-
 static void begin_round(struct link *link)
 {
     for (uint32_t i = 0; i < link->n_endpoints; i++)
-        link->endpoints[i].has_failed = false;
+        link->endpoints[i]->has_failed = false;
+}
+
+/* Returns the next endpoint that has not failed in this round, or NULL. Fallbacks come last. */
+static struct endpoint *next_endpoint(const struct link *link)
+{
+    struct endpoint *fallback = NULL;
+    for (uint32_t i = 0; i < link->n_endpoints; i++) {
+        struct endpoint *endpoint = link->endpoints[(link->next + i) % link->n_endpoints];
+        if (!endpoint->has_failed && !endpoint->is_fallback)
+            return endpoint;
+        if (!endpoint->has_failed && fallback == NULL)
+            fallback = endpoint;
+    }
+    return fallback;
+}
+
+/* The next attempt always comes from the timer, so that no failure recurses into the next one. Half of the backoff is
+ * random, so that clients that have lost the same node do not return together. */
+static void schedule_attempt(struct link *link, bool is_round_over)
+{
+    uint64_t delay_ms = 0;
+    link->failed_ms = clock_boot_ms();
+    link->failures += link->failures < UINT32_MAX;
+    if (is_round_over) {
+        delay_ms = (uint64_t)min_i64((int64_t)link->backoff_min_ms << link->rounds, link->backoff_max_ms);
+        delay_ms = delay_ms / 2 + link_random_below((uint32_t)(delay_ms / 2) + 1);
+        link->rounds += link->rounds < BACKOFF_DOUBLINGS_MAX;
+        begin_round(link);
+    }
+    link->pausing = true;
+    CHECK(uv_timer_start(&link->pause, on_pause_over, delay_ms, 0) == 0);
+}
+
+bool link_is_hopeless(enum lapse_code code)
+{
+    return code == LAPSE_UNAUTHENTICATED || code == LAPSE_INVALID_ARGUMENT;
 }
 
 static void note_failure(struct link *link, struct endpoint *endpoint, enum lapse_code code)
 {
-    if (link->failures == UINT32_MAX - LINK_ENDPOINTS_MAX)
-        link->failures %= link->n_endpoints;
-    link->failures++;
-    link->failed_ms = clock_boot_ms();
     endpoint->has_failed = true;
-    link->next = (uint32_t)(endpoint - link->endpoints + 1) % link->n_endpoints;
-    if (link->failures % link->n_endpoints == 0)
-        begin_round(link);
-    link->hopeless = (code == LAPSE_UNAUTHENTICATED || code == LAPSE_INVALID_ARGUMENT) ? link->hopeless + 1 : 0;
-    /* The next attempt always comes from the timer, so that no failure recurses into the next one. */
-    link->pausing = true;
-    CHECK(uv_timer_start(&link->pause, on_pause_over, pause_after(link), 0) == 0);
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        if (link->endpoints[i] == endpoint)
+            link->next = (i + 1) % link->n_endpoints;
+    /* A fallback that is down must not hide that all members reject the certificate. */
+    if (link_is_hopeless(code) || !endpoint->is_fallback)
+        link->hopeless = link_is_hopeless(code) ? link->hopeless + 1 : 0;
+    schedule_attempt(link, link->only != NULL || next_endpoint(link) == NULL);
+}
+
+void link_round_failed(struct link *link, const struct lapse_error *why, bool is_hopeless)
+{
+    schedule_attempt(link, true);
+    link->handler.on_failure(link->arg, why, is_hopeless);
 }
 
 /* Two nodes that have lost each other may differ: stale answers come from one. */
 void link_succeeded(struct link *link)
 {
-    if (link->stale && link->only == NULL && link->current != NULL)
+    if (link->stale && link->only == NULL && link->current != NULL) {
         link->only = link->current->endpoint;
+        link->only->references++;
+    }
     if (link->failures > 0)
         begin_round(link);
-    link->failures = link->hopeless = 0;
+    link->failures = link->rounds = link->hopeless = 0;
 }
 
 /* ---- Connections */
@@ -304,23 +350,42 @@ static void leave_current(struct link *link)
     note_failure(link, connection->endpoint, LAPSE_UNAVAILABLE);
 }
 
-static void on_channel_open(struct grpc_channel *channel, const struct stream_peer *peer)
+void link_leave(struct link_connection *connection)
 {
-    (void)peer;
-    struct link_connection *connection = grpc_channel_owner(channel);
+    if (connection == connection->link->current)
+        leave_current(connection->link);
+    else
+        link_retire(connection);
+}
+
+void link_reject(struct link_connection *connection, const char *format, ...)
+{
+    va_list arguments;
+    if (connection->closing)
+        return;
+    va_start(arguments, format);
+    (void)vsnprintf(connection->fault.message, sizeof connection->fault.message, format, arguments);
+    va_end(arguments);
+    connection->fault.code = LAPSE_UNAVAILABLE;
+    connection_close(connection);
+}
+
+void link_verified(struct link_connection *connection)
+{
+    connection->is_verified = true;
     link_near_opened(connection);
     if (connection == connection->link->current)
         connection->link->handler.on_ready(connection->link->arg);
 }
 
+static void on_channel_open(struct grpc_channel *channel, const struct stream_peer *peer)
+{
+    link_members_opened(grpc_channel_owner(channel), peer);
+}
+
 static void on_channel_goaway(struct grpc_channel *channel)
 {
-    struct link_connection *connection = grpc_channel_owner(channel);
-    struct link *link = connection->link;
-    if (connection == link->current)
-        leave_current(link);
-    else
-        link_retire(connection);
+    link_leave(grpc_channel_owner(channel));
 }
 
 static void on_channel_close(struct grpc_channel *channel, const struct lapse_error *why)
@@ -331,6 +396,10 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
 
     CHECK(connection->calls == 0);
     TAILQ_REMOVE(&link->connections, connection, entry);
+    if (connection->fault.code != LAPSE_OK)
+        why = &connection->fault;
+    if (connection->is_poll)
+        link_poll_closed(connection, why);
     if (was_current) {
         struct lapse_error error;
         link_near_failed(connection);
@@ -340,6 +409,7 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
                          connection->endpoint->text, why->message);
         link->handler.on_failure(link->arg, &error, link->hopeless >= link->n_endpoints);
     }
+    link_endpoint_unref(connection->endpoint);
     free(connection);
     maybe_closed(link);
 }
@@ -392,6 +462,7 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
     }
     connection->link = link;
     connection->endpoint = endpoint;
+    endpoint->references++;
     connection->channel = grpc_channel_new(link->loop, stream, &options, &channel_handler, connection);
     TAILQ_INSERT_TAIL(&link->connections, connection, entry);
     *out = connection;
@@ -401,15 +472,18 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
 static void dial(struct link *link)
 {
     struct lapse_error error, named;
+    if (link_needs_poll(link)) {
+        link_poll(link);
+        return;
+    }
     /* Nobody has waited since: the nearest node may only have closed a connection that was idle. */
     if (clock_boot_ms() - link->failed_ms > 2 * (int64_t)link->backoff_max_ms + SHARE_MS_MIN) {
         begin_round(link);
         link_near_calm(link);
     }
-    /* A round ends when all have failed, so there is one. */
-    while (link->endpoints[link->next].has_failed)
-        link->next = (link->next + 1) % link->n_endpoints;
-    struct endpoint *endpoint = link->only != NULL ? link->only : &link->endpoints[link->next];
+    if (next_endpoint(link) == NULL) /* The membership has changed in this round. */
+        begin_round(link);
+    struct endpoint *endpoint = link->only != NULL ? link->only : next_endpoint(link);
 
     link_refresh(link);
     if (lapse_is_ok(link_connect(link, endpoint, &link->current, &error))) {
@@ -423,7 +497,7 @@ static void dial(struct link *link)
 
 bool link_is_ready(const struct link *link)
 {
-    return link->current != NULL && grpc_channel_is_ready(link->current->channel);
+    return link->current != NULL && link->current->is_verified && grpc_channel_is_ready(link->current->channel);
 }
 
 void link_want(struct link *link)

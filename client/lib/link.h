@@ -1,4 +1,5 @@
 /* The client's connection to the cluster: one at a time, to the nearest of several endpoints that serves (link_near.c).
+ * The endpoints are the configured ones and those of the cluster's members (link_members.c).
  *
  *   IDLE --wanted--> CONNECTING --open--> READY --lost, GOAWAY, can't serve--> CONNECTING (the next endpoint)
  *                        |  ^
@@ -16,11 +17,12 @@
 #ifndef LAPSE_CLIENT_LIB_LINK_H
 #define LAPSE_CLIENT_LIB_LINK_H
 
+#include "client/lib/membership.h"
 #include "net/grpc/grpc_client.h"
 #include "net/tls/tls.h"
 
 #define LINK_ENDPOINTS_MAX 16
-#define LINK_ENDPOINT_SIZE 264
+#define LINK_ENDPOINT_SIZE MEMBERSHIP_ENDPOINT_SIZE
 
 struct lapse_client_options;
 struct link;
@@ -36,6 +38,8 @@ struct link_handler {
     /* A node is ready that is much nearer than the current one, which is `trip_us` away. True: calls without an end
      * have been cancelled, and new ones go to that node. False: not now; the link asks again later. */
     bool (*on_nearer)(void *arg, int64_t trip_us);
+    /* A node has reported the membership, which may be unchanged: see link_membership. */
+    void (*on_membership)(void *arg);
     /* After link_close: the last callback. The link is freed when this returns. */
     void (*on_closed)(void *arg);
 };
@@ -55,6 +59,15 @@ void link_close(struct link *link);
 lapse_result link_check_files(const struct link *link, struct lapse_error *error) LAPSE_MUST_USE;
 /* They were renewed: what is started from now on goes over a new connection. Calls under way go on over the old one. */
 void link_renew(struct link *link);
+
+/* Makes this a guard's link: it uses only nodes that are known to be members, and receives the membership through
+ * link_take_membership. Call it before the first connection. */
+void link_confirm_nodes(struct link *link);
+/* Accepts an encoded lapse.v1.Membership from the node of this connection, and calls on_membership. Returns false if the
+ * message is malformed, or if the node itself was removed. */
+bool link_take_membership(struct link_connection *connection, struct slice bytes) LAPSE_MUST_USE;
+/* Returns the newest known membership, which the link owns. It has no nodes before the link has learned any. */
+const struct membership *link_membership(const struct link *link);
 
 /* Lengthens the first pause before the link looks for a nearer node: at least `ms`. */
 void link_survey_after(struct link *link, uint32_t ms);

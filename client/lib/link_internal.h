@@ -1,4 +1,5 @@
-/* The inside of a link, shared by link.c (connections, failures, calls) and link_near.c (which node). */
+/* The inside of a link, shared by link.c (connections, failures, calls), link_members.c (the endpoints) and link_near.c
+ * (the choice among them). */
 #ifndef LAPSE_CLIENT_LIB_LINK_INTERNAL_H
 #define LAPSE_CLIENT_LIB_LINK_INTERNAL_H
 
@@ -10,6 +11,10 @@ struct endpoint {
     char text[LINK_ENDPOINT_SIZE];
     char host[LINK_ENDPOINT_SIZE];
     uint16_t port;
+    uint32_t references;          /* The link's list and each connection hold one. */
+    bool is_seed;                 /* It is configured. */
+    bool is_fallback;             /* It is not the primary endpoint of a member, so it is tried last. */
+    uint64_t node;                /* The node that is expected there, or was found there last; 0 if unknown. */
     bool has_failed;              /* in this round of attempts */
     bool was_left;                /* since the last calm, whatever has succeeded in between: no scout goes there */
     int64_t trip_us, measured_ms; /* the last round trip, and when it was measured; 0: never */
@@ -25,9 +30,29 @@ struct link_connection {
     uint32_t calls;
     bool retired; /* no new calls; closes with its last. Neither retired nor current: a scout */
     bool closing;
-    int64_t since_ms; /* when it opened, or the link moved to it; 0: not yet */
+    bool is_poll;             /* It only requests the membership, and is never current or a scout. */
+    bool is_verified;         /* It is open, and its node may receive calls. */
+    uint64_t node;            /* The ID in the node's certificate. */
+    struct lapse_error fault; /* Why this side has closed it. */
+    int64_t since_ms;         /* when it opened, or the link moved to it; 0: not yet */
     bool was_moved_to;
     bool serves; /* on trial: its node has said so, and nothing else */
+};
+
+struct link_vote {
+    uint64_t node;
+    struct membership membership;
+};
+
+struct link_poll {
+    uint32_t n_open;     /* Number of its connections; 0 if no poll is in progress. */
+    uint32_t n_hopeless; /* Number of endpoints that have rejected the client's certificate. */
+    bool is_blocking;    /* The link knows no member, and connects only after this poll. */
+    bool has_succeeded;
+    struct link_vote *votes;
+    uint32_t n_votes, most_votes;
+    struct lapse_error error; /* The last failure of an endpoint. */
+    int64_t finished_ms;      /* Boot time at which the previous poll finished. */
 };
 
 struct link {
@@ -35,9 +60,15 @@ struct link {
     struct link_handler handler;
     void *arg;
 
-    struct endpoint endpoints[LINK_ENDPOINTS_MAX]; /* in random order */
-    uint32_t n_endpoints;
+    struct endpoint *endpoints[LINK_ENDPOINTS_MAX + LIMIT_PEERS]; /* in random order */
+    uint32_t n_endpoints, n_seeds;
     uint32_t next; /* endpoint to try next */
+
+    struct membership membership;
+    char *membership_file; /* May be NULL. */
+    bool has_fixed_endpoints, confirms_nodes;
+    struct link_poll poll;
+    uv_timer_t refresh;
 
     char *certificate, *key, *authorities, *server;
     struct tls_identity *identity;
@@ -48,6 +79,7 @@ struct link {
     TAILQ_HEAD(, link_connection) connections;
     struct link_connection *current; /* connecting or ready; NULL: idle or pausing */
     uint32_t failures;               /* attempts in a row that came to nothing */
+    uint32_t rounds;                 /* Consecutive rounds in which all endpoints have failed. */
     uint32_t hopeless;               /* of these, those refused for the certificate */
     int64_t failed_ms;               /* the last of them */
     uv_timer_t pause;
@@ -70,6 +102,32 @@ lapse_result link_connect(struct link *link, struct endpoint *endpoint, struct l
 void link_retire(struct link_connection *connection);
 /* Reads the certificate files again, if they can be read. */
 void link_refresh(struct link *link);
+
+/* Adds an endpoint at a random position. INVALID_ARGUMENT if it is not "host:port". */
+lapse_result link_endpoint_add(struct link *link, struct slice text, bool is_seed,
+                               struct lapse_error *error) LAPSE_MUST_USE;
+/* Makes an open connection available for calls. */
+void link_verified(struct link_connection *connection);
+/* Closes a connection that is not verified. The attempt fails with this message. */
+__attribute__((format(printf, 2, 3))) void link_reject(struct link_connection *connection, const char *format, ...);
+/* Retires a connection. If it is the current one, the link continues at the next endpoint. */
+void link_leave(struct link_connection *connection);
+/* Reports that all endpoints have failed, and retries after the backoff. */
+void link_round_failed(struct link *link, const struct lapse_error *why, bool is_hopeless);
+/* Returns whether a connection that has failed with this code would fail again. */
+bool link_is_hopeless(enum lapse_code code);
+
+/* --- link_members.c --- */
+void link_endpoint_unref(struct endpoint *endpoint); /* Accepts NULL. */
+/* Reads the stored membership, and adds its endpoints. */
+void link_members_load(struct link *link);
+/* Checks the node of a connection that has just opened. link_verified or link_reject follows, unless it is a poll's. */
+void link_members_opened(struct link_connection *connection, const struct stream_peer *peer);
+/* Returns whether the link has to confirm the membership before it uses any node. */
+bool link_needs_poll(const struct link *link);
+/* Starts a poll, unless one is in progress. */
+void link_poll(struct link *link);
+void link_poll_closed(struct link_connection *connection, const struct lapse_error *why);
 
 /* --- link_near.c --- */
 /* The current connection was just begun. */

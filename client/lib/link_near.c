@@ -7,6 +7,9 @@
  *                        nearer, the current one is not open:   it takes its place at once
  *                        nearer, the current one is open:       trial --its node serves for TRIAL_MS--> the link moves
  *
+ * The first scouts skip endpoints that have failed recently. If the current connection is still not established after
+ * STAGGER_MS, these are tried, too (RFC 8305, section 5), so that an address without a host never costs a timeout.
+ *
  * A link that is open to a far node sends scouts again from time to time, a *survey*: only to nodes that were much
  * nearer, or that it has not reached within the last hour. The pauses are random and grow, so the clients of a node that
  * returns don't come at once. A node that fails soon after a move is barred for longer each time. */
@@ -14,10 +17,12 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "net/round_trip.h"
 
 /* Round trips within a site, and between the zones of a cloud's region, are shorter. */
 #define NEAR_US 5000
+#define STAGGER_MS 250
 #define TRIAL_MS 1000
 #define MEASURE_AGAIN_MS (3600 * 1000)
 /* The pause between surveys doubles so often. A connection that outlives the longest pause has proved itself. */
@@ -40,18 +45,24 @@ static bool is_much_nearer(int64_t trip_us, int64_t than_us)
 
 static bool is_scout(const struct link_connection *connection)
 {
-    return !connection->retired && connection != connection->link->current;
+    return !connection->retired && !connection->is_poll && connection != connection->link->current;
 }
 
 static void send_scout(struct link *link, struct endpoint *endpoint)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
-        if (connection->endpoint == endpoint && !connection->retired)
+        if (connection->endpoint == endpoint && !connection->retired && !connection->is_poll)
             return;
     /* Its failure is news to nobody: the current connection goes on. */
     lapse_result result = link_connect(link, endpoint, &connection, NULL);
     (void)result;
+}
+
+/* Returns false for the second address of a member, and for an address at which a non-member was found. */
+static bool is_candidate(const struct endpoint *endpoint)
+{
+    return !endpoint->is_fallback || endpoint->node == 0;
 }
 
 /* ---- While the current connection opens */
@@ -62,8 +73,20 @@ static void scout_for_current(struct link *link)
         return;
     link->has_scouted = true;
     for (uint32_t i = 0; i < link->n_endpoints; i++)
-        if (!link->endpoints[i].has_failed && !link->endpoints[i].was_left)
-            send_scout(link, &link->endpoints[i]);
+        if (!link->endpoints[i]->has_failed && !link->endpoints[i]->was_left && is_candidate(link->endpoints[i]))
+            send_scout(link, link->endpoints[i]);
+}
+
+static void on_stagger(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    if (link->current == NULL || trip_of(link->current) != 0 || !link_has_others(link))
+        return;
+    /* A member that has failed in this round is still more likely to serve than a fallback without a host. */
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        if (!link->endpoints[i]->has_failed ||
+            (link->current->endpoint->is_fallback && !link->endpoints[i]->is_fallback))
+            send_scout(link, link->endpoints[i]);
 }
 
 static void on_head_start_over(uv_timer_t *timer)
@@ -75,10 +98,13 @@ static void on_head_start_over(uv_timer_t *timer)
     /* A slow name server says nothing about the node. */
     bool resolved_lately = link->resolves;
     link->resolves = tls_stream_socket(stream) < 0;
-    if (link->resolves || resolved_lately)
+    if (link->resolves || resolved_lately) {
         CHECK(uv_timer_start(timer, on_head_start_over, NEAR_US / 1000, 0) == 0);
-    else
-        scout_for_current(link);
+        return;
+    }
+    scout_for_current(link);
+    const int64_t stagger_ms = max_i64(STAGGER_MS, 2 * link->current->endpoint->trip_us / 1000);
+    CHECK(uv_timer_start(timer, on_stagger, (uint64_t)stagger_ms, 0) == 0);
 }
 
 void link_near_dialled(struct link *link)
@@ -103,6 +129,8 @@ bool link_near_connected(void *arg)
         connection->endpoint->trip_us = trip_us;
         connection->endpoint->measured_ms = clock_boot_ms();
     }
+    if (connection->is_poll)
+        return true;
     if (connection == current) {
         if (trip_us > NEAR_US)
             scout_for_current(link);
@@ -147,9 +175,9 @@ static void on_survey(uv_timer_t *timer)
         return;
     int64_t current_us = trip_of(link->current), now_ms = clock_boot_ms();
     for (uint32_t i = 0; i < link->n_endpoints && current_us > NEAR_US && link_has_others(link); i++) {
-        struct endpoint *endpoint = &link->endpoints[i];
+        struct endpoint *endpoint = link->endpoints[i];
         bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < MEASURE_AGAIN_MS;
-        if (endpoint == link->current->endpoint || now_ms < endpoint->barred_until_ms ||
+        if (endpoint == link->current->endpoint || !is_candidate(endpoint) || now_ms < endpoint->barred_until_ms ||
             (is_known && !is_much_nearer(endpoint->trip_us, current_us)))
             continue;
         link_refresh(link);
@@ -205,7 +233,7 @@ void link_near_opened(struct link_connection *connection)
 void link_near_calm(struct link *link)
 {
     for (uint32_t i = 0; i < link->n_endpoints; i++)
-        link->endpoints[i].was_left = false;
+        link->endpoints[i]->was_left = false;
 }
 
 void link_near_failed(struct link_connection *connection)

@@ -35,6 +35,19 @@ struct backup_place {
     uint64_t backup_id, offset;
 };
 
+struct membership_member {
+    uint64_t id;
+    const char *endpoint;
+};
+
+/* lapse.v1.Membership. */
+struct membership_message {
+    const char *cluster;
+    uint64_t epoch, index;
+    const struct membership_member *members;
+    size_t n_members;
+};
+
 struct guard_registered {
     uint64_t revision;
     int64_t time_ms;
@@ -81,7 +94,8 @@ struct guard_message {
     struct guard_write_result write_result;
     struct guard_ended ended;
     struct lapse_lock snapshot_lock;
-    struct lapse_bytes head; /* a SignedHead as it came; empty: the message is malformed */
+    struct lapse_bytes head;       /* a SignedHead as it came; empty: the message is malformed */
+    struct lapse_bytes membership; /* An encoded lapse.v1.Membership. */
     struct lapse_bytes hash;
 };
 

@@ -28,6 +28,7 @@
 #include "base/replace_file.h"
 #include "base/sha256.h"
 #include "base/thread.h"
+#include "client/lib/membership.h"
 #include "client/login/browser.h"
 #include "client/login/login_call.h"
 #include "net/pki/pki_file.h"
@@ -472,6 +473,7 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
     char fresh[LOGIN_PATH_SIZE], path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
     if (token != NULL)
         hash_secret(token, shown);
+    (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path)); /* This may be another cluster. */
     lapse_result result = keep_text(directory, "authorities.pem", text_of(attempt->described, "authorities"), error);
     if (lapse_is_ok(result))
         result = keep_state(attempt, token != NULL ? shown : NULL, error);
@@ -547,24 +549,56 @@ lapse_result login_finish(struct login_attempt *attempt, const char *code, struc
 
 /* --- staying logged in -------------------------------------------------------------------------------------------- */
 
+/* Returns NULL if there is no certificate. The caller frees it. */
+static X509 *read_certificate(const char *directory)
+{
+    char path[LOGIN_PATH_SIZE];
+    BIO *file = BIO_new_file(login_file(directory, "certificate.pem", path), "r");
+    X509 *certificate = file == NULL ? NULL : PEM_read_bio_X509(file, NULL, NULL, NULL);
+    BIO_free(file);
+    return certificate;
+}
+
 /* Zeros when there is no certificate. */
 static struct validity times_of(const char *directory)
 {
-    char path[LOGIN_PATH_SIZE];
-    struct validity times = {0, 0};
-    BIO *file = BIO_new_file(login_file(directory, "certificate.pem", path), "r");
-    X509 *certificate = file == NULL ? NULL : PEM_read_bio_X509(file, NULL, NULL, NULL);
-    if (certificate != NULL)
-        times = certificate_validity(certificate);
+    X509 *certificate = read_certificate(directory);
+    const struct validity times = certificate != NULL ? certificate_validity(certificate) : (struct validity){0, 0};
     X509_free(certificate);
-    BIO_free(file);
     return times;
+}
+
+/* Returns the file's modification time in nanoseconds, or 0 if it is missing. */
+static int64_t modified_ns(const char *directory, const char *name)
+{
+    char path[LOGIN_PATH_SIZE];
+    struct stat status;
+    if (stat(login_file(directory, name, path), &status) != 0)
+        return 0;
+    return status.st_mtim.tv_sec * 1000000000LL + status.st_mtim.tv_nsec;
+}
+
+bool login_is_signer_removed(const char *directory)
+{
+    char path[LOGIN_PATH_SIZE];
+    struct membership membership;
+    /* A membership that is older than the certificate may lack a signer that has just joined. */
+    if (modified_ns(directory, LOGIN_MEMBERS_FILE) < modified_ns(directory, "certificate.pem"))
+        return false;
+    membership_load(login_file(directory, LOGIN_MEMBERS_FILE, path), &membership);
+    X509 *certificate = read_certificate(directory);
+    const bool is_removed =
+        certificate != NULL && membership.n_nodes > 0 &&
+        membership_find(&membership, certificate_signer_node(X509_get_issuer_name(certificate))) == NULL;
+    X509_free(certificate);
+    return is_removed;
 }
 
 static bool is_fresh(const char *directory)
 {
     struct validity times = times_of(directory);
-    return clock_wall_ms() / 1000 < times.from_s + (times.until_s - times.from_s) / 2;
+    return clock_wall_ms() / 1000 < times.from_s + (times.until_s - times.from_s) / 2 &&
+           !login_is_signer_removed(directory);
 }
 
 static bool is_valid(const char *directory)

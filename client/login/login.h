@@ -6,8 +6,10 @@
  *   certificate.pem   for an hour or so
  *   authorities.pem   by which the nodes are known
  *   login.json        where to renew it, and with what
+ *   members           the cluster's membership, which the login's clients store (client/lib/membership.h)
  *
- * Commands call login_keep() before they connect: it renews the certificate when half of its time is over. */
+ * Commands call login_keep() before they connect: it renews the certificate when half of its time is over, or when
+ * the node that has signed it was removed. */
 #ifndef LAPSE_CLIENT_LOGIN_LOGIN_H
 #define LAPSE_CLIENT_LOGIN_LOGIN_H
 
@@ -19,6 +21,7 @@
 #include "base/result.h"
 
 #define LOGIN_PATH_SIZE 640
+#define LOGIN_MEMBERS_FILE "members"
 
 /* By what the cluster will know the login; told before anybody is asked who they are. */
 struct login_announced {
@@ -77,6 +80,8 @@ void login_close(struct login_attempt *attempt);
 
 /* ---- Staying logged in */
 
+/* Returns whether the node that has signed the certificate is known to have left the cluster. */
+bool login_is_signer_removed(const char *directory);
 /* UNAUTHENTICATED: log in again. While the certificate is good for some time, failures don't count. */
 lapse_result login_keep(const char *directory, struct lapse_error *error) LAPSE_MUST_USE;
 

@@ -58,6 +58,7 @@ struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char 
         .address = agent->address,
         .certificate_sha256 = {agent->certificate_sha256, agent->has_certificate ? hash : 0},
         .key_sha256 = {agent->key_sha256, agent->has_certificate ? hash : 0},
+        .login_signer = agent->login_signer,
         .token_sha256 = {agent->token_sha256, agent->has_token ? hash : 0}};
 }
 

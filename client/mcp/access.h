@@ -21,7 +21,8 @@ struct mcp_agent {
     bool has_certificate, has_token;
     bool has_login; /* the certificate is below a login authority */
     uint8_t certificate_sha256[32], key_sha256[32], token_sha256[32];
-    const char *advisory; /* why it can get past the gateway (advisory.h); NULL: no way was found */
+    uint64_t login_signer; /* As in lapse_guard_query. */
+    const char *advisory;  /* why it can get past the gateway (advisory.h); NULL: no way was found */
 };
 
 /* The section [access] of the gateway's file, and its mappings. Plain data. */

@@ -9,7 +9,7 @@
 static bool is_same(const struct mcp_agent *a, const struct mcp_agent *b)
 {
     return strcmp(a->subject, b->subject) == 0 && a->has_token == b->has_token &&
-           a->has_certificate == b->has_certificate &&
+           a->has_certificate == b->has_certificate && a->login_signer == b->login_signer &&
            (!a->has_token || memcmp(a->token_sha256, b->token_sha256, sizeof a->token_sha256) == 0) &&
            (!a->has_certificate || memcmp(a->key_sha256, b->key_sha256, sizeof a->key_sha256) == 0);
 }

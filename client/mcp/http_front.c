@@ -312,6 +312,7 @@ static lapse_result identify(struct client *client, struct lapse_error *error)
             memcpy(agent->spiffe_id, peer->principal, sizeof agent->spiffe_id);
         memcpy(agent->certificate_sha256, peer->certificate_sha256, SHA256_BYTES);
         memcpy(agent->key_sha256, peer->key_sha256, SHA256_BYTES);
+        agent->login_signer = peer->login_signer;
     }
     /* The gateway starts the server, so it matters who the agent is on this machine. Once for each connection. */
     uid_t user;

@@ -82,6 +82,8 @@ const struct setting point_settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct point_config, name)
     {"cluster", "endpoints", setting_text, MEMBER(endpoints), .example = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420",
      .help = "nodes, HOST:PORT with commas between"},
+    {"cluster", "discover-endpoints", setting_switch, MEMBER(discover_endpoints), .fallback = "yes",
+     .help = "whether it also connects to the addresses that the cluster's members advertise"},
     {"cluster", "certificate", setting_text, MEMBER(certificate), .example = "/etc/lapse/agent.pem",
      .help = "the agent's certificate, PEM"},
     {"cluster", "key", setting_text, MEMBER(key), .example = "/etc/lapse/agent.key", .help = "its private key, PEM"},
@@ -100,7 +102,7 @@ const struct setting point_settings[] = {
      .help = "grants in memory"},
     {"point", "state-directory", setting_text, MEMBER(state_directory), .fallback = "",
      .example = "/var/lib/lapse-agent",
-     .help = "a directory that remembers the newest head of the audit log over restarts"},
+     .help = "a directory that stores the cluster's history and membership across restarts"},
     {"metrics", "listen", set_address, MEMBER(metrics), .fallback = "",
      .accepted = "ADDRESS:PORT, [IPV6-ADDRESS]:PORT or unix:/PATH", .example = "127.0.0.1:7482",
      .help = "for Prometheus: /metrics, /healthz, /readyz"},
@@ -116,9 +118,15 @@ const struct setting point_settings[] = {
 
 /* ---- The file */
 
-lapse_result point_config_finish(const char *file, const struct point_config *config, struct lapse_error *error)
+lapse_result point_config_finish(const char *file, struct point_config *config, struct lapse_error *error)
 {
     bool local = true;
+    if (config->state_directory[0] != '\0') {
+        (void)snprintf(config->guard_membership_file, sizeof config->guard_membership_file, "%s/members",
+                       config->state_directory);
+        (void)snprintf(config->client_membership_file, sizeof config->client_membership_file, "%s/members-unconfirmed",
+                       config->state_directory);
+    }
     if (config->metrics[0] == '\0' || (point_address_parse(config->metrics, &local) && local) || config->readers.n > 0)
         return lapse_ok();
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,

@@ -13,6 +13,7 @@
 struct point_config {
     /* [cluster] */
     char endpoints[AGENT_PATH_SIZE];
+    bool discover_endpoints;
     char certificate[AGENT_PATH_SIZE], key[AGENT_PATH_SIZE], authorities[AGENT_PATH_SIZE];
     /* [point] */
     char id[LIMIT_POINT_ID + 1];
@@ -20,6 +21,8 @@ struct point_config {
     uint32_t max_work_ms; /* 0: the program's default */
     uint32_t grants_max;
     char state_directory[AGENT_PATH_SIZE]; /* "": what must be remembered is, as long as this process lives */
+    /* Files in that directory, or "". The guard has its own, because it stores only a confirmed membership. */
+    char guard_membership_file[AGENT_PATH_SIZE + 32], client_membership_file[AGENT_PATH_SIZE + 32];
     /* [metrics] "127.0.0.1:7482", "[::1]:7482", "unix:/run/lapse/metrics.sock"; "": nobody reads them. Loopback only,
      * unless `readers` says who may come. */
     char metrics[AGENT_PATH_SIZE];
@@ -39,7 +42,7 @@ lapse_result point_config_load(const char *file, const struct settings_part *oth
 lapse_result point_config_load_client(const char *file, const struct settings_part *others, size_t n,
                                       struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;
 /* For a program that reads the file by itself: what these settings must be to one another. FAILED_PRECONDITION. */
-lapse_result point_config_finish(const char *file, const struct point_config *config,
+lapse_result point_config_finish(const char *file, struct point_config *config,
                                  struct lapse_error *error) LAPSE_MUST_USE;
 /* Whether the certificate, its key and the authorities can be used. FAILED_PRECONDITION with the file and what is
  * wrong; UNAUTHENTICATED: the certificate has expired. */

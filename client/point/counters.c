@@ -14,7 +14,8 @@ static const char *const names[] = {
     "OTHER_ACTION", "BINDING_MISSING", "USES",          "BAD_REQUEST", "NO_MAP",         "NO_SUBJECT",
     "NO_VALUE",     "UNCLEAR_VALUE",   "BAD_VALUE",     "NO_ACTION",   "BUSY",           "NOT_KNOWN",
     "BEHIND",       "LOCKED",          "UNKNOWN_TOKEN", "BAD_TOKEN",   "FOREIGN_CALLER", "PUBLIC",
-    "OUT_OF_SCOPE", "NO_REASON",       "PENDING",       "DENIED",      "REFUSED",        "OTHER"};
+    "OUT_OF_SCOPE", "NO_REASON",       "PENDING",       "DENIED",      "REFUSED",        "SIGNER_REMOVED",
+    "OTHER"};
 _Static_assert(ARRAY_LEN(names) <= COUNTERS_REASONS, "one counter for each reason");
 
 bool counters_count(struct counters *counters, const char *reason, int64_t took_us, int64_t now_us)

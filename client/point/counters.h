@@ -7,7 +7,7 @@
 
 #include "base/exposition.h"
 
-#define COUNTERS_REASONS 36
+#define COUNTERS_REASONS 37
 
 struct counters {
     struct {

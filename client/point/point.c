@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <signal.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -54,12 +55,19 @@ static void on_history(void *arg, const struct lapse_guard_history *history)
     history_file_keep_known(point->history, history);
 }
 
+static const char *path_or_null(const char *path)
+{
+    return path[0] == '\0' ? NULL : path;
+}
+
 struct lapse_client_options point_client_options(const struct point_config *config)
 {
     return (struct lapse_client_options){.endpoints = config->endpoints,
                                          .certificate = config->certificate,
                                          .key = config->key,
-                                         .authorities = config->authorities};
+                                         .authorities = config->authorities,
+                                         .fixed_endpoints = !config->discover_endpoints,
+                                         .membership_file = path_or_null(config->client_membership_file)};
 }
 
 static lapse_result open_guard(struct point *point, struct lapse_guard_options options, struct lapse_error *error)
@@ -71,6 +79,7 @@ static lapse_result open_guard(struct point *point, struct lapse_guard_options o
     callbacks.on_head = on_head;
     callbacks.on_history = on_history;
     options.client = point_client_options(config);
+    options.client.membership_file = path_or_null(config->guard_membership_file);
     options.id = config->id;
     options.lease_ms = config->lease_ms;
     options.pause_ms = config->pause_ms;
@@ -180,6 +189,10 @@ lapse_result point_begin(struct point *point, const struct point_options *option
     lapse_result result = notify_check_support(error);
     if (lapse_is_ok(result))
         result = history_file_open(config->state_directory, options->accept_new_history, &point->history, error);
+    if (lapse_is_ok(result) && options->accept_new_history) {
+        (void)unlink(config->guard_membership_file);
+        (void)unlink(config->client_membership_file);
+    }
     if (lapse_is_ok(result))
         result = open_guard(point, options->guard, error);
     if (lapse_is_ok(result))

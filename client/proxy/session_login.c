@@ -24,6 +24,7 @@ static void write_query(const struct session *session, const char *action, struc
         query->subject = query->spiffe_id = peer->principal;
         query->certificate_sha256 = (struct lapse_bytes){peer->certificate_sha256, sizeof peer->certificate_sha256};
         query->key_sha256 = (struct lapse_bytes){peer->key_sha256, sizeof peer->key_sha256};
+        query->login_signer = peer->login_signer;
     }
     if (session->has_token)
         query->token_sha256 = (struct lapse_bytes){session->token_sha256, sizeof session->token_sha256};

@@ -87,6 +87,11 @@ void login_signer_free(struct login_signer *signer)
     free(signer);
 }
 
+uint64_t login_signer_node(const struct login_signer *signer)
+{
+    return certificate_signer_node(X509_get_subject_name(signer->certificate));
+}
+
 struct validity login_signer_validity(const struct login_signer *signer)
 {
     return signer->validity;

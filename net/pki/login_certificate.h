@@ -24,6 +24,8 @@ lapse_result login_signer_load(const char *certificate, const char *key, struct 
                                struct lapse_error *error) LAPSE_MUST_USE;
 void login_signer_free(struct login_signer *signer); /* accepts NULL */
 struct validity login_signer_validity(const struct login_signer *signer);
+/* Returns the ID of the node that the signer was issued for, or 0 if it names none. */
+uint64_t login_signer_node(const struct login_signer *signer);
 
 /* The SHA-256 of the key in a request (PKCS #10, DER), as stream_peer.key_sha256 has it for the certificate.
  * INVALID_ARGUMENT: it is not signed with that key, or the key is not one of P-256, P-384, Ed25519 and RSA with 2048 to

@@ -115,7 +115,7 @@ static bool fill_signer(X509 *signer, EVP_PKEY *key, const struct pki_authority 
 {
     char name[NAME_MAX_BYTES + 1], uri[LIMIT_PRINCIPAL + 16];
     X509 *issuer = authority->certificate;
-    (void)snprintf(name, sizeof name, "Lapse login signer of node %" PRIu64, node);
+    (void)snprintf(name, sizeof name, CERTIFICATE_SIGNER_NAME "%" PRIu64, node);
     (void)snprintf(uri, sizeof uri, "spiffe://%s", authority->domain);
     return pki_certificate_begin(signer, key, name, life_below(authority, days)) &&
            pki_certificate_extend(signer, issuer, NID_basic_constraints, "critical,CA:TRUE,pathlen:0") &&

@@ -1,5 +1,8 @@
 #include "net/tls/certificate.h"
 
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <time.h>
 
 #include <openssl/err.h>
@@ -129,4 +132,22 @@ int64_t certificate_login_end(const X509 *certificate)
     ASN1_GENERALIZEDTIME_free(time);
     ERR_clear_error();
     return end_s;
+}
+
+uint64_t certificate_signer_node(const X509_NAME *name)
+{
+    char text[1024], rest;
+    uint64_t node;
+    const int index = X509_NAME_get_index_by_NID(name, NID_commonName, -1);
+    unsigned char *utf8 = NULL;
+    const int len =
+        index < 0 ? -1 : ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index)));
+    const bool fits = len >= 0 && slice_to_cstr(slice_of(utf8, (size_t)len), text, sizeof text);
+    OPENSSL_free(utf8);
+    if (!fits) /* No CA has such a name, but a signer could pad its own. */
+        return len < 0 ? 0 : UINT64_MAX;
+    /* An issuer name matches whatever its case, white space and string type (RFC 5280, 7.1), so a signer can vary them. */
+    for (char *c = text; *c != '\0'; c++)
+        *c = (char)tolower((unsigned char)*c);
+    return sscanf(text, " lapse login signer of node %" SCNu64 " %c", &node, &rest) == 1 ? node : 0;
 }

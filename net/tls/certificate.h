@@ -32,5 +32,10 @@ bool certificate_is_login_signer(X509 *certificate);
 bool certificate_set_login_end(X509 *certificate, int64_t end_s);
 /* Returns the login's end in Unix seconds; 0 if it is missing or unreadable. */
 int64_t certificate_login_end(const X509 *certificate);
+/* The common name of a login signer, followed by the ID of its node. The login CA has signed it, so a node cannot choose it. */
+#define CERTIFICATE_SIGNER_NAME "Lapse login signer of node "
+/* Returns the node ID in the name of a login signer, or 0 for any other name. Pass the subject of a signer, or the issuer
+ * of a login's certificate. */
+uint64_t certificate_signer_node(const X509_NAME *name);
 
 #endif

@@ -5,6 +5,8 @@
  */
 #include "net/tls/tls.h"
 
+#include <stdlib.h>
+
 #define SCHEME "spiffe://"
 /* SPIFFE-ID, section 2.1: a host name's bound. */
 #define DOMAIN_MAX 255
@@ -75,4 +77,15 @@ lapse_result spiffe_id_parse(struct slice text, struct slice *domain, struct sli
         *path = tail;
     }
     return result;
+}
+
+uint64_t spiffe_node_id(const char *principal)
+{
+    static const char prefix[] = "lapse/node/";
+    struct slice domain, path;
+    if (!lapse_is_ok(spiffe_id_parse(slice_str(principal), &domain, &path, NULL)) ||
+        !slice_starts_with(path, slice_str(prefix)))
+        return 0;
+    const char *digits = (const char *)path.data + strlen(prefix);
+    return digits[strspn(digits, "0123456789")] == '\0' ? strtoull(digits, NULL, 10) : 0;
 }

@@ -64,6 +64,9 @@ void tls_set_latest(int64_t latest_ms);
 lapse_result spiffe_id_parse(struct slice text, struct slice *domain, struct slice *path,
                              struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Returns ID of the principal "spiffe://DOMAIN/lapse/node/ID", or 0 for any other principal. */
+uint64_t spiffe_node_id(const char *principal);
+
 /* Handles the clear-text exchange before TLS begins (STARTTLS). `bytes` is what arrived: the callback takes the bytes
  * of that exchange from its front (all of them if the exchange goes on), and appends to `answer` what is to be sent in
  * clear. If it refuses, the connection ends after the answer. Called from the loop until the exchange is over; the

@@ -183,6 +183,11 @@ static lapse_result check_login(const STACK_OF(X509) * chain, bool server, const
             peer->principal);
     if (end_s == 0)
         return lapse_fail(error, LAPSE_UNAUTHENTICATED, "%s: the certificate does not say when its login ends", whose);
+    peer->login_signer = certificate_signer_node(X509_get_subject_name(sk_X509_value(chain, 1)));
+    if (peer->login_signer == 0)
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                          "%s: the login signer does not name its node; create it with \"lapse pki login-signer\"",
+                          whose);
     peer->login_certificate_end_s = peer->validity.until_s;
     peer->validity.until_s = end_s;
     return lapse_ok();

@@ -64,16 +64,17 @@ struct point_stream {
     uint64_t pong_sequence;
     struct promise pong;
 
-    struct audit_job check;   /* `claim`: the head that the point presented */
-    bool claims;              /* the point presented a head */
-    struct audit_place known; /* how far it has seen the history; revision 0: not at all */
-    bool known_by_hash;       /* the point sent `known.head`, too */
-    struct buf history;       /* until Registered is sent: what the point checks the cluster's history with */
-    bool checking;            /* the audit was asked */
-    bool check_holds;         /* nothing is served until the audit answers */
-    int64_t check_ms;         /* when it was asked */
-    uint64_t head_revision;   /* of the head that was sent last; 0: none */
-    int64_t head_ms;          /* when that head was sent */
+    struct audit_job check;      /* `claim`: the head that the point presented */
+    bool claims;                 /* the point presented a head */
+    struct audit_place known;    /* how far it has seen the history; revision 0: not at all */
+    bool known_by_hash;          /* the point sent `known.head`, too */
+    struct buf history;          /* until Registered is sent: what the point checks the cluster's history with */
+    bool checking;               /* the audit was asked */
+    bool check_holds;            /* nothing is served until the audit answers */
+    int64_t check_ms;            /* when it was asked */
+    uint64_t membership_version; /* Of the membership that was sent last. */
+    uint64_t head_revision;      /* of the head that was sent last; 0: none */
+    int64_t head_ms;             /* when that head was sent */
 
     bool has_batch; /* of use: not answered yet */
     struct h2_budget pings, messages, refusals, urgent_reports;

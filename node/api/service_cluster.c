@@ -22,6 +22,16 @@ static lapse_result prepare_status(const struct unary_request *request, struct c
     return proto_decode(lapse_v1_StatusRequest_fields, request->bytes, &message, error);
 }
 
+static lapse_result prepare_list_members(const struct unary_request *request, struct core_call *call,
+                                         struct lapse_error *error)
+{
+    lapse_v1_ListMembersRequest message;
+    lapse_result result = proto_decode(lapse_v1_ListMembersRequest_fields, request->bytes, &message, error);
+    if (lapse_is_ok(result) && message.linearizable)
+        call->op = CORE_MEMBERS_LINEARIZABLE;
+    return result;
+}
+
 static lapse_result prepare_list_roles(const struct unary_request *request, struct core_call *call,
                                        struct lapse_error *error)
 {
@@ -261,6 +271,7 @@ static lapse_result prepare_upgrade(const struct unary_request *request, struct 
 
 static const struct grpc_method methods[] = {
     UNARY_METHOD("/lapse.v1.Cluster/Status", CORE_STATUS, prepare_status),
+    UNARY_METHOD("/lapse.v1.Cluster/ListMembers", CORE_MEMBERS, prepare_list_members),
     UNARY_METHOD("/lapse.v1.Cluster/SetRoles", CORE_SET_ROLES, prepare_set_roles),
     UNARY_METHOD("/lapse.v1.Cluster/SetDomain", CORE_SET_ROLES, prepare_set_domain),
     UNARY_METHOD("/lapse.v1.Cluster/RegisterCertificate", CORE_SET_ROLES, prepare_register_certificate),

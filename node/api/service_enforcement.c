@@ -98,11 +98,30 @@ static bool wants(struct subscription *subscription, const struct ring_event *ev
     return wanted;
 }
 
+/* Sends the membership if it has changed since it was last sent on this stream. */
+static void send_membership(struct point_stream *stream)
+{
+    struct subscription *subscription = &stream->subscription;
+    struct edge *edge = subscription->edge;
+    core_membership_copy(edge->core, &edge->membership);
+    if (stream->membership_version == edge->membership.version || !stream->served || stream->left ||
+        !subscription->writable || subscription->stage == SUBSCRIPTION_ENDED)
+        return;
+    stream->membership_version = edge->membership.version;
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_OUT);
+    struct wire_writer writer = wire_writer(&bytes);
+    wire_put_uint(&writer, lapse_v1_SubscribeResponse_epoch_tag, subscription->epoch);
+    wire_put_bytes(&writer, lapse_v1_SubscribeResponse_membership_tag, core_membership_bytes(&edge->membership));
+    subscription_send(subscription, proto_written(&writer), &bytes);
+}
+
 static void on_pumped(struct subscription *subscription)
 {
     struct point_stream *stream = stream_of(subscription);
     if (stream->left && stream->gone)
         subscription_end(subscription, LAPSE_OK, NULL);
+    send_membership(stream);
     point_send_head(stream, clock_boot_ms());
     if (!stream->owes_mark || !subscription->writable || subscription->stage != SUBSCRIPTION_STREAMING)
         return;
@@ -154,6 +173,7 @@ static void serve(struct point_stream *stream)
     metric_add(METRIC_POINT_STREAMS, 1);
     metric_add(METRIC_POINT_REGISTRATIONS, 1);
     send_registered(stream);
+    send_membership(stream);
     if (!resumes)
         subscription_snapshot(subscription, NULL);
     else if (resync != NULL)
@@ -317,6 +337,7 @@ static void on_tick(struct subscription *subscription, int64_t now_ms)
 {
     struct point_stream *stream = stream_of(subscription);
     point_check_tick(stream, now_ms);
+    send_membership(stream);
     point_send_head(stream, now_ms);
     if (stream->left && now_ms - stream->left_ms >= LIMIT_POINT_LEAVE_MS)
         subscription_end(subscription, LAPSE_OK, NULL);

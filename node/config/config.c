@@ -33,6 +33,9 @@ const struct setting settings[] = {
 
     {"listen", "client", .fallback = "127.0.0.1:7400", ADDRESS(client),
      .help = "Where clients and enforcement points call (gRPC over mutual TLS)"},
+    {"listen", "advertise-client", .fallback = "off", ADDRESS_OR_OFF(advertise_client),
+     .help = "The address that clients learn for this node; off: listen.client, with the host of the node's peer "
+             "address in place of a wildcard"},
     {"listen", "peer", .fallback = "127.0.0.1:7401", ADDRESS(peer),
      .help = "Where the other nodes of the cluster connect (mutual TLS)"},
     {"listen", "http", .fallback = "127.0.0.1:7402", ADDRESS_OR_OFF(http),

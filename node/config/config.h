@@ -19,11 +19,12 @@ struct config {
     char data_dir[CONFIG_PATH_SIZE]; /* data-dir */
     char join[CONFIG_PATH_SIZE];     /* join: members that a newcomer answers; unused once it has data */
     /* [listen] port 0: chosen by the system */
-    struct host_port client; /* gRPC, default 127.0.0.1:7400 */
-    struct host_port peer;   /* default 127.0.0.1:7401 */
-    struct host_port http;   /* metrics and health, default 127.0.0.1:7402; without a host: off */
-    struct host_port login;  /* default off, as http */
-    struct host_port scim;   /* likewise */
+    struct host_port client;           /* gRPC, default 127.0.0.1:7400 */
+    struct host_port advertise_client; /* Without a host: derived from `client`. */
+    struct host_port peer;             /* default 127.0.0.1:7401 */
+    struct host_port http;             /* metrics and health, default 127.0.0.1:7402; without a host: off */
+    struct host_port login;            /* default off, as http */
+    struct host_port scim;             /* likewise */
     /* [http] */
     bool http_evaluation;                   /* evaluation: no */
     char http_hosts[LOCAL_HTTP_HOSTS_SIZE]; /* hosts: names for it beside loopback's; may be empty */

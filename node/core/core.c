@@ -281,6 +281,7 @@ static void on_link(void *arg, uint64_t id, bool outgoing, bool up, const struct
     uint32_t n = replica_members(core->replica, &members);
     if (up && outgoing)
         core_welcomed(core, id);
+    core->membership.is_current = false;
     core->met_member |= up && core_is_among(members, n, id);
     const char *direction = outgoing ? "out" : "in";
     if (up)
@@ -386,6 +387,7 @@ static void flush(struct core *core)
         replica_flush(core->replica);
         core->leases_gave = core_lease_flush(core);
     }
+    core_membership_publish(core);
     core_barriers_flush(core);
     core_sessions_flush(core);
     core_audit_flush(core);
@@ -455,6 +457,8 @@ static lapse_result open_log(struct core *core, struct log_state *state, struct 
 
 static lapse_result open_peers(struct core *core, struct tls_identity *identity, struct lapse_error *error)
 {
+    char client_endpoint[HOST_PORT_SIZE];
+    core_advertised_endpoint(&core->config, client_endpoint);
     const struct peers_options options = {
         .node_id = core->config.node_id,
         .cluster = core->identity,
@@ -465,6 +469,7 @@ static lapse_result open_peers(struct core *core, struct tls_identity *identity,
         .directory_id = core->directory_ids.own,
         .position = core->directory.position,
         .release = LAPSE_VERSION,
+        .client_endpoint = client_endpoint,
     };
     return peers_start(core->loop, &options, identity, &peers_handler, core, &core->peers, error);
 }

@@ -39,6 +39,21 @@ int64_t core_time_ms(const struct core *core);
 int64_t core_peer_gone_ms(const struct core *core);
 /* Any thread: updates a copy (zeroed at first) to the current list of own domains. Cheap if it is up to date. */
 void core_own_domains(struct core *core, struct own_domains *copy);
+
+/* The cluster's membership, as this node has applied it. */
+struct core_membership {
+    uint64_t version; /* Increases with each change in this process; 0: the node has no configuration yet. */
+    uint64_t ids[LIMIT_PEERS];
+    uint32_t n_ids;
+    uint8_t encoded[3072]; /* A lapse.v1.Membership. */
+    size_t len;
+};
+static inline struct slice core_membership_bytes(const struct core_membership *membership)
+{
+    return slice_of(membership->encoded, membership->len);
+}
+/* Brings `copy`, which starts zeroed, up to date. Any thread. It takes no lock unless the membership has changed. */
+void core_membership_copy(struct core *core, struct core_membership *copy);
 struct mailbox *core_mailbox(struct core *core);
 /* Any thread: the audit, until core_close. */
 struct audit *core_audit(struct core *core);

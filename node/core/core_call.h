@@ -12,18 +12,20 @@
 #include "raft/replica/replica.h"
 
 enum core_op {
-    CORE_WRITE,        /* `command` -> MutationResponse */
-    CORE_SET_ROLES,    /* `command` of the cluster itself -> SetRolesResponse */
-    CORE_SEED_ROLES,   /* the same without a caller: in the name of the cluster's first operator (`lapsed --dev`) */
-    CORE_GET,          /* `grant` -> GetResponse */
-    CORE_LIST,         /* `scan` -> ListResponse */
-    CORE_CHECK,        /* `check` -> CheckResponse */
-    CORE_PREVIEW,      /* `preview` -> PreviewResponse */
-    CORE_OFFERS,       /* `scan.cursor` -> ListOffersResponse */
-    CORE_FIND_OFFER,   /* `offer` -> FindOfferResponse */
-    CORE_EXPLAIN,      /* `explain` -> ExplainResponse */
-    CORE_EVALUATE,     /* the same without a caller: who asks was admitted by the configuration (http_evaluation.h) */
-    CORE_CALLER,       /* -> `roles`; without a quorum, unless there are none */
+    CORE_WRITE,      /* `command` -> MutationResponse */
+    CORE_SET_ROLES,  /* `command` of the cluster itself -> SetRolesResponse */
+    CORE_SEED_ROLES, /* the same without a caller: in the name of the cluster's first operator (`lapsed --dev`) */
+    CORE_GET,        /* `grant` -> GetResponse */
+    CORE_LIST,       /* `scan` -> ListResponse */
+    CORE_CHECK,      /* `check` -> CheckResponse */
+    CORE_PREVIEW,    /* `preview` -> PreviewResponse */
+    CORE_OFFERS,     /* `scan.cursor` -> ListOffersResponse */
+    CORE_FIND_OFFER, /* `offer` -> FindOfferResponse */
+    CORE_EXPLAIN,    /* `explain` -> ExplainResponse */
+    CORE_EVALUATE,   /* the same without a caller: who asks was admitted by the configuration (http_evaluation.h) */
+    CORE_CALLER,     /* -> `roles`; without a quorum, unless there are none */
+    CORE_MEMBERS,    /* -> Membership; answered without a quorum */
+    CORE_MEMBERS_LINEARIZABLE,
     CORE_STATUS,       /* -> StatusResponse; answered without a quorum */
     CORE_ROLES,        /* -> ListRolesResponse */
     CORE_FIND,         /* `find` -> FindResponse */

@@ -66,6 +66,13 @@ struct core {
         _Atomic(uint64_t) revision;
         struct own_domains list;
     } domains; /* for other threads: core_own_domains */
+    struct {
+        uint64_t epoch, index; /* Of the configuration that was published last. */
+        bool is_current;       /* Cleared when a peer may have advertised another endpoint. */
+        pthread_mutex_t lock;  /* Other threads hold it to read `published`. */
+        _Atomic(uint64_t) version;
+        struct core_membership published;
+    } membership;
 
     uv_prepare_t prepare;    /* last before the poll: flushes what timers did, arms the timer, ends the iteration */
     uv_check_t check;        /* after the poll: flushes what it brought */
@@ -243,6 +250,11 @@ void core_objects_list(struct core_call *call);
 
 /* core_cluster.c: the operations about the cluster itself. */
 void core_cluster_status(struct core_call *call);
+/* Writes the client endpoint that this node advertises to its peers; "" if the system chooses the port. */
+void core_advertised_endpoint(const struct config *config, char endpoint[HOST_PORT_SIZE]);
+/* Publishes the membership for the edges, if it has changed. */
+void core_membership_publish(struct core *core);
+void core_membership_list(struct core_call *call);
 void core_find(struct core_call *call);
 void core_find_leavers(struct core_call *call);
 

@@ -1,6 +1,7 @@
 #include "node/edge/edge_internal.h"
 #include "node/limits.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,9 @@
 #define EDGE_MAILBOX_MAX 65536u
 /* Of each tick: a certificate takes 0.2 ms, and points would lose their leases while ten thousand are verified. */
 #define VERIFY_NS (SUBSCRIPTION_TICK_MS * 1000000ull / 4)
+
+/* Time for the open calls of a connection whose certificate was signed by a removed node. */
+#define SIGNER_REMOVED_GRACE_MS 1000
 
 struct edge_connection *edge_connection_of(const struct grpc_call *call)
 {
@@ -129,13 +133,33 @@ static bool on_open(struct grpc_connection *grpc, const struct stream_peer *peer
     return true;
 }
 
+/* Returns whether the node that has signed a login's certificate is not a member. */
+static bool is_signer_removed(struct edge *edge, const struct stream_peer *peer)
+{
+    core_membership_copy(edge->core, &edge->membership);
+    for (uint32_t i = 0; i < edge->membership.n_ids; i++)
+        if (edge->membership.ids[i] == peer->login_signer)
+            return false;
+    return true;
+}
+
 /* Groups are as old as the certificate: whoever never renews it must not keep them. What is open on the connection lives on
  * until the login ends. Clients are told to connect again, and those with a renewed certificate don't notice. */
-static lapse_result check_certificate(struct grpc_connection *grpc, struct lapse_error *error)
+static lapse_result check_certificate(struct grpc_connection *grpc, const struct grpc_method *method,
+                                      struct lapse_error *error)
 {
     const struct stream_peer *peer = grpc_connection_peer(grpc);
     if (!peer->login) /* most calls: they need no clock */
         return lapse_ok();
+    struct edge_connection *connection = grpc_connection_owner(grpc);
+    /* The membership shows the client that it has to renew its certificate. */
+    if (is_signer_removed(connection->edge, peer) && strcmp(method->path, "/lapse.v1.Cluster/ListMembers") != 0) {
+        grpc_connection_shutdown(grpc, SIGNER_REMOVED_GRACE_MS);
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "the certificate was signed by node %" PRIu64
+                          ", which is not a member of the cluster. Renew it with \"lapse login\"",
+                          peer->login_signer);
+    }
     int64_t now_s = tls_time_ms() / 1000, left_s = peer->validity.until_s - now_s;
     if (now_s < peer->login_certificate_end_s)
         return lapse_ok();
@@ -170,7 +194,7 @@ static lapse_result admit(struct grpc_connection *grpc, const struct grpc_method
     struct edge_connection *connection = grpc_connection_owner(grpc);
     lapse_result result = is_watch(method) ? count_watch(connection, error) : lapse_ok();
     if (lapse_is_ok(result))
-        result = verify(connection) ? check_certificate(grpc, error)
+        result = verify(connection) ? check_certificate(grpc, method, error)
                                     : lapse_fail(error, LAPSE_UNAVAILABLE,
                                                  "the certificate that this connection began with is no longer "
                                                  "accepted: connect again with a new one");

@@ -70,7 +70,8 @@ struct edge {
     struct point_reports reports;
     struct h2_budget refusals; /* budget for the refusals that all points report */
     struct refusals_logged refusals_logged[REFUSALS_LOGGED_ROWS];
-    struct own_domains own; /* a copy of the core's */
+    struct core_membership membership; /* A copy of the core's. */
+    struct own_domains own;            /* a copy of the core's */
     bool draining;
     bool listener_closed;
     void (*drained)(void *arg);

@@ -1,5 +1,6 @@
 #include "node/login_port/login_files.h"
 
+#include <inttypes.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
@@ -42,6 +43,12 @@ lapse_result login_files_read(const struct config *config, struct login_files *f
     const struct tls_files shown = login_files_shown(config), signing = login_files_signing(config);
     *files = (struct login_files){0};
     lapse_result result = login_signer_load(signing.certificate, signing.key, &files->signer, error);
+    /* Removing a node invalidates the signer with its ID. */
+    if (lapse_is_ok(result) && config->node_id != 0 && login_signer_node(files->signer) != config->node_id)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "%s is not the login signer of node %" PRIu64
+                            "; create one with \"lapse pki login-signer %" PRIu64 "\"",
+                            signing.certificate, config->node_id, config->node_id);
     if (lapse_is_ok(result))
         result = read_authorities(shown.authorities, &files->authorities, error);
     if (lapse_is_ok(result))

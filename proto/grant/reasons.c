@@ -49,6 +49,8 @@ static const struct reason {
     {"NO_MAP", "the enforcement point knows no resource for this address", "Check the address. If it is right, an operator adds a map for it."},
     {"NO_ACTION", "the enforcement point knows no action for this method", "If you need it, an operator adds it to the map."},
     {"NO_SUBJECT", "the enforcement point doesn't know who you are", "Log in, or show a certificate or a token."},
+    {"SIGNER_REMOVED", "your certificate was signed by a node that was removed from the cluster",
+ "Renew it, and connect again: lapse login"},
     {"NO_VALUE", "the request lacks a value that the enforcement point needs", TELL_OPERATOR},
     {"UNCLEAR_VALUE", "a value in the request can be read in more than one way", "Send it once, in its plain spelling."},
     {"BAD_VALUE", "nobody and nothing can have such a name", "Check its spelling."},

@@ -21,7 +21,8 @@ enum {
     HELLO_FOUND_TERM = 11,
     HELLO_FOUND_INDEX = 12,
     HELLO_MEMBERS = 13,
-    HELLO_MEMBERS_INDEX = 14
+    HELLO_MEMBERS_INDEX = 14,
+    HELLO_CLIENT_ENDPOINT = 15
 };
 
 lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
@@ -42,6 +43,7 @@ lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)
     wire_put_uint(&writer, HELLO_FOUND_INDEX, hello->found.index);
     wire_put_bytes(&writer, HELLO_MEMBERS, hello->members);
     wire_put_uint(&writer, HELLO_MEMBERS_INDEX, hello->members_index);
+    wire_put_bytes(&writer, HELLO_CLIENT_ENDPOINT, hello->client_endpoint);
     return writer.failed ? lapse_failed(LAPSE_RESOURCE_EXHAUSTED) : lapse_ok();
 }
 
@@ -98,6 +100,9 @@ static bool take_field(const struct wire_field *field, struct peer_hello *hello)
     case HELLO_MEMBERS_INDEX:
         hello->members_index = field->value;
         return field->type == WIRE_VARINT;
+    case HELLO_CLIENT_ENDPOINT:
+        hello->client_endpoint = field->bytes;
+        return is_short_text(field, PEER_ENDPOINT_SIZE);
     default:
         return true; /* of a newer release */
     }

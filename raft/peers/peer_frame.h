@@ -5,7 +5,7 @@
  * Hello is a protobuf message: 1 version, 2 cluster id, 3 node id, 4 instance (fixed64), 5 refusal (text), 6 directory
  * id (fixed64), 7 and 8 its log's position (both: raft/peers/directory_ids.h), 9 the highest feature level that the
  * node knows, 10 its release (text), 11 and 12 its log's position when the process started, 13 and 14 the newest
- * configuration that it has applied, and that one's index. Fields that a newer release adds are skipped here, and only
+ * configuration that it has applied, and that one's index, 15 its client endpoint. Fields that a newer release adds are skipped here, and only
  * here: in other frames they wait for the feature level. The instance is drawn at random when a process starts: it
  * distinguishes a process that dials again from a second process with the same identity. A refusal is sent back instead
  * of an acceptance, for the other side's log. */
@@ -20,6 +20,7 @@
 #define PEER_PROTOCOL_VERSION_PREVIEW 1 /* releases 0.1 to 0.4 */
 #define PEER_FRAME_HEADER 4
 #define PEER_RELEASE_SIZE 33
+#define PEER_ENDPOINT_SIZE 272
 #define PEER_REFUSAL_MAX LAPSE_ERROR_MESSAGE_SIZE
 /* Room for a configuration in a Hello, besides all other fields. Enough for nine nodes with names of 70 bytes; a longer
  * configuration is not sent. */
@@ -44,6 +45,7 @@ struct peer_hello {
     struct slice release;         /* for people */
     struct slice members;         /* what raft/consensus/members.h decodes; empty: not sent */
     uint64_t members_index;
+    struct slice client_endpoint; /* "host:port"; empty: not sent */
 };
 
 /* Appends the message (without a frame header). Fails only at the buffer's bound. */

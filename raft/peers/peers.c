@@ -360,6 +360,8 @@ static struct peers *peers_new(uv_loop_t *loop, const struct peers_options *opti
     peers->directory_id = options->directory_id;
     peers->position = peers->found = options->position;
     (void)snprintf(peers->release, sizeof peers->release, "%s", options->release == NULL ? "" : options->release);
+    (void)snprintf(peers->client_endpoint, sizeof peers->client_endpoint, "%s",
+                   options->client_endpoint == NULL ? "" : options->client_endpoint);
     peers->queue_max = options->queue_max == 0 ? QUEUE_MAX : options->queue_max;
     peers->retry_ms_max = options->retry_ms_max == 0 ? RETRY_MS_MAX : options->retry_ms_max;
     peers->tls = (struct tls_options){.alpn = ALPN,
@@ -541,6 +543,12 @@ void peers_set_identity(struct peers *peers, struct tls_identity *identity)
     LIST_FOREACH (peer, &peers->peers, entry)
         if (renewed)
             link_anew(peer);
+}
+
+const char *peers_client_endpoint(const struct peers *peers, uint64_t id)
+{
+    const struct peer *peer = peers_find(peers, id);
+    return id == peers->node_id ? peers->client_endpoint : peer != NULL ? peer->client_endpoint : "";
 }
 
 const struct tls_identity *peers_identity(const struct peers *peers)

@@ -73,6 +73,7 @@ struct peers_options {
     uint64_t directory_id;        /* of our data directory */
     struct log_position position; /* of our log, as it was found */
     const char *release;          /* our version, for people; NULL: not sent */
+    const char *client_endpoint;  /* The "host:port" that we advertise to clients; NULL: not sent. */
 };
 
 /* Checks that the certificate fits a node with this id. If not: FAILED_PRECONDITION, with a message that names the
@@ -115,6 +116,9 @@ struct peer_program {
     const char *release;
 };
 bool peers_program(const struct peers *peers, uint64_t id, struct peer_program *program);
+/* Returns the client endpoint that node `id` has advertised last, or our own. It is "" before the first link with that
+ * node, and is valid until the loop continues. */
+const char *peers_client_endpoint(const struct peers *peers, uint64_t id);
 const struct tls_identity *peers_identity(const struct peers *peers);
 /* Closes all; `closed` from the loop; no callbacks afterwards. */
 void peers_close(struct peers *peers, void (*closed)(void *arg), void *arg);

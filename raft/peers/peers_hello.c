@@ -61,7 +61,8 @@ void peers_link_hello(struct link *link, const char *refusal)
                                .login_port = peers->login_port,
                                .found = peers->found,
                                .level = level_newest(),
-                               .release = slice_str(peers->release)};
+                               .release = slice_str(peers->release),
+                               .client_endpoint = slice_str(peers->client_endpoint)};
     if (refusal[0] == '\0' && peers_find(peers, link->id) != NULL && peers->handler.members != NULL)
         hello.members = peers->handler.members(peers->arg, &hello.members_index);
     if (hello.members.len > PEER_MEMBERS_MAX)
@@ -221,6 +222,9 @@ static void take_hello(struct link *link, struct slice frame)
     CHECK(slice_to_cstr(hello.cluster, link->cluster, sizeof link->cluster));
     if (!link->outgoing)
         peers_link_hello(link, "");
+    struct peer *peer = peers_find(link->peers, link->id);
+    if (peer != NULL)
+        CHECK(slice_to_cstr(hello.client_endpoint, peer->client_endpoint, sizeof peer->client_endpoint));
     link_up(link);
     take_members(link, &hello);
 }

@@ -23,7 +23,7 @@ struct peer {
     bool refused;                /* the latest attempt to dial it was refused */
     struct validity certificate; /* the one it presented last: if it has expired, that is why there is no link */
     uint32_t level;              /* the highest feature level that its program knows; 0: not heard yet */
-    char release[PEER_RELEASE_SIZE];
+    char release[PEER_RELEASE_SIZE], client_endpoint[PEER_ENDPOINT_SIZE];
     uint64_t up_at; /* uv_now: when our link came up last */
     uint16_t login_port;
     uint64_t dropped;
@@ -54,7 +54,7 @@ struct peers {
     char cluster[CLUSTER_ID_SIZE];
     uint64_t instance, directory_id;
     struct log_position position, found;
-    char release[PEER_RELEASE_SIZE];
+    char release[PEER_RELEASE_SIZE], client_endpoint[PEER_ENDPOINT_SIZE];
     uint64_t random;
     uint16_t login_port;
     size_t queue_max;

@@ -392,7 +392,8 @@ class Cluster:
         certificate, key, ca = self.pki.files(user)
         return {**os.environ, "LAPSE_ENDPOINTS": ",".join(node.endpoint for node in self.nodes), "LAPSE_CERTIFICATE": str(certificate),
                 "LAPSE_KEY": str(key), "LAPSE_AUTHORITIES": str(ca), "LAPSE_TIMEOUT": f"{PATIENCE_S}s", "TZ": "UTC",
-                "XDG_CONFIG_HOME": str(self.dir / "config"), "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
+                "XDG_CONFIG_HOME": str(self.dir / "config"), "XDG_CACHE_HOME": str(self.dir / "cache"),
+                "PATH": f"{LAPSE.parent}:{os.environ['PATH']}"}
 
     def lapse(self, user, *args, code=0, **kwargs):
         """`lapse` as this user, against all nodes; its exit code must be `code` (None: any). Returns what it did (stdout, stderr)."""

@@ -108,6 +108,7 @@ static const struct setting rows[] = {
         .accepted = "127.0.0.1:PORT, [::1]:PORT or unix:/PATH, since who connects is not authenticated"
 #define HEADER(name, standard) set_header, MEMBER(name), .fallback = standard, .accepted = "the name of a header"
     {"cluster", "endpoints"},
+    {"cluster", "discover-endpoints"},
     {"cluster", "certificate"},
     {"cluster", "key"},
     {"cluster", "authorities"},

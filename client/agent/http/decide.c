@@ -132,6 +132,7 @@ struct lapse_guard_query agent_query_of(const struct agent_question *question)
                                       .action = question->action,
                                       .spiffe_id = question->spiffe_id,
                                       .address = question->address,
+                                      .login_signer = question->login_signer,
                                       .only_asks = question->is_repeated};
     if (question->has_certificate)
         query.certificate_sha256 =

@@ -123,6 +123,7 @@ static lapse_result take_certificate(const json_t *value, struct agent_question 
     memcpy(question->spiffe_id, shown.spiffe_id, sizeof question->spiffe_id);
     memcpy(question->certificate_sha256, shown.certificate_hash, sizeof question->certificate_sha256);
     memcpy(question->key_sha256, shown.key_hash, sizeof question->key_sha256);
+    question->login_signer = shown.login_signer;
     question->has_certificate = question->has_key = true;
     return lapse_ok();
 }

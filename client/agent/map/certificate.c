@@ -55,6 +55,7 @@ bool agent_certificate_read(struct slice escaped, struct request_attributes *att
                                 attributes->spiffe_id, sizeof attributes->spiffe_id);
         GENERAL_NAMES_free(names);
         certificate_key_sha256(X509_get0_pubkey(certificate), attributes->key_hash);
+        attributes->login_signer = certificate_signer_node(X509_get_issuer_name(certificate));
     }
     X509_free(certificate);
     return good;

@@ -69,6 +69,7 @@ struct agent_question {
     uint8_t certificate_sha256[32];
     bool has_certificate;
     uint8_t key_sha256[32]; /* of its public key, which a thumbprint alone doesn't tell */
+    uint64_t login_signer;  /* As in lapse_guard_query. */
     bool has_key;
     char address[46];
     uint8_t token_sha256[32]; /* then `subject` may be empty: the token's grant says who it is */

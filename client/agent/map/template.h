@@ -58,6 +58,7 @@ struct request_attributes {
     char certificate_sha256[65];
     char spiffe_id[LIMIT_PRINCIPAL + 1]; /* of the certificate */
     uint8_t certificate_hash[32], key_hash[32];
+    uint64_t login_signer; /* As in lapse_guard_query. */
     struct agent_connection connection;
 };
 

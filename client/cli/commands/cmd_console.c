@@ -51,6 +51,9 @@ static int cmd_console(struct cli *cli)
                         .key = cli_text(cli, "key"),
                         .authorities = cli_text(cli, "ca"),
                         .profile = cli->profile,
+                        .fixed_endpoints = cli->has_fixed_endpoints,
+                        .membership_file =
+                            cli_given(cli, "endpoints") && cli_given(cli, "ca") ? cli_membership_file(cli) : NULL,
                         .kind = (cli->logged_in ? CONSOLE_LOGIN : CONSOLE_CERTIFICATE)},
         .company = {.url = cli_text(cli, "public"),
                     .login = cli_text(cli, "login"),

@@ -201,7 +201,7 @@ EXAMPLES(pki_login_signer_examples) = {
     {"for node 1", "lapse pki login-signer 1", "", NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_pki_login_signer = {
     "pki login-signer", "NODE", 1, 1, "make a node's key for signing the certificates of logins",
-    "NODE is the node's id. Each node has its own signer: when a node is stolen, revoke its signer with `lapse pki revoke`, and the other nodes keep working.",
+    "NODE is the node's id. Each node has its own signer, which becomes invalid when the node is removed from the cluster.",
     pki_login_signer_flags, pki_login_signer_examples, cmd_pki_login_signer, false};
 
 static const struct cli_flag pki_revoke_flags[] = {

@@ -57,7 +57,8 @@ static lapse_result ask(struct cli *cli, struct asked *asked, const char *endpoi
     const struct lapse_client_options options = {.endpoints = endpoint,
                                                  .certificate = cli_text(cli, "cert"),
                                                  .key = cli_text(cli, "key"),
-                                                 .authorities = cli_text(cli, "ca")};
+                                                 .authorities = cli_text(cli, "ca"),
+                                                 .fixed_endpoints = true};
     lapse_result result = lapse_client_new(&options, &asked->client, &asked->error);
     return lapse_is_ok(result)
                ? lapse_explain_async(asked->client, args, cli->timeout_ms, on_answer, asked, NULL, &asked->error)

@@ -61,6 +61,19 @@ class Failover(unittest.TestCase):
         for node in self.cluster.nodes[1:]:
             node.process.send_signal(signal.SIGHUP)
 
+    def test_a_certificate_is_renewed_when_its_signer_is_removed(self):
+        self.start_cluster()
+        self.dev.log_in()
+        before = login_file(self.dev, "certificate.pem").read_text()
+        signer, = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in before)
+        signer.kill()
+        self.cluster.lapse("operator", "cluster", "remove-node", signer.id)
+        self.cluster.nodes.remove(signer)
+        eventually("the removal is applied", lambda: all(
+            len(self.cluster.call("operator", "Cluster", "ListMembers", node).members) == 2 for node in self.cluster.nodes))
+        self.assertIn("user:dev1", self.dev.lapse("whoami", "--timeout", f"{PATIENCE_S}s"))
+        self.assertNotIn(self.cluster.signer(signer, "pem").read_text(), login_file(self.dev, "certificate.pem").read_text())
+
     def test_logins_and_renewals_continue_when_the_known_node_is_frozen_partitioned_or_killed(self):
         self.start_cluster()
         self.cluster.apply_issuer(self.issuer, issuer="ci", person=None, workloads=[

@@ -418,8 +418,10 @@ static void open_guard(struct instance *instance)
                                           .history = keeps_history ? &point->history : NULL,
                                           .misses_use = point->kind == POINT_PROVISIONER};
     /* A point that knows only the node in its own region cannot move to the leader to obtain its leases. */
-    if (feature_is_enabled(WITH_FAR_REGIONS) && (point - world.points) % 2 == 0)
+    if (feature_is_enabled(WITH_FAR_REGIONS) && (point - world.points) % 2 == 0) {
         options.client.endpoints = cluster_find_local_endpoint(point->host);
+        options.client.fixed_endpoints = true;
+    }
     if ((is_broken(BREAK_ENDS) && point->kind == POINT_AGENT) ||
         (is_broken(BREAK_ENDS_PROXY) && point->kind == POINT_PROXY))
         options.ends = LAPSE_POINT_ENDS_ALWAYS;

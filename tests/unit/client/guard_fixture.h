@@ -40,6 +40,7 @@ struct fixture {
     struct lapse_guard_options options;
     const char *scope[1];
     char *certificate, *key, *authorities;
+    char membership_file[256];
     struct seen seen;
 };
 
@@ -178,12 +179,17 @@ static inline void prepare(struct fixture *f)
     fake_edge_put(f->edge, &(struct fake_grant){.number = 1, .state = GRANT_ACTIVE});
     f->scope[0] = "db/*";
     struct tls_files files = fixture_files(f->edge->pki, "edge");
+    /* All fake nodes have the certificate of node 1, so they could not confirm each other. */
+    (void)snprintf(f->membership_file, sizeof f->membership_file, "%s/members", f->edge->pki);
+    membership_save(f->membership_file, &(struct membership){.cluster = "test", .nodes = {{.id = 1}}, .n_nodes = 1});
     f->options = (struct lapse_guard_options){
         .client = {.endpoints = fake_edge_endpoints(f->edge),
                    .certificate = files.certificate,
                    .key = files.key,
                    .authorities = files.authorities,
-                   .backoff_max_ms = 50},
+                   .backoff_max_ms = 50,
+.fixed_endpoints = true,
+.membership_file = f->membership_file},
         .id = "edge-eu-1",
         .scope = f->scope,
         .n_scope = 1,

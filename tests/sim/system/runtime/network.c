@@ -532,6 +532,7 @@ lapse_result tls_identity_load(const struct tls_files *files, struct tls_identit
     peer->login = strlen(files->key) == 3 * sizeof peer->key_sha256 - 1;
     CHECK(!peer->login || OPENSSL_hexstr2buf_ex(peer->key_sha256, sizeof peer->key_sha256, NULL, files->key, ':') == 1);
     peer->login_certificate_end_s = peer->login ? peer->validity.until_s : 0;
+    peer->login_signer = peer->login ? 1 : 0;
     return lapse_ok();
 }
 

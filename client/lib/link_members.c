@@ -1,0 +1,328 @@
+/* Which nodes the link connects to, and which ones it trusts. The rules are in docs/membership.md.
+ *
+ * The endpoints are the configured seeds and the addresses that the members advertise. A plain client requests the
+ * membership on each new connection. A guard receives it on its stream, and trusts a node that it does not know only
+ * after a poll: it requests the membership from all endpoints, and accepts the response of a known member, or one on
+ * which a majority of its seeds agree. */
+#include "client/lib/link_internal.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+
+#define LIST_MEMBERS_PATH "/lapse.v1.Cluster/ListMembers"
+#define LINEARIZABLE_REQUEST "\x08\x01"
+#define REQUEST_TIMEOUT_MS 5000
+/* Interval at which a plain client with an open call, such as a watch, requests the membership again. */
+#define REFRESH_MS 60000
+
+/* --- Endpoints --- */
+
+void link_endpoint_unref(struct endpoint *endpoint)
+{
+    if (endpoint != NULL && --endpoint->references == 0)
+        free(endpoint);
+}
+
+static bool is_advertised(const struct link *link, const struct endpoint *endpoint)
+{
+    for (uint32_t i = 0; i < link->membership.n_nodes; i++)
+        if (strcmp(link->membership.nodes[i].endpoint, endpoint->text) == 0)
+            return true;
+    return false;
+}
+
+static struct endpoint *find_endpoint(const struct link *link, const char *text)
+{
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        if (strcmp(link->endpoints[i]->text, text) == 0)
+            return link->endpoints[i];
+    return NULL;
+}
+
+/* Makes the endpoints match the membership. Each member has one primary endpoint, so that a failed node costs one
+ * attempt in a round even if it has two names. */
+static void update_endpoints(struct link *link)
+{
+    const struct membership *membership = &link->membership;
+    uint32_t n = 0;
+    if (link->has_fixed_endpoints || membership->n_nodes == 0)
+        return;
+    for (uint32_t i = 0; i < link->n_endpoints; i++) {
+        struct endpoint *endpoint = link->endpoints[i];
+        endpoint->is_fallback = true;
+        if (endpoint->is_seed || is_advertised(link, endpoint))
+            link->endpoints[n++] = endpoint;
+        else
+            link_endpoint_unref(endpoint);
+    }
+    link->n_endpoints = n;
+    for (const struct membership_node *node = membership->nodes; node < membership->nodes + membership->n_nodes;
+         node++) {
+        struct endpoint *advertised = find_endpoint(link, node->endpoint), *seed = find_endpoint(link, node->seed);
+        if (advertised == NULL && lapse_is_ok(link_endpoint_add(link, slice_str(node->endpoint), false, NULL)))
+            advertised = find_endpoint(link, node->endpoint);
+        if (advertised != NULL)
+            advertised->node = node->id;
+        if (seed != NULL)
+            seed->node = node->id;
+        if (seed != NULL || advertised != NULL)
+            (seed != NULL ? seed : advertised)->is_fallback = false;
+    }
+    link->next %= link->n_endpoints;
+}
+
+static void on_membership_changed(struct link *link)
+{
+    update_endpoints(link);
+    if (link->membership_file != NULL)
+        membership_save(link->membership_file, &link->membership);
+}
+
+/* Records that a seed leads to a member. The seed is known to work from here, so it replaces the advertised address,
+ * which may be unreachable behind NAT or a load balancer. Returns whether the membership has changed. */
+static bool record_seed(struct link *link, const struct link_connection *connection)
+{
+    struct membership_node *node = membership_find(&link->membership, connection->node);
+    const struct endpoint *endpoint = connection->endpoint;
+    if (node == NULL || !endpoint->is_seed || !endpoint->is_fallback || link->has_fixed_endpoints)
+        return false;
+    const struct endpoint *earlier = find_endpoint(link, node->seed);
+    if (earlier != NULL && !earlier->has_failed)
+        return false;
+    memcpy(node->seed, endpoint->text, sizeof node->seed);
+    return true;
+}
+
+static void adopt(struct link *link, const struct link_connection *source, const struct membership *received)
+{
+    const bool has_changed = membership_update(&link->membership, received);
+    if (has_changed)
+        update_endpoints(link);
+    if (record_seed(link, source) || has_changed)
+        on_membership_changed(link);
+    link->handler.on_membership(link->arg);
+}
+
+void link_members_load(struct link *link)
+{
+    if (link->membership_file != NULL)
+        membership_load(link->membership_file, &link->membership);
+    update_endpoints(link);
+}
+
+bool link_take_membership(struct link_connection *connection, struct slice bytes)
+{
+    struct membership received;
+    if (!membership_decode(bytes, &received))
+        return false;
+    adopt(connection->link, connection, &received);
+    return !membership_is_removed(&connection->link->membership, connection->node);
+}
+
+const struct membership *link_membership(const struct link *link)
+{
+    return &link->membership;
+}
+
+/* --- The request of a plain client --- */
+
+static void on_response(struct grpc_request *request, struct slice message)
+{
+    struct link_connection *connection = grpc_request_owner(request);
+    struct link *link = connection->link;
+    struct membership received;
+    if (connection->closing || !membership_decode(message, &received))
+        return;
+    /* An advertised address is valid in the cluster's network. From here, it may lead to another cluster. */
+    if (!connection->endpoint->is_seed && strcmp(received.cluster, link->membership.cluster) != 0) {
+        link_reject(connection, "the node belongs to another cluster (%s)", received.cluster);
+        return;
+    }
+    if (!link->confirms_nodes)
+        adopt(link, connection, &received);
+    if (membership_is_removed(&link->membership, connection->node))
+        link_leave(connection);
+    else if (!connection->is_verified)
+        link_verified(connection);
+}
+
+static void on_request_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
+{
+    struct link_connection *connection = grpc_request_owner(request);
+    (void)sent;
+    /* If the channel has closed, it reports the cause itself. */
+    if (!connection->is_verified && grpc_channel_is_ready(connection->channel))
+        link_reject(connection, "the node did not report its cluster: %s",
+                    code == LAPSE_OK ? "invalid response" : message);
+    link_call_ended(connection, true);
+}
+
+static void request_membership(struct link_connection *connection)
+{
+    static const struct grpc_request_handler handler = {on_response, on_request_end, NULL};
+    if (lapse_is_ok(grpc_channel_call(connection->channel, LIST_MEMBERS_PATH, NULL, slice_of(NULL, 0), false,
+                                      REQUEST_TIMEOUT_MS, &handler, connection, NULL)))
+        connection->calls++;
+    else if (!connection->is_verified)
+        link_reject(connection, "the node accepts no calls");
+}
+
+static void on_refresh(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    if (link_is_ready(link) && link->current->calls > 0)
+        request_membership(link->current);
+}
+
+/* --- The poll of a guard --- */
+
+bool link_needs_poll(const struct link *link)
+{
+    return link->confirms_nodes && link->membership.n_nodes == 0 && link->n_seeds > 1;
+}
+
+/* Returns the number of distinct nodes that have reported the same configuration as `membership` at a seed. */
+static uint32_t count_votes(const struct link *link, const struct membership *membership)
+{
+    uint32_t votes = 0;
+    for (uint32_t i = 0; i < link->poll.n_votes; i++)
+        votes += membership_agrees(&link->poll.votes[i].membership, membership);
+    return votes;
+}
+
+static bool has_voted(const struct link *link, uint64_t node)
+{
+    for (uint32_t i = 0; i < link->poll.n_votes; i++)
+        if (link->poll.votes[i].node == node)
+            return true;
+    return false;
+}
+
+static void on_poll_response(struct grpc_request *request, struct slice message)
+{
+    struct link_connection *connection = grpc_request_owner(request), *other;
+    struct link *link = connection->link;
+    struct link_poll *poll = &link->poll;
+    struct membership received;
+    if (connection->closing || !membership_decode(message, &received) ||
+        membership_find(&received, connection->node) == NULL)
+        return;
+    bool is_trusted = membership_find(&link->membership, connection->node) != NULL &&
+                      strcmp(received.cluster, link->membership.cluster) == 0;
+    if (!is_trusted && connection->endpoint->is_seed && !has_voted(link, connection->node)) {
+        poll->votes = mem_realloc(poll->votes, (poll->n_votes + 1) * sizeof *poll->votes);
+        poll->votes[poll->n_votes++] = (struct link_vote){connection->node, received};
+        const uint32_t votes = count_votes(link, &received);
+        poll->most_votes = votes > poll->most_votes ? votes : poll->most_votes;
+        is_trusted = votes > link->n_seeds / 2;
+    }
+    if (!is_trusted)
+        return;
+    poll->has_succeeded = true;
+    adopt(link, connection, &received);
+    TAILQ_FOREACH (other, &link->connections, entry)
+        if (other->is_poll)
+            link_retire(other);
+}
+
+static void on_poll_request_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
+{
+    struct link_connection *connection = grpc_request_owner(request);
+    (void)sent;
+    if (code != LAPSE_OK && connection->fault.code == LAPSE_OK)
+        (void)lapse_fail(&connection->fault, code, "%s", message);
+    link_retire(connection);
+}
+
+static void finish_poll(struct link *link)
+{
+    const struct link_poll poll = link->poll;
+    struct lapse_error error;
+    free(poll.votes);
+    link->poll = (struct link_poll){.finished_ms = clock_boot_ms()};
+    if (link->closing || !poll.is_blocking)
+        return;
+    if (poll.has_succeeded) {
+        link_want(link);
+        return;
+    }
+    if (poll.most_votes == 0 && poll.error.code != LAPSE_OK)
+        error = poll.error;
+    else
+        (void)lapse_fail(
+            &error, LAPSE_UNAVAILABLE,
+            "cannot confirm the cluster's membership: %u of %u configured endpoints agree, and %u must. %s",
+            poll.most_votes, link->n_seeds, link->n_seeds / 2 + 1,
+            poll.error.code != LAPSE_OK ? poll.error.message : "List each node once");
+    link_round_failed(link, &error, poll.n_hopeless == link->n_endpoints);
+}
+
+static void record_poll_failure(struct link *link, const struct endpoint *endpoint, const struct lapse_error *why)
+{
+    link->poll.n_hopeless += link_is_hopeless(why->code);
+    (void)lapse_fail(&link->poll.error, why->code, "%s: %s", endpoint->text, why->message);
+}
+
+void link_poll_closed(struct link_connection *connection, const struct lapse_error *why)
+{
+    struct link *link = connection->link;
+    if (why->code != LAPSE_OK)
+        record_poll_failure(link, connection->endpoint, why);
+    if (--link->poll.n_open == 0)
+        finish_poll(link);
+}
+
+void link_poll(struct link *link)
+{
+    if (link->poll.n_open > 0)
+        return;
+    link->poll.is_blocking = link_needs_poll(link);
+    link_refresh(link);
+    for (uint32_t i = 0; i < link->n_endpoints; i++) {
+        struct link_connection *connection;
+        struct lapse_error error;
+        if (lapse_is_ok(link_connect(link, link->endpoints[i], &connection, &error))) {
+            connection->is_poll = true;
+            link->poll.n_open++;
+        } else {
+            record_poll_failure(link, link->endpoints[i], &error);
+        }
+    }
+    if (link->poll.n_open == 0)
+        finish_poll(link);
+}
+
+/* --- New connections --- */
+
+void link_members_opened(struct link_connection *connection, const struct stream_peer *peer)
+{
+    static const struct grpc_request_handler poll_handler = {on_poll_response, on_poll_request_end, NULL};
+    struct link *link = connection->link;
+    const bool is_seed = connection->endpoint->is_seed;
+    const uint64_t node = connection->node = connection->endpoint->node = spiffe_node_id(peer->principal);
+    if (membership_is_removed(&link->membership, node)) {
+        link_reject(connection, "node %" PRIu64 " was removed from the cluster", node);
+    } else if (connection->is_poll) {
+        if (!lapse_is_ok(grpc_channel_call(connection->channel, LIST_MEMBERS_PATH, NULL,
+                                           slice_str(LINEARIZABLE_REQUEST), false, REQUEST_TIMEOUT_MS, &poll_handler,
+                                           connection, NULL)))
+            link_reject(connection, "the node accepts no calls");
+    } else if (link->confirms_nodes && membership_find(&link->membership, node) == NULL &&
+               !(is_seed && link->n_seeds == 1)) {
+        link_reject(connection, "node %" PRIu64 " is not a known member of the cluster", node);
+        if (clock_boot_ms() - link->poll.finished_ms >= link->backoff_max_ms)
+            link_poll(link);
+    } else {
+        /* The response precedes those of the calls that follow, so even a short command stores the membership. */
+        connection->is_verified = is_seed; /* Only an advertised endpoint has to prove its cluster. */
+        if (!link->confirms_nodes || !is_seed)
+            request_membership(connection);
+        if (!link->confirms_nodes)
+            CHECK(uv_timer_start(&link->refresh, on_refresh, REFRESH_MS, REFRESH_MS) == 0);
+        if (is_seed)
+            link_verified(connection);
+    }
+}
