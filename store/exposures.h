@@ -14,7 +14,8 @@ typedef bool (*store_exposure_cb)(void *arg, const struct exposure *exposure, st
 /* Returns the number of open exposures. */
 uint32_t store_exposures_open(const struct store *store);
 /* Visits the open exposures that `selector` selects, grouped by principal and enforcement point. Starts after the
- * exposure with the cursor `after`, which may no longer exist; empty: starts with the first. */
+ * exposure with the cursor `after`, which may no longer exist; empty: starts with the first. The visited
+ * exposure is valid only during the callback, and its `grants_dropped` is current. */
 void store_exposure_list(const struct store *store, const struct exposure_selector *selector, struct slice after,
                          store_exposure_cb visit, void *arg);
 /* Visits the exposures that match a barrier's selector now, including those of the kind EXPOSURE_CHECK_ONLY. Visits none

@@ -269,6 +269,7 @@ struct lapse_exposure {
     /* These two are set only in the event EXPOSURE_RESOLVED. */
     enum lapse_resolution resolution;
     const char *resolution_reason;
+    bool grants_dropped; /* widened and ABSENT: lapse_list may no longer return every grant that the instance used */
 };
 
 /* How far a revocation has reached the enforcement points in its scope. */

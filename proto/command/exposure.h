@@ -75,6 +75,7 @@ struct exposure {
     int64_t attest_ms;
     enum resolution resolution;
     struct slice resolution_reason;
+    bool grants_dropped;
     uint32_t n_grants; /* set by the decoder */
 };
 

@@ -355,6 +355,24 @@ static bool add_if_usable(void *arg, uint32_t slot)
     return !is_usable || exposure_add_grant(usable->store, &usable->grants, slot);
 }
 
+/* Returns true if the store may have dropped ended grants early, which it does oldest first when it is full. */
+static bool may_have_trimmed(const struct store *store)
+{
+    return store_ended(store) >= store->ended_max / 2 || store->requesters.ended_bytes >= store->ended_bytes_max / 2;
+}
+
+bool exposure_may_have_lost_grants(const struct store *store, const struct exposure *exposure)
+{
+    if (exposure->kind != EXPOSURE_ABSENT || !exposure->widened)
+        return false;
+    /* The instance's last confirmation preceded its end. Half of the retention is a generous bound for that interval. */
+    const int64_t needed_from_ms = exposure->since_ms - store->retention_ms / 2;
+    const uint32_t oldest = timers_oldest_ended(store);
+    return exposure->grants_dropped || store->time_ms - store->retention_ms >= needed_from_ms ||
+           (may_have_trimmed(store) &&
+            (oldest == 0 || (int64_t)u48_get(store_record(store, oldest)->end_recorded_ms) >= needed_from_ms));
+}
+
 /* Returns true if the instance may have used a grant that the store does not have. */
 static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t confirmed)
 {
@@ -362,10 +380,8 @@ static bool may_miss_grants(const struct store *store, uint32_t point, uint64_t 
     struct epoch_start start;
     if (store_epoch_start(store, &start) && u48_get(item->revision) <= start.revision)
         return true; /* the grant may have been issued after the backup */
-    /* The store drops ended grants early when it is full, the oldest first. */
     const uint32_t oldest = timers_oldest_ended(store);
-    if ((store_ended(store) >= store->ended_max / 2 || store->requesters.ended_bytes >= store->ended_bytes_max / 2) &&
-        (oldest == 0 || u48_get(store_record(store, oldest)->revision) > confirmed))
+    if (may_have_trimmed(store) && (oldest == 0 || u48_get(store_record(store, oldest)->revision) > confirmed))
         return true;
     uint32_t n = 0;
     for (uint32_t i = item->first_session; i != 0; i = session_at(&store->sessions, i)->following)
@@ -420,9 +436,11 @@ void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end,
             usable.after_revision = confirmed > reporter.point.revision ? confirmed : reporter.point.revision;
         }
         buf_init(&usable.grants, LIMIT_OBJECT_BYTES);
-        exposure.widened = find_own(store, &reporter, EXPOSURE_TRUNCATED, &i) ||
-                           may_miss_grants(store, point, usable.after_revision) ||
-                           !index_visit_scope(store, exposure.scope, LIMIT_EXPOSURE_SCAN, add_if_usable, &usable);
+        const bool is_unknown =
+            find_own(store, &reporter, EXPOSURE_TRUNCATED, &i) || may_miss_grants(store, point, usable.after_revision);
+        exposure.grants_dropped = is_unknown && exposure.kind == EXPOSURE_ABSENT;
+        exposure.widened =
+            is_unknown || !index_visit_scope(store, exposure.scope, LIMIT_EXPOSURE_SCAN, add_if_usable, &usable);
         exposure.grants = buf_slice(&usable.grants);
         if (exposure.widened || exposure.grants.len > 0)
             exposure_open(apply, &exposure);

@@ -382,9 +382,10 @@ void store_exposure_list(const struct store *store, const struct exposure_select
     selection_of_operator(store, selector, &selection);
     for (uint32_t i = store_object_from(store, OBJECT_EXPOSURE, after);
          (object = store_object_at(store, OBJECT_EXPOSURE, i)) != NULL; i++) {
-        const struct exposure *exposure = exposure_at(store, i);
-        if (!slice_equal(object->name, after) && is_selected(selector, &selection, exposure) &&
-            !visit(arg, exposure, object->name))
+        struct exposure exposure = *exposure_at(store, i);
+        exposure.grants_dropped = exposure_may_have_lost_grants(store, &exposure);
+        if (!slice_equal(object->name, after) && is_selected(selector, &selection, &exposure) &&
+            !visit(arg, &exposure, object->name))
             return;
     }
 }

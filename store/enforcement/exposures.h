@@ -56,6 +56,9 @@ void exposures_note_receipt(struct apply *apply, uint32_t point, uint64_t revisi
 /* Applies E3. Call it right after the event POINT_ENDED. `confirmed`: the last revision that the instance confirmed, or
  * 0 if that is unknown. */
 void exposures_note_end(struct apply *apply, uint32_t point, enum point_end end, uint64_t confirmed);
+/* Returns true if the exposure is ABSENT and widened, and the store may no longer have every grant that its instance used.
+ * A widened exposure does not keep its grants in the store. */
+bool exposure_may_have_lost_grants(const struct store *store, const struct exposure *exposure);
 
 /* exposure_match.c */
 

@@ -392,6 +392,25 @@ Test(store_exposures, E3_a_widened_exposure_matches_its_scope_except_for_later_a
     points_finish(store);
 }
 
+Test(store_exposures, E3_a_widened_exposure_shows_when_its_grants_may_have_been_dropped)
+{
+    enum { RETENTION, LIMIT, CASES };
+    for (int i = RETENTION; i < CASES; i++) {
+        const struct store_options options = {.ended_retention_ms = 60000, .ended_grants_max = 8};
+        struct store *store = populate(fixture_store(&options), POINT_ENDS_SESSIONS);
+        for (uint64_t n = 0; n < LIMIT_EXPOSURE_GRANTS; n++)
+            points_activate(store, 100 + n);
+        run(store, points_end(1, POINT_END_LAPSED));
+        expect(only_exposure(store).widened && !only_exposure(store).grants_dropped);
+        for (uint64_t n = 0; n < (i == LIMIT ? 10 : 1); n++)
+            run(store, fixture_about(COMMAND_COMPLETE, 100 + n, "user:req1"));
+        advance_to(store, i == RETENTION ? T0 + 60001 : T0 + 1);
+        expect_eq(fixture_state(store, 100), 0);
+        expect(only_exposure(store).grants_dropped);
+        store_free(store);
+    }
+}
+
 /* --- Scans (E4) --- */
 
 Test(store_exposures, E4_a_scan_counts_only_from_the_same_principal_and_location_and_after_the_end)
