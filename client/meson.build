@@ -96,7 +96,7 @@ standing_dep = declare_dependency(link_with: standing_lib, dependencies: standin
 provisioner_deps = [agent_dep, client_dep, mariadb_dep, pg_client_dep, standing_dep]
 provisioner_lib = static_library('lapse-provisioner',
   files(
-  'provisioner/active_grants.c', 'provisioner/config.c', 'provisioner/connect.c', 'provisioner/database.c', 'provisioner/database_end.c', 'provisioner/exec.c',
+  'provisioner/active_grants.c', 'provisioner/config.c', 'provisioner/connect.c', 'provisioner/database.c', 'provisioner/database_end.c', 'provisioner/database_unlisted.c', 'provisioner/exec.c',
   'provisioner/origin.c', 'provisioner/postgresql.c', 'provisioner/provisioner.c', 'provisioner/server.c', 'provisioner/servers.c', 'provisioner/standing.c'),
   features['mariadb'] ? files('provisioner/mariadb.c') : [],
   implicit_include_directories: false, dependencies: provisioner_deps)

@@ -103,8 +103,8 @@ struct access *access_find_listed(struct database *database, const struct server
 {
     struct access *access, *found = NULL;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->phase != RETAINED && strcmp(access->at.account, at->account) == 0 &&
-            strcmp(access->at.role, at->role) == 0 && (found == NULL || access->phase != REFUSED))
+        if (access->phase != RETAINED && access->phase != UNLISTED && server_access_is_same(&access->at, at) &&
+            (found == NULL || access->phase != REFUSED))
             found = access;
     return found;
 }
@@ -160,8 +160,7 @@ static void note_server(struct database *database, const struct lapse_error *err
     database->is_away = error != NULL;
 }
 
-/* `role` NULL: any. */
-static bool has_from_here(const struct database *database, const char *account, const char *role)
+bool database_has_role(const struct database *database, const char *account, const char *role)
 {
     const struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
@@ -181,7 +180,7 @@ static bool give(struct access *access)
     for (size_t i = 0; i < database->n_grants; i++)
         if (strcmp(database->grants[i].id, access->at.grant) == 0)
             access->at.deadline_ms = database->grants[i].deadline_ms;
-    access->at.is_known = has_from_here(database, access->at.account, NULL);
+    access->at.is_known = database_has_role(database, access->at.account, NULL);
     const bool may_exist = access->at.is_ours;
     lapse_result result =
         may_exist ? lapse_ok() : database->servers.kind->admit(database->servers.all[0].server, &access->at, &error);
@@ -231,7 +230,7 @@ static bool ask_guard(struct access *access, const char *resource, struct lapse_
 {
     struct lapse_guard_decision decision;
     char description[LIMIT_SESSION_DESCRIPTION + 1];
-    if (!origin_describe(&access->at, description)) {
+    if (!origin_describe(&access->at, false, description)) {
         (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the names of the role and the account are too long together");
         return true;
     }
@@ -265,7 +264,7 @@ void access_begin_if_allowed(struct database *database, const char *subject, con
     }
     if (access->session == NULL || !has_account)
         refuse(access, access->session == NULL ? error.message : no_account.message);
-    access->at.is_ours = has_from_here(database, access->at.account, access->at.role); /* another grant's */
+    access->at.is_ours = database_has_role(database, access->at.account, access->at.role); /* another grant's */
 }
 
 static void begin_all(struct database *database)
@@ -293,7 +292,7 @@ static void take_notice(const struct notice *notice)
     if (is_terminating(access)) /* it was adopted */
         return;
     if (notice->reason != NULL) {
-        access->phase = ENDING;
+        access->phase = access->phase == UNLISTED ? UNLISTED : ENDING;
         access->reason = notice->reason;
         access->revision = notice->revision;
         access->ending_us = notice->time_us;
@@ -330,7 +329,7 @@ static void take_away(struct database *database, const struct server_access *at)
     log_access(LOG_WARN, "found a role that no grant allows: it is taken away", access, "");
 }
 
-/* Begins the guard session under `grant`. The session stays NULL if that grant still allows the access. */
+/* Begins the guard session under `grant`. If that grant still allows the access, only an UNLISTED access keeps the session. */
 static void adopt_under(struct access *access, const char *subject, const char *grant)
 {
     const struct provisioner_database *config = access->database->config;
@@ -345,13 +344,14 @@ static void adopt_under(struct access *access, const char *subject, const char *
         .grant = grant,
         .description = description,
         .data = access,
+        .stays = true,
         .unrecorded = true,
         .adopts = true};
-    if (!origin_describe(&access->at, description) ||
+    if (!origin_describe(&access->at, access->phase == UNLISTED, description) ||
         !lapse_is_ok(
             lapse_guard_session_begin(access->database->options.guard, &options, &decision, &access->session, &error)))
         return;
-    if (decision.permit)
+    if (decision.permit && access->phase != UNLISTED)
         access_release(access, NULL);
 }
 
@@ -362,13 +362,21 @@ void access_adopt(struct access *access)
     struct lapse_error error;
     char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
     lapse_guard_get_status(database->options.guard, &status);
-    if (status.state != LAPSE_GUARD_DECIDING || !provisioner_subject_of(database->config, access->at.account, subject))
+    if (status.state != LAPSE_GUARD_DECIDING)
         return;
-    lapse_result result = origin_find_exposed_grant(&database->origin, database->config, subject, grant, &error);
-    origin_close(&database->origin);
-    if (lapse_is_ok(result))
+    memcpy(subject, access->at.subject, sizeof subject);
+    memcpy(grant, access->at.grant, sizeof grant);
+    if (subject[0] == '\0') { /* only the server has listed it */
+        const bool is_found =
+            provisioner_subject_of(database->config, access->at.account, subject) &&
+            lapse_is_ok(origin_find_exposed_grant(&database->origin, database->config, subject, grant, &error));
+        origin_close(&database->origin);
+        if (!is_found)
+            return;
+    }
+    if (grant[0] != '\0')
         adopt_under(access, subject, grant);
-    if (lapse_is_ok(result) && access->session == NULL)
+    if (access->session == NULL)
         adopt_under(access, subject, ORIGIN_UNKNOWN_GRANT);
 }
 
@@ -411,44 +419,53 @@ static void on_listed(void *arg, const struct server_access *at)
     }
 }
 
-/* Terminates the connections that may still use a role which the server no longer lists, for example after a manual
- * REVOKE. An account that would have been refused the role is left alone. */
-static void terminate_if_admitted(struct database *database, struct server_access at)
+/* Returns true if the access already verifies this role, and its exposure would match the same commands. */
+static bool covers_unverified(const struct access *access, const struct server_access *at)
 {
-    struct lapse_error error;
-    if (access_find_listed(database, &at) != NULL || database->is_unsure)
-        return;
-    at.is_known = has_from_here(database, at.account, NULL);
-    lapse_result result = database->servers.kind->admit(database->servers.all[0].server, &at, &error);
-    if (lapse_is_ok(result))
-        take_away(database, &at);
-    else
-        database->is_unsure = result.code != LAPSE_FAILED_PRECONDITION;
+    if (!server_access_is_same(&access->at, at))
+        return false;
+    if (at->is_ours)
+        return is_terminating(access) && access->at.is_ours;
+    if (access->at.subject[0] == '\0') /* access_adopt will consider all of the account's exposed grants */
+        return is_terminating(access) && access->session == NULL;
+    return (access->phase == UNLISTED || (is_terminating(access) && access->at.is_ours)) &&
+           strcmp(access->at.grant, at->grant) == 0 && strcmp(access->at.subject, at->subject) == 0;
 }
 
-/* Terminates a role again whose termination an ended instance could not verify. */
 static void on_unverified(void *arg, const struct server_access *at)
 {
     struct database *database = arg;
     const struct access *access;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (is_terminating(access) && access->at.is_ours && strcmp(access->at.account, at->account) == 0 &&
-            strcmp(access->at.role, at->role) == 0)
+        if (covers_unverified(access, at))
             return;
     if (at->is_ours)
         take_away(database, at);
     else
-        terminate_if_admitted(database, *at);
+        add_access(database, at, UNLISTED)->added_us = 0;
 }
 
-static bool list_unverified(struct database *database)
+/* Adds the roles that the exposures of ended instances concern. The cluster's grants are the record of the roles that an
+ * instance may have given, so the scan is no evidence if the cluster has dropped some of them. */
+static void advance_scan(struct database *database)
 {
     struct lapse_error error;
-    lapse_result result = origin_list_unverified(&database->origin, database->config, on_unverified, database, &error);
-    if (!lapse_is_ok(result))
+    uint64_t incomplete = 0;
+    lapse_result result = lapse_ok();
+    if (database->scan == SCAN_LISTING)
+        result = origin_list_unverified(&database->origin, database->config, on_unverified, database, &error);
+    if (lapse_is_ok(result))
+        result = origin_find_incomplete_exposure(&database->origin, database->config, &incomplete, &error);
+    if (!lapse_is_ok(result)) {
         log_warn("cannot list the exposures of earlier instances; retrying",
                  LOG_STR("database", database->config->name), LOG_STR("error", error.message));
-    return lapse_is_ok(result) && !database->is_unsure;
+        return;
+    }
+    if (incomplete != 0)
+        log_error("cannot complete the scan: the cluster may have dropped grants of a widened exposure. Verify the "
+                  "accounts at the server, and attest the exposure",
+                  LOG_STR("database", database->config->name), LOG_U64("exposure", incomplete));
+    database->scan = incomplete != 0 ? SCAN_BLOCKED : SCAN_REMOVING;
 }
 
 static bool reconcile(struct database *database)
@@ -459,8 +476,9 @@ static bool reconcile(struct database *database)
         access->is_seen = false;
     database->is_unsure = false;
     lapse_result result = database->servers.kind->list(database->servers.all[0].server, on_listed, database, &error);
-    if (lapse_is_ok(result) && !database->is_unsure && database->scan == SCAN_LISTING && list_unverified(database))
-        database->scan = SCAN_REMOVING;
+    if (lapse_is_ok(result) && !database->is_unsure &&
+        (database->scan == SCAN_LISTING || database->scan == SCAN_BLOCKED))
+        advance_scan(database);
     origin_close(&database->origin);
     if (lapse_is_ok(result) && database->is_unsure)
         return false;
@@ -533,7 +551,7 @@ static void complete_scan_if_verified(struct database *database)
     if (database->scan != SCAN_REMOVING)
         return;
     TAILQ_FOREACH (access, &database->accesses, entry)
-        if (access->session == NULL && is_terminating(access))
+        if (access->session == NULL && (is_terminating(access) || access->phase == UNLISTED))
             return;
     database->scan = SCAN_IDLE;
     database->options.on_scanned(database->options.arg);
@@ -598,6 +616,7 @@ static bool work_through(struct database *database)
     free(database->grants);
     database->grants = NULL;
     database->n_grants = 0;
+    done = database_poll_unlisted(database) && done;
     done = database_poll_retained(database) && done;
     done = database_drive_ends(database, LATE) && done;
     look_at_use(database);

@@ -6,6 +6,7 @@
  *            (tried again each minute)               '--usable another way--> RETAINED: an exposure; polled --> LATE
  *
  *   found at the server, and no grant has ever given it --> FOREIGN: it stays, and is named
+ *   an absent instance may have given it, but the server does not list it --> UNLISTED: see database_unlisted.c
  *
  * An access is somebody's role for an action. It is a session of the guard's (lapse_guard.h), so the cluster's rules
  * for sessions are the rules here: when its grant expires and another allows the same it goes on; when its grant is

@@ -169,8 +169,7 @@ static lapse_result look_for_rest(struct access *access, char found[ELSEWHERE_SI
     return result;
 }
 
-/* Lists the ways in which the access is still usable, from a check after `since_us`. Returns false if a server failed. */
-static bool find_remaining(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE])
+bool access_find_remaining(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE])
 {
     struct servers *servers = &access->database->servers;
     if (servers->looked_us <= since_us && !lapse_is_ok(servers_look_elsewhere(servers, &access->error)))
@@ -191,16 +190,20 @@ static void report_failure(struct access *access, const char *reason)
         lapse_guard_session_failed(access->session, reason);
 }
 
-/* Keeps an access that is still usable. A session on an unmanaged server can never be verified, so it is abandoned. */
-static void retain(struct access *access, const char *found)
+void access_report_usable(struct access *access, const char *found)
 {
-    access->phase = RETAINED;
-    memset(access->moments, 0, sizeof access->moments);
     report_failure(access, found);
     if (access->session == NULL || access->database->servers.unmanaged_us <= access->added_us)
         return;
     access_release(access, &(struct lapse_guard_session_end){.failure = found});
     access_forget(access);
+}
+
+static void retain(struct access *access, const char *found)
+{
+    access->phase = RETAINED;
+    memset(access->moments, 0, sizeof access->moments);
+    access_report_usable(access, found);
 }
 
 bool database_poll_retained(struct database *database)
@@ -214,7 +217,7 @@ bool database_poll_retained(struct database *database)
         if (access->phase != RETAINED)
             continue;
         is_empty = false;
-        if (!find_remaining(access, now_us, found))
+        if (!access_find_remaining(access, now_us, found))
             break; /* the others would wait as long */
         if (found[0] != '\0') {
             retain(access, found);
@@ -232,7 +235,7 @@ bool database_poll_retained(struct database *database)
 static bool finish(struct access *access)
 {
     char found[ELSEWHERE_SIZE];
-    if (!find_remaining(access, access->clean_us, found))
+    if (!access_find_remaining(access, access->clean_us, found))
         return false;
     if (found[0] != '\0') {
         log_access(LOG_ERROR, "the role was removed, but the access is still usable", access, found);

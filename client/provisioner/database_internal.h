@@ -1,5 +1,5 @@
-/* What the two halves of a database share: database.c gives roles, database_end.c takes them away. On the database's
- * thread, but for the notices. Nobody else includes this. */
+/* State shared by database.c, which gives roles, database_end.c, which removes them, and database_unlisted.c. Only the
+ * database's thread uses it, except for the notices. No other file includes this header. */
 #ifndef LAPSE_CLIENT_PROVISIONER_DATABASE_INTERNAL_H
 #define LAPSE_CLIENT_PROVISIONER_DATABASE_INTERNAL_H
 
@@ -11,11 +11,12 @@
 #include "client/provisioner/origin.h"
 #include "client/provisioner/servers.h"
 
-enum phase { OPEN, ENDING, LATE, RETAINED, REFUSED, FOREIGN };
+enum phase { OPEN, ENDING, LATE, RETAINED, REFUSED, FOREIGN, UNLISTED };
 
 enum scan_phase {
     SCAN_IDLE,
     SCAN_LISTING, /* until the server and the cluster have listed what other instances left */
+    SCAN_BLOCKED, /* until an operator attests the exposure whose grants the cluster has dropped */
     SCAN_REMOVING /* until the roles that no grant allows are verified as removed */
 };
 
@@ -29,6 +30,7 @@ struct access {
     uint64_t revision;                   /* likewise; 0: the cluster has none for it */
     int64_t added_us, ending_us;
     int64_t moments[SERVERS_MAX];      /* when each server was told of its end, by that server's clock; 0: not yet */
+    int64_t cutoffs[SERVERS_MAX];      /* UNLISTED: connections that began later cannot use the role; 0: not known */
     int64_t counted_began, seen_began; /* when the newest connection began that was counted as use, and that was seen */
     uint32_t n_connections;            /* still open; they have to end */
     uint32_t n_unknown;                /* of these: perhaps somebody else's */
@@ -85,6 +87,8 @@ void access_forget(struct access *access);
 void log_access(enum log_level level, const char *message, const struct access *access, const char *detail);
 /* The one with this account and role; NULL: none. */
 struct access *access_find_listed(struct database *database, const struct server_access *at);
+/* Returns true if this provisioner has given the role to the account, or may have. `role` NULL: any role. */
+bool database_has_role(const struct database *database, const char *account, const char *role);
 /* What the guard has said since the last time. */
 void database_take_notices(struct database *database);
 
@@ -94,5 +98,13 @@ void database_end_those_over(struct database *database);
 bool database_drive_ends(struct database *database, enum phase phase);
 /* Checks whether the RETAINED accesses are still usable, and makes the others LATE. Returns true if none was RETAINED. */
 bool database_poll_retained(struct database *database);
+/* Lists the ways in which the access is still usable, from a check after `since_us`. Returns false if a server failed. */
+bool access_find_remaining(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE]);
+/* Reports that the access is still usable. A session on an unmanaged server can never be verified, so the function then
+ * abandons and frees the access. */
+void access_report_usable(struct access *access, const char *found);
+
+/* Verifies or terminates the UNLISTED accesses. Returns true if there were none. */
+bool database_poll_unlisted(struct database *database);
 
 #endif

@@ -9,6 +9,7 @@
 #define ASK_MS 2000
 #define PAGE 1000
 #define DESCRIPTION_PREFIX "role %s of "
+#define UNLISTED_PREFIX "possible "
 
 static bool stands_for(const struct provisioner_database *database, const char *action, const char *role)
 {
@@ -30,32 +31,43 @@ static bool allowed(const struct provisioner_database *database, const struct la
     return false;
 }
 
-/* All grants of the subject, until one is found. */
-static lapse_result look_through(const struct origin *origin, const struct provisioner_database *database,
-                                 const char *subject, const struct server_access *at, bool *is_a_grant,
-                                 struct lapse_error *error)
+/* Calls `each` for the grants of `subject` until it returns false. `subject` NULL: all grants that the point may read. */
+static lapse_result list_grants(const struct origin *origin, const char *subject,
+                                bool (*each)(void *arg, const struct lapse_grant *grant), void *arg,
+                                struct lapse_error *error)
 {
     char *token = NULL;
     lapse_result result = lapse_ok();
-    bool found = false, more = true;
-    while (more && !found && lapse_is_ok(result)) {
+    for (bool has_more = true; has_more;) {
         const struct lapse_list_args args = {.filter = {.subject = subject}, .page_size = PAGE, .page_token = token};
         struct lapse_grant_list list;
         result = lapse_list(origin->client, &args, ASK_MS, &list, error);
         if (!lapse_is_ok(result))
             break;
-        for (size_t i = 0; i < list.n_grants && !found; i++)
-            found = (!origin->only_active || list.grants[i].state == LAPSE_STATE_ACTIVE) &&
-                    allowed(database, &list.grants[i], at);
+        for (size_t i = 0; i < list.n_grants && has_more; i++)
+            has_more = each(arg, &list.grants[i]);
         free(token);
         token = mem_strdup(list.next_page_token);
-        more = *token != '\0';
+        has_more = has_more && *token != '\0';
         lapse_grant_list_free(&list);
     }
     free(token);
-    if (lapse_is_ok(result))
-        *is_a_grant = found;
     return result;
+}
+
+struct origin_search {
+    const struct origin *origin;
+    const struct provisioner_database *database;
+    const struct server_access *role;
+    bool is_found;
+};
+
+static bool skip_unrelated_grant(void *arg, const struct lapse_grant *grant)
+{
+    struct origin_search *search = arg;
+    search->is_found = (!search->origin->only_active || grant->state == LAPSE_STATE_ACTIVE) &&
+                       allowed(search->database, grant, search->role);
+    return !search->is_found;
 }
 
 static lapse_result open_client(struct origin *origin, struct lapse_error *error)
@@ -68,26 +80,33 @@ lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_d
                                const struct server_access *found, bool *is_a_grant, struct lapse_error *error)
 {
     char subject[LIMIT_SUBJECT + 1];
+    struct origin_search search = {origin, database, found, false};
     lapse_result result = lapse_ok();
-    if (!provisioner_subject_of(database, found->account, subject)) {
-        *is_a_grant = false;
-        return result;
+    if (provisioner_subject_of(database, found->account, subject)) {
+        result = open_client(origin, error);
+        if (lapse_is_ok(result))
+            result = list_grants(origin, subject, skip_unrelated_grant, &search, error);
     }
-    result = open_client(origin, error);
-    return lapse_is_ok(result) ? look_through(origin, database, subject, found, is_a_grant, error) : result;
+    if (lapse_is_ok(result))
+        *is_a_grant = search.is_found;
+    return result;
 }
 
-bool origin_describe(const struct server_access *access, char description[LIMIT_SESSION_DESCRIPTION + 1])
+bool origin_describe(const struct server_access *access, bool is_unlisted,
+                     char description[LIMIT_SESSION_DESCRIPTION + 1])
 {
-    return snprintf(description, LIMIT_SESSION_DESCRIPTION + 1, DESCRIPTION_PREFIX "%s", access->role,
-                    access->account) <= LIMIT_SESSION_DESCRIPTION;
+    return snprintf(description, LIMIT_SESSION_DESCRIPTION + 1, "%s" DESCRIPTION_PREFIX "%s",
+                    is_unlisted ? UNLISTED_PREFIX : "", access->role, access->account) <= LIMIT_SESSION_DESCRIPTION;
 }
 
-/* Reads the role and the account from a session's description. Returns false if the database does not have the role. */
+/* Reads the role, the account and `is_ours` from a session's description. Returns false if the database does not have
+ * the role. */
 static bool parse_description(const struct provisioner_database *database, const char *description,
                               struct server_access *access)
 {
     char prefix[sizeof DESCRIPTION_PREFIX + sizeof access->role];
+    access->is_ours = strncmp(description, UNLISTED_PREFIX, strlen(UNLISTED_PREFIX)) != 0;
+    description += access->is_ours ? 0 : strlen(UNLISTED_PREFIX);
     for (uint32_t i = 0; i < database->n_roles; i++) {
         memcpy(access->role, database->roles[i].name, sizeof access->role);
         const size_t len = (size_t)snprintf(prefix, sizeof prefix, DESCRIPTION_PREFIX, access->role);
@@ -127,52 +146,97 @@ struct unverified_search {
     void *arg;
     lapse_result result;
     struct lapse_error *error;
+    bool is_widened; /* an absent instance may have used any grant */
 };
 
-/* Visits the roles that an absent instance may have given for this grant. */
-static void visit_roles_of(struct unverified_search *search, const struct lapse_exposed_grant *exposed)
+/* Visits the roles that an absent instance may have given for this grant. `id` "": the exposure does not name it. */
+static void visit_roles_of(const struct unverified_search *search, const struct lapse_grant *grant, const char *id)
 {
     const struct provisioner_database *database = search->database;
     struct server_access access = {.began_before_ms = INT64_MAX};
-    struct lapse_grant_view view;
     struct lapse_error ignored;
-    if (!lapse_is_ok(provisioner_account_of(database, exposed->subject, access.account, &ignored)))
+    if (!lapse_is_ok(provisioner_account_of(database, grant->subject, access.account, &ignored)))
         return;
-    lapse_result result = lapse_get(search->origin->client, &(struct lapse_get_args){.grant_id = exposed->grant_id},
-                                    ASK_MS, &view, search->error);
+    (void)snprintf(access.subject, sizeof access.subject, "%s", grant->subject);
+    (void)snprintf(access.grant, sizeof access.grant, "%s", id);
+    for (uint32_t i = 0; i < database->n_roles; i++) {
+        memcpy(access.role, database->roles[i].name, sizeof access.role);
+        if (allowed(database, grant, &access))
+            search->each(search->arg, &access);
+    }
+}
+
+static bool visit_any_grant(void *arg, const struct lapse_grant *grant)
+{
+    visit_roles_of(arg, grant, "");
+    return true;
+}
+
+static void visit_listed_grant(struct unverified_search *search, const char *id)
+{
+    struct lapse_grant_view view;
+    lapse_result result =
+        lapse_get(search->origin->client, &(struct lapse_get_args){.grant_id = id}, ASK_MS, &view, search->error);
     /* The exposure may name a grant for a resource that this principal no longer guards. */
     if (result.code != LAPSE_NOT_FOUND && result.code != LAPSE_PERMISSION_DENIED)
         search->result = result;
     if (!lapse_is_ok(result))
         return;
-    for (uint32_t i = 0; i < database->n_roles; i++) {
-        memcpy(access.role, database->roles[i].name, sizeof access.role);
-        if (allowed(database, &view.grant, &access))
-            search->each(search->arg, &access);
-    }
+    visit_roles_of(search, &view.grant, id);
     lapse_grant_view_free(&view);
+}
+
+static void visit_session(const struct unverified_search *search, const struct lapse_exposure *exposure)
+{
+    struct server_access access = {.deadline_ms = 0};
+    if (!parse_description(search->database, exposure->session.description, &access))
+        return;
+    if (!access.is_ours) {
+        (void)snprintf(access.subject, sizeof access.subject, "%s", exposure->session.subject);
+        (void)snprintf(access.grant, sizeof access.grant, "%s",
+                       exposure->n_grants == 1 ? exposure->grants[0].grant_id : "");
+    }
+    search->each(search->arg, &access);
 }
 
 static void visit_unverified(void *arg, const struct lapse_exposure *exposure)
 {
     struct unverified_search *search = arg;
-    struct server_access access = {.is_ours = true};
-    if (exposure->kind == LAPSE_EXPOSURE_SESSION && exposure->revision != 0 && !exposure->session.abandoned &&
-        parse_description(search->database, exposure->session.description, &access))
-        search->each(search->arg, &access);
-    /* A program can refuse an account only when it gives the role, so a role that it does not list must stay untouched. */
-    if (exposure->kind != LAPSE_EXPOSURE_ABSENT || search->database->kind == PROVISIONER_EXEC)
+    if (exposure->kind == LAPSE_EXPOSURE_SESSION && exposure->revision != 0 && !exposure->session.abandoned)
+        visit_session(search, exposure);
+    if (exposure->kind != LAPSE_EXPOSURE_ABSENT)
         return;
+    search->is_widened |= exposure->widened;
     for (size_t i = 0; i < exposure->n_grants && lapse_is_ok(search->result); i++)
-        visit_roles_of(search, &exposure->grants[i]);
+        visit_listed_grant(search, exposure->grants[i].grant_id);
 }
 
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error)
 {
-    struct unverified_search search = {origin, database, each, arg, lapse_ok(), error};
+    struct unverified_search search = {origin, database, each, arg, lapse_ok(), error, false};
     lapse_result result = list_exposures(origin, database, visit_unverified, &search, error);
-    return lapse_is_ok(result) ? search.result : result;
+    if (lapse_is_ok(result))
+        result = search.result;
+    /* A filter by resource would omit the grants for subtrees that contain the database. */
+    return lapse_is_ok(result) && search.is_widened ? list_grants(origin, NULL, visit_any_grant, &search, error)
+                                                    : result;
+}
+
+static void note_if_incomplete(void *id, const struct lapse_exposure *exposure)
+{
+    if (exposure->grants_dropped)
+        *(uint64_t *)id = exposure->id;
+}
+
+lapse_result origin_find_incomplete_exposure(struct origin *origin, const struct provisioner_database *database,
+                                             uint64_t *id, struct lapse_error *error)
+{
+    uint64_t found = 0;
+    lapse_result result = list_exposures(origin, database, note_if_incomplete, &found, error);
+    if (lapse_is_ok(result))
+        *id = found;
+    return result;
 }
 
 struct grant_search {

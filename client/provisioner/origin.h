@@ -20,19 +20,24 @@ struct origin {
 lapse_result origin_is_a_grant(struct origin *origin, const struct provisioner_database *database,
                                const struct server_access *found, bool *is_a_grant,
                                struct lapse_error *error) LAPSE_MUST_USE;
-/* Calls `each` for the roles that an ended instance reported as not terminated in this database, and, without
- * `is_ours`, for the roles that an absent instance may have given. The server's list of members does not show a role that
- * was revoked while its connections or a second GRANT remained. Blocks and fails like origin_is_a_grant. */
+/* Calls `each` for the roles that an ended instance reported as not terminated in this database. Also calls it, without
+ * `is_ours`, for each role that an ended instance may have given. Such a role has a subject, and a grant unless its
+ * exposure is widened. A role can be repeated. Blocks and fails like origin_is_a_grant. */
 lapse_result origin_list_unverified(struct origin *origin, const struct provisioner_database *database,
                                     server_access_cb each, void *arg, struct lapse_error *error) LAPSE_MUST_USE;
+/* Finds a widened exposure of this database whose grants the cluster may have dropped. Writes its ID, or 0 if there is
+ * none. In that case, the preceding queries have missed no grant. Blocks and fails like origin_is_a_grant. */
+lapse_result origin_find_incomplete_exposure(struct origin *origin, const struct provisioner_database *database,
+                                             uint64_t *id, struct lapse_error *error) LAPSE_MUST_USE;
 /* Finds the only grant of `subject` that this database's exposures name. Writes ORIGIN_UNKNOWN_GRANT if there is none, or
  * there may be several. Blocks and fails like origin_is_a_grant. */
 lapse_result origin_find_exposed_grant(struct origin *origin, const struct provisioner_database *database,
                                        const char *subject, char grant[GRANT_ID_TEXT_SIZE],
                                        struct lapse_error *error) LAPSE_MUST_USE;
 /* Writes the description of the guard session for `access`, from which origin_list_unverified reads the role and the
- * account. Returns false if they do not fit. */
-bool origin_describe(const struct server_access *access, char description[LIMIT_SESSION_DESCRIPTION + 1]);
+ * account. `is_unlisted`: the role may never have been given. Returns false if the names do not fit. */
+bool origin_describe(const struct server_access *access, bool is_unlisted,
+                     char description[LIMIT_SESSION_DESCRIPTION + 1]);
 /* May be used again: the next question connects anew, with the certificate of then. */
 void origin_close(struct origin *origin);
 

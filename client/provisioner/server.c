@@ -16,6 +16,11 @@ const struct server_kind *server_kind_of(const struct provisioner_database *data
     return kinds[database->kind];
 }
 
+bool server_access_is_same(const struct server_access *a, const struct server_access *b)
+{
+    return strcmp(a->account, b->account) == 0 && strcmp(a->role, b->role) == 0;
+}
+
 lapse_result server_refuse_account(const struct provisioner_database *database, const struct server_access *access,
                                    struct lapse_error *error)
 {

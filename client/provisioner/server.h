@@ -50,7 +50,8 @@ struct server_kind {
     /* Doesn't connect yet. `address`: of a follower; NULL: the first server. */
     struct server *(*open)(const struct provisioner_database *database, const char *address);
     /* Whether the account may get the role. Refused when it has it by somebody else, or when it may not be a person's: the
-     * end of a grant ends all that an account does. Asked before the first `begin`, and only then. */
+     * end of a grant ends all that an account does. Called before the first `begin`, and before a scan terminates a role that
+     * `list` omits. */
     lapse_result (*admit)(struct server *server, const struct server_access *access, struct lapse_error *error);
     /* The account has the role. It may have it already. */
     lapse_result (*begin)(struct server *server, const struct server_access *access, struct lapse_error *error);
@@ -87,6 +88,8 @@ struct server_kind {
 
 extern const struct server_kind server_postgresql, server_mariadb, server_exec;
 const struct server_kind *server_kind_of(const struct provisioner_database *database);
+/* Returns true if both have the same account and role. */
+bool server_access_is_same(const struct server_access *a, const struct server_access *b);
 /* A sentence with names from the server, whose people choose them: it can be read wherever it is shown. */
 void server_tell(server_fault_cb each, void *arg, const char *sentence);
 /* For `other_servers`: a sentence when this isn't the server that it was. */

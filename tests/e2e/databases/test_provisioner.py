@@ -39,6 +39,20 @@ def wait_enforced(cluster, grant):
     eventually("no exposure matches the revocation", lambda: outcome(cluster, grant) == ENFORCED, pause_s=0.2)
 
 
+def exposures(cluster, resource):
+    return cluster.lapse("operator", "exposures", "--resource", resource).stdout
+
+
+def wait_scanned(cluster, resource):
+    eventually("the absence is resolved", lambda: "ABSENT" not in exposures(cluster, resource), pause_s=0.2)
+
+
+def exceed_exposure_grants(cluster, resource):
+    """Activates LIMIT_EXPOSURE_GRANTS grants that give no role, so that an absence opens a widened exposure."""
+    for _ in range(128):
+        cluster.request_active(resource=resource, subject=principal("dev2"), actions=["connect"])
+
+
 def starts_its_own(test):
     """A test whose provisioner has other settings."""
     test.starts_its_own = True
@@ -295,7 +309,7 @@ role.write = orders_write
         for starts in (1, 2):
             self.provisioner.start()
             eventually("the scan has found the second GRANT", lambda: self.provisioner.log().count("is still usable") == starts)
-            eventually("the absence is resolved", lambda: "ABSENT" not in self.cluster.lapse("operator", "exposures", "--resource", self.resource).stdout, pause_s=0.2)
+            wait_scanned(self.cluster, self.resource)
             self.assertEqual(outcome(self.cluster, grant), FAILED)
             if starts == 1:
                 self.revoke(unrelated)
@@ -317,6 +331,65 @@ role.write = orders_write
             wait_enforced(self.cluster, grant)
             self.assertEqual(self.server.backends("dev1"), [])
             self.assertEqual(application.ask("SELECT 1"), "1")
+        wait_enforced(self.cluster, refused)
+
+    @starts_its_own
+    def test_G5_a_scan_for_a_widened_exposure_terminates_the_connections_of_an_unlisted_role(self):
+        self.provisioner = self.start_provisioner("widened").wait_settled()
+        exceed_exposure_grants(self.cluster, self.resource)
+        grant = self.grant()
+        with self.server.session("dev1", "orders") as session, self.server.session("app", "orders") as application:
+            session.ask("SET ROLE orders_read")
+            self.provisioner.stop()
+            self.revoke(grant, code=ABSENT)
+            self.assertIn("no user has a session or role", exposures(self.cluster, self.resource), "the exposure is widened")
+            self.server.sql("SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
+            self.provisioner.start()
+            wait_enforced(self.cluster, grant)
+            self.assertEqual(self.server.backends("dev1"), [])
+            self.assertEqual(application.ask("SELECT 1"), "1")
+
+    @starts_its_own
+    def test_G5_a_scan_finds_a_second_grant_of_a_role_that_the_absent_instance_has_revoked(self):
+        self.provisioner = self.start_provisioner("unreported").wait_settled()
+        grant = self.grant()
+        self.provisioner.stop()
+        self.revoke(grant, code=ABSENT)
+        self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS deputy")
+        # This is the state of the server after a crash between the provisioner's REVOKE and its report.
+        self.server.sql("CREATE ROLE deputy; GRANT orders_read TO deputy; GRANT deputy TO dev1; SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
+        self.provisioner.start()
+        wait_scanned(self.cluster, self.resource)
+        with self.server.session("dev1", "orders") as session:
+            session.ask("SET ROLE orders_read")
+            self.assertEqual(outcome(self.cluster, grant), FAILED)
+            self.server.sql("DROP ROLE deputy")
+            wait_enforced(self.cluster, grant)
+            self.assertEqual(self.server.backends("dev1"), [])
+
+    @starts_its_own
+    def test_G5_an_old_connection_of_a_possible_application_is_an_exposure_and_is_not_terminated(self):
+        self.provisioner = self.start_provisioner("lookalike").wait_settled()
+        grant = self.grant()
+        self.addCleanup(self.server.sql, "REVOKE CONNECT ON DATABASE orders FROM dev1")
+        with self.server.session("dev1", "orders") as old:
+            backend = old.ask("SELECT pg_backend_pid()")
+            old.ask("SET ROLE orders_read")
+            self.provisioner.stop()
+            self.server.sql("GRANT CONNECT ON DATABASE orders TO dev1; SET ROLE lapse_provisioner; REVOKE orders_read FROM dev1")
+            self.provisioner.start()
+            wait_scanned(self.cluster, self.resource)
+            self.assertNotIn("SESSION", exposures(self.cluster, self.resource), "the grant is still active")
+            self.assertIn("connections of dev1 may still use the role orders_read", self.revoke(grant, code=CONFLICT).stderr)
+            self.provisioner.stop()
+            self.provisioner.start()
+            eventually("the next process has found it", lambda: self.provisioner.log().count("may still be usable") >= 2)
+            wait_scanned(self.cluster, self.resource)
+            self.assertEqual((outcome(self.cluster, grant), old.ask("SELECT current_user")), (FAILED, "orders_read"))
+            with self.server.session("dev1", "orders") as new:
+                self.server.sql(f"SELECT pg_terminate_backend({backend})")
+                wait_enforced(self.cluster, grant)
+                self.assertEqual(new.ask("SELECT 1"), "1")
 
     @starts_its_own
     def test_G5_a_locked_provisioner_removes_its_roles_and_a_replaced_one_keeps_them(self):
@@ -333,6 +406,17 @@ role.write = orders_write
             eventually("the locked process has exited", lambda: self.provisioner.process.poll() is not None)
             self.assertEqual((self.has_role("dev1", "orders_read"), self.server.backends("dev1")), (False, []))
         self.assertEqual(self.provisioner.process.returncode, CONFLICT)
+
+    def test_G5_the_session_of_a_dropped_account_is_an_exposure(self):
+        self.server.sql("CREATE ROLE dev3 LOGIN")
+        grant = self.cluster.request_active(resource=self.resource, actions=["read"], subject="user:dev3")
+        eventually("dev3 has the role", lambda: self.has_role("dev3", "orders_read"))
+        with self.server.session("dev3", "orders") as session:
+            session.ask("SET ROLE orders_read")
+            self.server.sql("DROP ROLE dev3")
+            self.assertEqual(session.ask("SELECT current_user"), "orders_read")
+            self.assertIn("of a dropped account may still use the role", self.revoke(grant, code=CONFLICT).stderr)
+        wait_enforced(self.cluster, grant)
 
     def conflict(self, grant, reason):
         """It is denied, and the revocation says why that isn't all."""
@@ -599,6 +683,23 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         self.assertTrue(self.goes_on(shop))
         self.assertEqual(self.server.query("shop", READ).stdout, "0\n")
 
+    def test_G5_a_scan_verifies_a_role_that_the_server_does_not_list(self):
+        self.provisioner.stop()
+        self.start_provisioner("account.dev1 = user:dev1\n")
+        exceed_exposure_grants(self.cluster, self.resource)
+        grant = self.grant()
+        theirs = self.begin("dev1", READ + "; SELECT SLEEP(605)", "SLEEP(605)")
+        self.provisioner.stop()
+        self.revoke(grant, ABSENT)
+        self.addCleanup(self.server.sql, "DROP ROLE IF EXISTS team")
+        self.server.sql("CREATE ROLE team; GRANT orders_read TO team; GRANT team TO dev1; REVOKE orders_read FROM dev1, dev1@'10.%'")
+        self.provisioner.start()
+        wait_scanned(self.cluster, self.resource)
+        self.assertEqual(outcome(self.cluster, grant), FAILED)
+        self.server.sql("DROP ROLE team")
+        wait_enforced(self.cluster, grant)
+        self.assertFalse(self.goes_on(theirs))
+
     def test_access_that_goes_on_without_a_connection_is_named(self):
         """dev1 has a schema of their own."""
         self.provisioner.stop()
@@ -706,6 +807,57 @@ with open(str(members) + ".log", "a") as log:
     print(sys.argv[1], member, os.environ["LAPSE_GRANT"], os.environ["LAPSE_SUBJECT"], os.environ["LAPSE_KEEPS"], file=log)
 members.write_text("".join(line + "\\n" for line in sorted(lines)))
 """
+
+
+# A member's session is a file that `begin` creates and only `end` removes.
+SESSIONS_PROGRAM = """#!/bin/sh
+cd "${0%/*}"
+case $1 in
+begin) : >"members/$2 $3"; : >"sessions/$2" ;;
+end) if [ -e broken ]; then printf '%0200d' 0 >&2; exit 1; fi; rm -f "members/$2 $3" "sessions/$2" ;;
+list) ls members ;;
+esac
+"""
+
+
+class ScanByAProgram(unittest.TestCase):
+    resource = "db/prod/orders"
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(nodes=1, settings=LONG_LEASES))
+        self.members, self.sessions, program = (self.cluster.dir / name for name in ("members", "sessions", "switch"))
+        self.members.mkdir()
+        self.sessions.mkdir()
+        program.write_text(SESSIONS_PROGRAM)
+        program.chmod(0o755)
+        self.provisioner = Provisioner(self.cluster, "directory", f"[database directory]\nkind = exec\nresource = {self.resource}\ncommand = {program}\nrole.read = readers\n")
+        self.addCleanup(self.provisioner.stop)
+        self.provisioner.start().wait_settled()
+
+    def test_G5_a_scan_terminates_the_sessions_of_a_member_that_was_removed_by_hand(self):
+        grant = self.cluster.request_active(actions=["read"])
+        eventually("dev1 has a session", (self.sessions / "dev1").exists)
+        self.provisioner.stop()
+        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=ABSENT)
+        (self.members / "dev1 readers").unlink()
+        self.provisioner.start()
+        wait_enforced(self.cluster, grant)
+        self.assertEqual(list(self.sessions.iterdir()), [])
+
+    def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
+        """The sessions that a truncated report omits may be older than the retention of their grants."""
+        grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]
+        eventually("all have a session", lambda: len(list(self.sessions.iterdir())) == len(grants))
+        (self.cluster.dir / "broken").touch()
+        self.cluster.lapse("operator", "lock", "resource", self.resource, "--reason", "incident", "--until", "committed", "--yes")
+        eventually("the report is truncated", lambda: "TRUNCATED" in exposures(self.cluster, self.resource), pause_s=0.2)
+        self.provisioner.stop()
+        (self.cluster.dir / "broken").unlink()
+        self.provisioner.start()
+        eventually("the scan has stopped", lambda: "cannot complete the scan" in self.provisioner.log())
+        eventually("the sessions are terminated", lambda: not list(self.sessions.iterdir()))
+        self.assertEqual(self.provisioner.stop(), 0)
+        self.assertEqual((self.provisioner.log().count("is dealt with"), "ABSENT" in exposures(self.cluster, self.resource)), (1, True))
 
 
 class ByAProgram(unittest.TestCase):
