@@ -46,7 +46,7 @@ struct guard_members {
 /* Returns whether a query with this `login_signer` has to be denied. */
 static inline bool guard_is_signer_removed(const struct guard_members *members, uint64_t login_signer)
 {
-    for (size_t i = 0; login_signer != 0 && i < ARRAY_LEN(members->ids); i++)
+    for (size_t i = 0; login_signer != 0 && i < LIMIT_PEERS; i++)
         if (members->ids[i] == login_signer)
             return false;
     return login_signer != 0;
