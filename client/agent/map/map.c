@@ -186,7 +186,7 @@ enum agent_refusal agent_maps_ask(const struct agent_maps *maps, const struct ag
         memcpy(question->certificate_sha256, attributes.certificate_hash, sizeof question->certificate_sha256);
     question->has_key = question->has_certificate;
     memcpy(question->key_sha256, attributes.key_hash, sizeof question->key_sha256);
-    question->login_signer = attributes.login_signer;
+    question->login_signer = question->has_certificate ? attributes.login_signer : 0;
     question->connection = attributes.connection;
     CHECK(slice_to_cstr(slice_str(attributes.address), question->address, sizeof question->address));
     CHECK(slice_to_cstr(slice_str(attributes.spiffe_id), question->spiffe_id, sizeof question->spiffe_id));
