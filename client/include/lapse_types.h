@@ -184,6 +184,7 @@ struct lapse_point {
     const char *advisory;  /* in the event POINT_REGISTERED: why callers can get past it; "": it knows of no way */
     const char *locations; /* as in struct lapse_exposure */
     uint32_t max_work_ms;  /* its maximum duration of work; 0: there is none */
+    uint32_t max_stale_ms; /* how long it keeps existing sessions after its lease has expired */
 };
 
 /* How one grant was used at one place since the last record of it. */

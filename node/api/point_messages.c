@@ -100,6 +100,7 @@ static lapse_result parse_registration(struct point_stream *stream, const lapse_
                                     .process = process,
                                     .locations = stream->locations,
                                     .max_work_ms = registration->max_work_ms,
+                                    .max_stale_ms = registration->max_stale_ms,
                                     .advisory = slice_str(registration->advisory),
                                     .count = registration->level};
     if (lapse_is_ok(result))

@@ -30,7 +30,7 @@ static uint64_t hash_points(uint64_t hash, const struct command *command)
     hash = hash_chain(hash, command->instance.bytes, sizeof command->instance.bytes);
     hash = hash_chain(hash, command->session.bytes, sizeof command->session.bytes);
     const uint32_t register_terms[] = {command->lease_ms, (uint32_t)command->ends, command->grace_ms,
-                                       command->max_work_ms};
+                                       command->max_work_ms, command->max_stale_ms};
     hash = hash_chain(hash, register_terms, sizeof register_terms);
     hash = hash_chain_text(hash_chain_text(hash, command->address), command->locations);
     hash = hash_chain_text(hash_chain(hash, &command->barrier, sizeof command->barrier), command->advisory);

@@ -181,9 +181,9 @@ struct command {
     enum point_ends ends;
     uint32_t grace_ms;      /* How long a revocation waits for the point after its lease has expired. */
     struct slice address;   /* where programs reach what it guards */
-    struct slice locations; /* these three as in lapse.v1.Registration */
+    struct slice locations; /* these four as in lapse.v1.Registration */
     struct random_id process;
-    uint32_t max_work_ms;
+    uint32_t max_work_ms, max_stale_ms;
     /* SESSION_*, with `grant`. SESSION_BEGIN: `text` is the description. SESSION_END: `text` is the record, and `count` an
      * enum call_end. */
     struct random_id session;

@@ -21,6 +21,8 @@
 #define LIMIT_MAX_WORK_MS_MIN 1000u
 /* Highest value for an enforcement point's maximum duration of work. */
 #define LIMIT_MAX_WORK_MS_MAX (30u * 24 * 3600 * 1000)
+/* Maximum time for which an enforcement point keeps existing sessions after its lease has expired. */
+#define LIMIT_MAX_STALE_MS (30u * 24 * 3600 * 1000)
 
 /* The request_id of the WriteResult for an ExposureReport, and for a session report with a sequence number. */
 #define EXPOSURE_REPORT_ID "exposure report"

@@ -11,7 +11,7 @@
 #define LEVELS(ROW)                                                                                                    \
     /*  what                 in the schemas               1 */                                                         \
     ROW(LEVEL_TYPE, COMMAND_LAST, 64)                                                                                  \
-    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 38)                                                                       \
+    ROW(LEVEL_COMMAND, DISK_COMMAND_HIGHEST, 39)                                                                       \
     ROW(LEVEL_GRANT_TERMS, DISK_GRANT_TERMS_HIGHEST, 45)                                                               \
     ROW(LEVEL_LABEL, DISK_LABEL_HIGHEST, 2)                                                                            \
     ROW(LEVEL_STEP, DISK_STEP_HIGHEST, 2)                                                                              \

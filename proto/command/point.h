@@ -24,8 +24,8 @@ struct point {
     int64_t use_through_ms, use_lost_ms;
     bool use_complete;
     struct slice advisory;  /* POINT_REGISTERED only */
-    struct slice locations; /* these two as in lapse.v1.Registration */
-    uint32_t max_work_ms;
+    struct slice locations; /* these three as in lapse.v1.Registration */
+    uint32_t max_work_ms, max_stale_ms;
 };
 
 /* Whether a point's sessions may go on after its instance is over. A point that always ends them was waited out for

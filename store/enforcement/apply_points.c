@@ -78,7 +78,8 @@ static bool same_terms(const struct store *store, const struct point_item *item,
            item->ends == command->ends && item->grace_ms == command->grace_ms &&
            slice_equal(store_string(store, item->address), command->address) && item->level == command->count &&
            slice_equal(store_string(store, item->locations), command->locations) &&
-           item->max_work_ms == command->max_work_ms && random_id_equal(&item->process, &command->process);
+           item->max_work_ms == command->max_work_ms && item->max_stale_ms == command->max_stale_ms &&
+           random_id_equal(&item->process, &command->process);
 }
 
 static lapse_result check_known(struct apply *apply, uint32_t item)
@@ -173,6 +174,7 @@ static void insert_point(struct apply *apply, const struct command *command)
         .grace_ms = command->grace_ms,
         .level = command->count,
         .max_work_ms = command->max_work_ms,
+        .max_stale_ms = command->max_stale_ms,
         .process = command->process,
         .locations = strings_intern(&store->strings, command->locations),
         .id = strings_intern(&store->strings, command->text),

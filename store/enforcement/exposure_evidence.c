@@ -59,10 +59,11 @@ static bool find_own(const struct store *store, const struct reporter *reporter,
     return false;
 }
 
-static int64_t attest_time(const struct apply *apply, const struct reporter *reporter)
+/* Returns the time by which work that the point starts within `delay_ms` has finished, or 0 if its work has no limit. */
+static int64_t attest_time(const struct apply *apply, const struct reporter *reporter, int64_t delay_ms)
 {
     const uint32_t max_work_ms = reporter->point.max_work_ms;
-    return max_work_ms == 0 ? 0 : cluster_time_after(apply->store, apply->now_ms, max_work_ms);
+    return max_work_ms == 0 ? 0 : cluster_time_after(apply->store, apply->now_ms, delay_ms + max_work_ms);
 }
 
 /* --- Reported sessions (E1, E5) --- */
@@ -114,7 +115,7 @@ static void record_session(struct apply *apply, const struct reporter *reporter,
     exposure.session = *session;
     exposure.session.grants = exposure.session.reason = (struct slice){0};
     exposure.session.since_ms = 0;
-    exposure.attest_ms = session->abandoned ? attest_time(apply, reporter) : 0;
+    exposure.attest_ms = session->abandoned ? attest_time(apply, reporter, 0) : 0;
     if (old != NULL) {
         exposure.id = old->id;
         exposure.scope = old->scope;
@@ -404,7 +405,7 @@ static void await_evidence(const struct apply *apply, const struct reporter *rep
                            struct exposure *exposure)
 {
     exposure->revision = revision;
-    exposure->attest_ms = attest_time(apply, reporter);
+    exposure->attest_ms = attest_time(apply, reporter, reporter->point.max_stale_ms);
     if (slice_equal(exposure->scope, reporter->point.scope))
         exposure->locations = reporter->point.locations;
 }

@@ -133,6 +133,9 @@ static lapse_result validate_register(const struct command *command, struct laps
         (command->max_work_ms < LIMIT_MAX_WORK_MS_MIN || command->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
         result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "max_work_ms must be 0, or between %u and %u",
                             LIMIT_MAX_WORK_MS_MIN, LIMIT_MAX_WORK_MS_MAX);
+    if (lapse_is_ok(result) && command->max_stale_ms > (command->ends == POINT_ENDS_ALWAYS ? 0 : LIMIT_MAX_STALE_MS))
+        result = lapse_fail(error, LAPSE_OUT_OF_RANGE, "max_stale_ms must be at most %u, and 0 with POINT_ENDS_ALWAYS",
+                            LIMIT_MAX_STALE_MS);
     return result;
 }
 

@@ -30,7 +30,7 @@ static bool point_valid(const struct disk_point *point)
     if (random_id_is_zero(&point->instance) || !lapse_is_ok(point_id_validate(point->id, NULL)) ||
         point->lease_ms < LIMIT_LEASE_MS_MIN || point->lease_ms > LIMIT_LEASE_MS_MAX ||
         point->grace_ms > LIMIT_GRACE_MS_MAX || point->ends > POINT_ENDS_ASKS ||
-        point->max_work_ms > LIMIT_MAX_WORK_MS_MAX ||
+        point->max_work_ms > LIMIT_MAX_WORK_MS_MAX || point->max_stale_ms > LIMIT_MAX_STALE_MS ||
         !lapse_is_ok(locations_validate(point->locations, point->scope, NULL)) ||
         !lapse_is_ok(point_address_validate(point->address, NULL)))
         return false;
@@ -58,6 +58,7 @@ static void insert_point(struct store *store, const struct disk_point *point)
         .use = {point->use_sequence, point->use_through_ms, point->use_lost_ms, point->use_paid_ms,
                 point->use_complete},
         .max_work_ms = point->max_work_ms,
+        .max_stale_ms = point->max_stale_ms,
         .process = point->process,
         .report_version = point->report_version,
         .locations = strings_intern(&store->strings, point->locations),

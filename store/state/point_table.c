@@ -287,6 +287,7 @@ struct store_digest point_digest(const struct point_item *item, uint8_t *const *
     digest_put(&message, &item->ends, sizeof item->ends);
     digest_put(&message, &item->grace_ms, sizeof item->grace_ms);
     digest_put(&message, &item->max_work_ms, sizeof item->max_work_ms);
+    digest_put(&message, &item->max_stale_ms, sizeof item->max_stale_ms);
     digest_put(&message, item->process.bytes, sizeof item->process.bytes);
     digest_put(&message, &item->report_version, sizeof item->report_version);
     digest_put_string(&message, chunks, item->locations);
@@ -313,6 +314,7 @@ void point_read(const struct point_item *item, uint8_t *const *chunks, struct po
         .level = item->level,
         .locations = string_at(chunks, item->locations),
         .max_work_ms = item->max_work_ms,
+        .max_stale_ms = item->max_stale_ms,
         .fenced = item->state == POINT_FENCED,
         .revision = u48_get(item->revision),
         .registered_ms = (int64_t)u48_get(item->registered_ms),

@@ -39,7 +39,7 @@ struct point_item {
     struct store_digest sessions_sum; /* of their digests: it goes with the point in one step */
     /* The rest of its state. */
     struct u48 registered_ms;
-    uint32_t lease_ms, grace_ms, max_work_ms;
+    uint32_t lease_ms, grace_ms, max_work_ms, max_stale_ms;
     struct random_id process;
     uint64_t report_version; /* of its last committed ExposureReport; 0: none */
     uint32_t level;          /* feature level; 0 when OVER */

@@ -526,6 +526,26 @@ Test(store_exposures, the_maximum_duration_of_work_starts_when_the_instance_ends
     points_finish(store);
 }
 
+Test(store_exposures, the_attestation_of_an_absence_waits_for_the_sessions_that_the_point_keeps)
+{
+    struct store *store = new_store(POINT_ENDS_ALWAYS);
+    struct command command = registration("pod", 2, POINT_ENDS_ALWAYS);
+    command.max_work_ms = 5000;
+    command.max_stale_ms = 20000;
+    expect_eq(try(store, command), LAPSE_OUT_OF_RANGE, "the absence of such a point would open no exposure");
+    command.ends = POINT_ENDS_SESSIONS;
+    run(store, command);
+    store = tasks_restored(store);
+    advance_to(store, T0 + 10000);
+    run(store, points_end(2, POINT_END_LAPSED));
+    const uint64_t id = run(store, revocation(1));
+    advance_to(store, T0 + 34999);
+    expect_eq(confirm(store, id), OUTCOME_NOT_ENDED);
+    advance_to(store, T0 + 35000);
+    expect_eq(outcome_of(store, id), OUTCOME_ENFORCED);
+    points_finish(store);
+}
+
 Test(store_exposures, an_attestation_needs_an_operator_and_a_reason_and_outlasts_later_reports)
 {
     static char long_reason[LIMIT_REASON + 1];

@@ -256,6 +256,7 @@ static void about_point(struct random_commands *world, struct command *command)
         command->ends = (enum point_ends)random_pick(world, POINT_ENDS_ASKS + 1);
         command->process = fixture_random_id(random_pick(world, 3));
         command->max_work_ms = random_chance(world, 30) ? LIMIT_MAX_WORK_MS_MIN : 0;
+        command->max_stale_ms = command->ends == POINT_ENDS_SESSIONS ? command->max_work_ms : 0;
         if (location_append(random_value(world), command->scope, PICK(world, names)))
             command->locations = buf_slice(&world->value);
     } else if (command->type == COMMAND_END_POINT) {
