@@ -133,12 +133,6 @@ static void write_metrics(void *point, struct exposition *page)
 
 /* ---- Beginning */
 
-/* Whoever asks over HTTP is a program that ends what it holds. */
-static bool has_programs(const struct agent_config *config)
-{
-    return config->http[0] != '\0' && config->ends == LAPSE_POINT_ENDS_SESSIONS;
-}
-
 static void name_directory(struct agent *agent, const char *kind)
 {
     const char *parent = agent->config->point.state_directory;
@@ -176,7 +170,7 @@ static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SI
         return locate_connections(agent, name, error);
     if (config->ends == LAPSE_POINT_ENDS_NOTHING)
         return lapse_ok();
-    if (has_programs(config)) {
+    if (agent_config_has_programs(config)) {
         name_directory(agent, "programs");
         return point_location(config->point.state_directory, "programs", name, error);
     }
@@ -211,7 +205,6 @@ static lapse_result begin(struct agent *agent, bool accept_new_history, struct l
                   .n_locations = location[0] == '\0' ? 0 : config->n_scope,
                   .ends = agent->closer != NULL ? LAPSE_POINT_ENDS_SESSIONS : config->ends,
                   .use_share = config->use_share,
-                  .end_sessions_when_stale = config->end_when_stale || has_programs(config),
                   .session_end_ms = end_ms + end_ms / 10,
                   /* so that our own reason comes first */},
         .callbacks = {.guard = {.on_end_session = on_end_session,
@@ -242,7 +235,7 @@ static lapse_result open_connections(struct agent *agent, struct lapse_error *er
 
 static lapse_result open_programs(struct agent *agent, struct lapse_error *error)
 {
-    if (!has_programs(agent->config))
+    if (!agent_config_has_programs(agent->config))
         return lapse_ok();
     struct programs *programs = NULL;
     lapse_result result = programs_open(agent->directory, agent->point.guard, &programs, error);

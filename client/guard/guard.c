@@ -59,6 +59,8 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
     view->tally = guard->tally;
     view->process = guard->process;
     view->failed = guard->failed;
+    view->is_denied = guard->is_denied;
+    view->lease_expiry_us = guard->lease_expiry_us;
     return view;
 }
 
@@ -66,6 +68,8 @@ static struct guard_view *view_new(const struct lapse_guard *guard)
  * before the guard says anything more to the cluster. */
 void guard_publish(struct lapse_guard *guard)
 {
+    if (guard_state_phase(&guard->state, guard_now_us(guard)) == GUARD_DECIDING)
+        guard->lease_expiry_us = guard->state.valid_until_us;
     struct guard_view *old = atomic_exchange(&guard->view, view_new(guard));
     guard_reaper_defer(guard->reaper, &old->garbage, view_release);
     guard->changed_view = false;
@@ -205,7 +209,10 @@ void guard_request_evidence(struct lapse_guard *guard, bool needs_scan)
 
 void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
 {
-    const struct session_end end = {.reason = "ENDED", .detail = "", .revision = missing_since};
+    const struct session_end end = {
+        .reason = "ENDED",
+        .detail = "the grant was revoked or has ended while the enforcement point was disconnected",
+        .revision = missing_since};
     struct guard_cache *old = guard->cache;
     struct guard_use *use;
     guard_cache_share(guard->staging);
@@ -260,8 +267,6 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced)
 
 /* ---- The turn */
 
-static const struct session_end stale_end = {.reason = "STALE", .detail = ""};
-
 static void announce(struct lapse_guard *guard, int64_t now_us)
 {
     enum lapse_guard_state state = guard_view_state(guard_view(guard), now_us);
@@ -270,9 +275,6 @@ static void announce(struct lapse_guard *guard, int64_t now_us)
         return;
     pthread_mutex_lock(&guard->lock);
     memcpy(message, guard->message, sizeof message);
-    const struct session_time now = guard_session_time(guard);
-    if (guard->told == LAPSE_GUARD_DECIDING && guard->settings.end_sessions_when_stale)
-        guard_sessions_end_all(&guard->sessions, &stale_end, &now);
     pthread_mutex_unlock(&guard->lock);
     guard->told = state;
     if (guard->callbacks.on_state != NULL)
@@ -324,21 +326,23 @@ void guard_end_overdue(struct lapse_guard *guard)
 {
     const struct session_time now = guard_session_time(guard);
     guard_read_begin();
-    bool stale = guard_ends_stale(guard, guard_view(guard), now.us);
+    const struct session_end end = {.reason = guard_view_end_reason(guard_view(guard), now.us), .detail = ""};
     guard_read_end();
-    if (stale)
-        guard_sessions_end_all(&guard->sessions, &stale_end, &now);
+    if (end.reason != NULL)
+        guard_sessions_end_all(&guard->sessions, &end, &now);
     guard_sessions_end_due(&guard->sessions, &now);
 }
 
-/* Ends sessions at their deadlines, warns others, and reports those that have not ended in time. Returns when there is
+/* Ends sessions at their deadlines or without a lease, warns others, and reports those that have not ended in time. Returns when there is
  * something to do again. */
 static int64_t look_at_sessions(struct lapse_guard *guard)
 {
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
-    guard_sessions_end_due(&guard->sessions, &now);
-    int64_t overdue_us = guard_sessions_look(&guard->sessions, now.us);
+    const int64_t until_us = guard_view_sessions_until_us(guard_view(guard));
+    guard_end_overdue(guard);
+    int64_t overdue_us =
+        min_i64(guard_sessions_look(&guard->sessions, now.us), until_us > now.us ? until_us : INT64_MAX);
     int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
     pthread_mutex_unlock(&guard->lock);
     if (due_ms == INT64_MAX)
@@ -382,7 +386,6 @@ static void arm(struct lapse_guard *guard, int64_t due_us)
 static void look(struct lapse_guard *guard)
 {
     int64_t now_us = guard_now_us(guard);
-    int64_t due_us = look_at_sessions(guard);
     /* And a little more, to read what has come meanwhile. */
     if (now_us - LATE_US > guard->due_us)
         guard->stream.late_us += now_us - guard->due_us + LATE_US;
@@ -390,6 +393,7 @@ static void look(struct lapse_guard *guard)
         tls_set_latest(guard_state_time_ms(&guard->state, now_us));
     if (guard->changed_view)
         guard_publish(guard);
+    int64_t due_us = look_at_sessions(guard);
     announce(guard, now_us);
     guard_state_receive(&guard->state);
     guard_speak_acks(guard, now_us);
@@ -494,7 +498,12 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
 {
     bool always = options->ends == LAPSE_POINT_ENDS_ALWAYS;
     settings->ends = options->ends;
-    settings->end_sessions_when_stale = options->end_sessions_when_stale || options->ends >= LAPSE_POINT_ENDS_ALWAYS;
+    const bool keeps_sessions = !options->end_sessions_when_stale && !always;
+    /* The cluster may attest an absence only after the sessions have ended, so `max_work_ms` implies a maximum. */
+    const uint32_t default_stale_ms = options->max_work_ms != 0 ? options->max_work_ms : LIMIT_MAX_STALE_MS;
+    settings->max_stale_ms = !keeps_sessions              ? 0
+                             : options->max_stale_ms != 0 ? options->max_stale_ms
+                                                          : default_stale_ms;
     settings->max_work_ms = options->max_work_ms;
     settings->session_end_ms = options->session_end_ms == 0 ? SESSION_END_MS_DEFAULT : options->session_end_ms;
     settings->pause_ms = options->pause_ms;
@@ -507,6 +516,11 @@ static lapse_result take_ends(struct guard_settings *settings, const struct laps
         (options->max_work_ms < LIMIT_MAX_WORK_MS_MIN || options->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "max_work_ms must be 0, or between %u and %u",
                           LIMIT_MAX_WORK_MS_MIN, LIMIT_MAX_WORK_MS_MAX);
+    if (options->max_stale_ms > (keeps_sessions ? LIMIT_MAX_STALE_MS : 0))
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "max_stale_ms must be at most %u, and 0 with end_sessions_when_stale or LAPSE_POINT_ENDS_ALWAYS",
+            LIMIT_MAX_STALE_MS);
     if (options->pause_ms > LIMIT_POINT_PAUSE_MS)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pause_ms: at most %u", LIMIT_POINT_PAUSE_MS);
     if (always && settings->session_end_ms > LIMIT_POINT_END_MS)
@@ -759,7 +773,8 @@ void lapse_guard_close(struct lapse_guard *guard)
     /* No later process can know the abandoned sessions, so they become exposures now. */
     pthread_mutex_lock(&guard->lock);
     const struct session_time now = guard_session_time(guard);
-    guard_sessions_end_those(&guard->sessions, is_abandoned, NULL, &stale_end, &now);
+    const struct session_end end = {.reason = "STALE", .detail = ""};
+    guard_sessions_end_those(&guard->sessions, is_abandoned, NULL, &end, &now);
     guard->is_flushing = true;
     pthread_mutex_unlock(&guard->lock);
     guard_batches_send_last(guard);

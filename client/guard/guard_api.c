@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/guard/ending_times.h"
 #include "client/guard/guard_internal.h"
 #include "proto/grant/identifiers.h"
@@ -171,7 +172,7 @@ bool lapse_guard_session_may_pass(struct lapse_guard_session *session)
     guard_read_begin();
     const struct guard_view *view = guard_view(guard);
     bool in_time = guard_state_time_ms(&view->state, now_us) < atomic_load(&session->until_ms) &&
-                   !guard_ends_stale(guard, view, now_us);
+                   guard_view_end_reason(view, now_us) == NULL;
     guard_read_end();
     if (in_time || atomic_load(&session->until_ms) == 0)
         return in_time;
@@ -180,6 +181,22 @@ bool lapse_guard_session_may_pass(struct lapse_guard_session *session)
     pthread_mutex_unlock(&guard->lock);
     guard_wake(guard);
     return atomic_load(&session->until_ms) != 0;
+}
+
+void lapse_guard_session_get_status(struct lapse_guard_session *session, struct lapse_guard_session_status *status)
+{
+    struct lapse_guard *guard = session->guard;
+    *status = (struct lapse_guard_session_status){.end_reason = "FAILED"};
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    status->end_reason = session->reason;
+    if (session->reason == NULL) {
+        const int64_t left_ms =
+            guard_sessions_last_deadline_ms(&guard->sessions, session) - guard_session_time(guard).ms;
+        status->left_ms = max_i64(left_ms - left_ms / 49, 0); /* Our bound of cluster time advances 49 ms in 48. */
+    }
+    pthread_mutex_unlock(&guard->lock);
 }
 
 void lapse_guard_session_ended(struct lapse_guard_session *session, const struct lapse_guard_session_end *end)
@@ -254,6 +271,8 @@ void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status
     status->revision = view->state.revision;
     status->staleness_ms = guard_state_staleness_ms(&view->state, now_us);
     status->valid_for_ms = guard_state_valid_for_ms(&view->state, now_us);
+    if (view->lease_expiry_us != 0 && guard_view_end_reason(view, now_us) == NULL)
+        status->sessions_valid_for_ms = (guard_view_sessions_until_us(view) - now_us) / 1000;
     guard_read_end();
     for (uint32_t i = 0; i < GUARD_PLACES; i++) {
         status->checks_permitted += atomic_load_explicit(&guard->counts[i].permitted, memory_order_relaxed);

@@ -30,6 +30,17 @@ enum lapse_guard_state guard_view_state(const struct guard_view *view, int64_t n
     }
 }
 
+const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us)
+{
+    const enum lapse_guard_state state = guard_view_state(view, now_us);
+    if (state == LAPSE_GUARD_DECIDING)
+        return NULL;
+    /* A point that was locked during its absence learns of the lock only through the denial of its registration. */
+    if (state == LAPSE_GUARD_FENCED || (state == LAPSE_GUARD_FAILED && view->is_denied))
+        return lapse_guard_state_name(state);
+    return view->settings->max_stale_ms == 0 || now_us >= guard_view_sessions_until_us(view) ? "STALE" : NULL;
+}
+
 bool guard_question_of(const struct guard_view *view, const struct lapse_guard_query *query,
                        struct guard_question *question)
 {

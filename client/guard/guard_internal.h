@@ -62,7 +62,8 @@ struct guard_view {
     const struct guard_settings *settings;
     struct guard_tally *tally;
     uint32_t process; /* who may decide from it: guard_process() of its guard */
-    bool failed;
+    bool failed, is_denied;
+    int64_t lease_expiry_us;
 };
 
 /* Decisions are counted apart from one another, so that threads don't write to the same line. */
@@ -93,9 +94,10 @@ struct guard_settings {
     size_t n_scope;
     uint32_t lease_ms, grants_max, use_share;
     enum lapse_point_ends ends;
-    bool end_sessions_when_stale, misses_use;
+    bool misses_use;
     uint32_t session_end_ms, pause_ms, max_work_ms;
-    struct buf locations; /* as in lapse.v1.Registration */
+    uint32_t max_stale_ms; /* as in lapse.v1.Registration */
+    struct buf locations;  /* as in lapse.v1.Registration */
     char address[LIMIT_POINT_ADDRESS + 1];
     char advisory[LIMIT_ADVISORY + 1];
 };
@@ -203,6 +205,8 @@ struct lapse_guard {
     int64_t refusals_due_us;            /* told no earlier */
     struct guard_head head;             /* the newest that was told */
     bool failed;                        /* waiting won't help */
+    bool is_denied;                     /* with `failed`: the cluster has denied the registration */
+    int64_t lease_expiry_us;            /* of the last lease under which any instance has decided */
     struct lapse_guard_history history; /* as it was told to the application; its key is what a new epoch needs */
     int64_t history_due_us;             /* told no earlier */
     bool changed_view;
@@ -228,6 +232,13 @@ lapse_result guard_may_call(const struct lapse_guard *guard, bool waits, struct 
 /* ---- guard_check.c: any thread */
 
 enum lapse_guard_state guard_view_state(const struct guard_view *view, int64_t now_us);
+/* Returns the time at which all sessions must end unless the lease is renewed. */
+static inline int64_t guard_view_sessions_until_us(const struct guard_view *view)
+{
+    return view->lease_expiry_us + view->settings->max_stale_ms * 1000ll;
+}
+/* Returns the reason for which the guard's state requires all sessions to end, or NULL if they may continue. */
+const char *guard_view_end_reason(const struct guard_view *view, int64_t now_us);
 /* A caller's question, with each name in its canonical form. `query` points into this struct and to the caller's texts.
  */
 struct guard_question {
@@ -278,11 +289,6 @@ void guard_begin_anew(struct lapse_guard *guard, bool fenced);
 void guard_set_message(struct lapse_guard *guard, const char *message);
 /* The last stream after lapse_guard_close is gone. */
 void guard_finish(struct lapse_guard *guard);
-/* Whether sessions have to end since the guard doesn't decide. */
-static inline bool guard_ends_stale(const struct lapse_guard *guard, const struct guard_view *view, int64_t now_us)
-{
-    return guard->settings.end_sessions_when_stale && guard_view_state(view, now_us) != LAPSE_GUARD_DECIDING;
-}
 /* As lapse_guard_open, on a thread that may have other guards; NULL: on one of its own. */
 lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
                            const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **guard,

@@ -89,18 +89,23 @@ static int64_t next_warning_ms(const struct guard_sessions *sessions, int64_t en
     return INT64_MAX;
 }
 
+int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
+                                        const struct lapse_guard_session *session)
+{
+    struct session_grant grant = {.deadline_ms = session->group->deadline_ms};
+    for (int i = 0; i < FOLLOWERS_MAX && !session->stays; i++)
+        if (!sessions->options.find(sessions->options.arg, &session->query, grant.deadline_ms, &grant))
+            break;
+    return grant.deadline_ms;
+}
+
 static void warn_group(struct guard_sessions *sessions, struct session_group *group, int64_t time_ms)
 {
     struct lapse_guard_session *session;
     int64_t due_ms = group->deadline_ms;
     for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = TAILQ_NEXT(session, in_group)) {
         if (session->phase == SESSION_OPEN && session->warn_ms <= time_ms) {
-            /* When it will have to end, as things are: grants that follow one another carry it on. */
-            struct session_grant grant = {.deadline_ms = session->group->deadline_ms};
-            for (int i = 0; i < FOLLOWERS_MAX && !session->stays; i++)
-                if (!sessions->options.find(sessions->options.arg, &session->query, grant.deadline_ms, &grant))
-                    break;
-            session->end_ms = grant.deadline_ms;
+            session->end_ms = guard_sessions_last_deadline_ms(sessions, session);
             session->warn_ms = next_warning_ms(sessions, session->end_ms, time_ms);
             if (session->end_ms - time_ms <= warnings_ms[0])
                 call_for(sessions, session, SESSION_CALL_WARN);
@@ -128,10 +133,11 @@ static void end_session(struct guard_sessions *sessions, struct lapse_guard_sess
         session->revision = end->revision;
         session->barrier = end->barrier;
     }
+    if (session->reason == NULL)
+        session->reason = end->reason;
     if (!sessions->options.awaited || session->phase != SESSION_OPEN)
         return;
     count_out(sessions, session->group);
-    session->reason = end->reason;
     session->detail = mem_strdup(end->detail);
     session->ended_grant = grant;
     session->ending_us = now->us;

@@ -191,6 +191,9 @@ void guard_sessions_end_all(struct guard_sessions *sessions, const struct sessio
 void guard_sessions_end_due(struct guard_sessions *sessions, const struct session_time *now);
 /* The cluster time at which the next of those comes; INT64_MAX: none. */
 int64_t guard_sessions_due_ms(const struct guard_sessions *sessions);
+/* Returns the deadline of the last known grant to which the session will move, or that of its own grant. */
+int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
+                                        const struct lapse_guard_session *session);
 
 /* Moves the sessions that were not terminated in time to UNVERIFIED. Returns the next such time, or INT64_MAX. */
 int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us);

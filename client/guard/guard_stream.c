@@ -429,6 +429,7 @@ static void wait_for_turn(struct lapse_guard *guard, uint32_t return_ms)
 /* What was refused while it registered: the way in is closed, or this instance's history is not the cluster's. */
 static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t return_ms, enum lapse_code code)
 {
+    guard->is_denied = !was_admitted && code == LAPSE_PERMISSION_DENIED;
     if (code == LAPSE_DATA_LOSS)
         guard_history_lost(guard);
     if (guard->state.fenced)

@@ -75,13 +75,19 @@ struct lapse_guard_options {
      * if no work can continue while this process is dead or frozen: the application only forwards data, and calls
      * lapse_guard_session_may_pass before each write. With SESSIONS and ASKS, the point's absence opens an exposure. */
     enum lapse_point_ends ends;
-    bool end_sessions_when_stale; /* also end all sessions when the guard's lease runs out; ALWAYS and ASKS imply it */
+    /* Terminates all sessions when the guard's lease expires; ALWAYS implies it. Otherwise a session continues until its grant's
+     * deadline or `max_stale_ms`. In both cases the guard admits nothing without a lease, and it terminates all sessions
+     * when it is FENCED or the cluster denies its registration. */
+    bool end_sessions_when_stale;
+    /* How long sessions continue after the lease has expired; at most 30 days. 0: `max_work_ms` if that is set, and otherwise
+     * 30 days. It must be 0 if sessions are terminated when the lease expires. */
+    uint32_t max_stale_ms;
     /* The locations that on_scan covers; copied. A scan resolves an absent instance's exposure only for the patterns whose
      * locations it shares with that instance. */
     const struct lapse_guard_location *locations;
     size_t n_locations;
     /* No work lasts longer than this after the point has lost control of it. The cluster attests an exposure when this time
-     * has passed. 0: there is no limit; otherwise 1 s to 30 days. */
+     * has passed, and for an absent instance also `max_stale_ms`. 0: there is no limit; otherwise 1 s to 30 days. */
     uint32_t max_work_ms;
     /* A session that is not terminated this long after on_end_session becomes an exposure; 0: 2000. With ALWAYS at most
      * 10,000: a revocation waits so much longer for this point when it is silent. */
@@ -126,8 +132,9 @@ const char *lapse_guard_state_name(enum lapse_guard_state state);
 struct lapse_guard_ending {
     const char *grant; /* its id */
     /* "REVOKED", "EXPIRED", "COMPLETED", "EXHAUSTED", "LOCKED" (the subject, the resource, or who asked for the grant and
-     * may have its token), "STALE" (the guard has lost its lease), "ENDED" (somebody has ended this one session, or its
-     * grant while the guard was away: the cluster knows how). Static. */
+     * may have its token), "ENDED" (somebody has ended this one session, or its grant while the guard was away: the
+     * cluster knows how). With three further reasons the grant may still be active: "STALE" (the guard's lease has expired),
+     * "FENCED" (the point was replaced or locked) and "FAILED" (the cluster denies its registration). Static. */
     const char *reason;
     const char *detail; /* what was said with it, for who loses access: "laptop lost"; "": nothing */
     int64_t left_ms;    /* on_warn_session: until then; otherwise 0 */
@@ -269,6 +276,15 @@ void *lapse_guard_session_data(const struct lapse_guard_session *session);
  * lapse_guard_session_ended; as cheap as a check. */
 bool lapse_guard_session_may_pass(struct lapse_guard_session *session);
 
+struct lapse_guard_session_status {
+    const char *end_reason; /* as in struct lapse_guard_ending; NULL: the session may continue */
+    /* Time until its deadline, including the known grants to which it will move; 0 if it must end. A watchdog process can
+     * enforce this and lapse_guard_status.sessions_valid_for_ms while the guard's process is frozen. */
+    int64_t left_ms;
+};
+/* Any thread, until lapse_guard_session_ended; takes a lock. */
+void lapse_guard_session_get_status(struct lapse_guard_session *session, struct lapse_guard_session_status *status);
+
 struct lapse_guard_session_end {
     /* NULL: the application has verified that the session is terminated. Otherwise it abandons the session for this reason
      * (one line; cut off at 256 bytes). When the session's access ends, the cluster opens an exposure that only an operator
@@ -301,6 +317,7 @@ struct lapse_guard_status {
     const char *endpoint;
     uint64_t epoch, revision;
     int64_t staleness_ms, valid_for_ms;
+    int64_t sessions_valid_for_ms; /* until all sessions must end, unless the lease is renewed */
     uint64_t grants, sessions;
     uint64_t checks_permitted, checks_denied; /* approximate */
     uint64_t resyncs, reconnects, registrations;

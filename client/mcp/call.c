@@ -22,11 +22,21 @@ bool mcp_call_may_pass(const struct mcp_call *call)
     return call->state == CALL_RUNNING && (call->access == NULL || mcp_ask_may_pass(call->ask));
 }
 
+struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call)
+{
+    struct lapse_guard_session_status status = {.left_ms = INT64_MAX}, twin = status;
+    if (call->access != NULL)
+        lapse_guard_session_get_status(call->access, &status);
+    if (call->twin != NULL)
+        lapse_guard_session_get_status(call->twin, &twin);
+    return twin.end_reason != NULL || twin.left_ms < status.left_ms ? twin : status;
+}
+
 json_t *mcp_call_cancellation(const struct mcp_call *call)
 {
     json_t *message = json_pack("{s:s, s:s, s:{s:I, s:s}}", "jsonrpc", "2.0", "method", "notifications/cancelled",
                                 "params", "requestId", call->number, "reason",
-                                call->access_ended ? "access has ended" : "the agent has cancelled it");
+                                call->access_ended ? "Lapse has stopped the call" : "the agent has cancelled it");
     CHECK(message != NULL);
     return message;
 }

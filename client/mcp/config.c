@@ -97,6 +97,8 @@ lapse_result mcp_config_load(const struct mcp_source *source, struct mcp_config 
     }
     if (lapse_is_ok(result))
         result = take_flags(source, config, error);
+    if (lapse_is_ok(result))
+        result = point_config_resolve_stale(source->file, &config->point, END_WHEN_STALE_YES, error);
     if (!lapse_is_ok(result))
         return result;
     if (config->name[0] == '\0')

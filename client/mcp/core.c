@@ -111,11 +111,12 @@ void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *
 {
     struct ending *news = mem_alloc(sizeof *news);
     news->serial = (uintptr_t)lapse_guard_session_data(session);
-    if (strcmp(ending->reason, "STALE") == 0)
-        (void)snprintf(
-            news->text, sizeof news->text,
-            "Lapse has stopped this call, because the gateway has lost its cluster (STALE). The call may have "
-            "had an effect. Try again later.");
+    const char *failure = reason_point_failure(ending->reason);
+    if (failure != NULL)
+        (void)snprintf(news->text, sizeof news->text,
+                       "Lapse has stopped this call, because the gateway %s (%s). The call may have had an effect. Try "
+                       "again later.",
+                       failure, ending->reason);
     else
         (void)snprintf(
             news->text, sizeof news->text,

@@ -99,6 +99,8 @@ void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char
 
 /* Whether the call's access still holds, by this moment's clock. */
 bool mcp_call_may_pass(const struct mcp_call *call);
+/* Returns the status of the call's session that ends first. A call that needs no grant has no deadline. */
+struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call);
 /* notifications/cancelled for this call. The caller frees it. */
 json_t *mcp_call_cancellation(const struct mcp_call *call);
 /* mcp_message.headers of its request; borrowed. May be NULL. */

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "client/mcp/core_internal.h"
+#include "proto/grant/reasons.h"
 #include "client/mcp/limits.h"
 
 #define META_SUBSCRIPTION "io.modelcontextprotocol/subscriptionId"
@@ -63,10 +64,14 @@ static void take_answer(struct mcp_call *call, json_t *answer)
         return;
     }
     if (!mcp_call_may_pass(call)) {
+        const char *reason = mcp_call_get_status(call).end_reason;
         core->messages_dropped++;
-        mcp_call_fail(call,
-                      "Lapse has withheld the result of this call, because access has ended. The call has had its "
-                      "effect. Do not repeat it or look for another way. Tell the person you work for.");
+        mcp_call_fail(
+            call, reason != NULL && reason_point_failure(reason) != NULL
+                      ? "Lapse has withheld the result of this call, because the gateway cannot check access now. The "
+                        "call has had its effect. Do not repeat it."
+                      : "Lapse has withheld the result of this call, because access has ended. The call has had its "
+                        "effect. Do not repeat it or look for another way. Tell the person you work for.");
         /* Some servers answer a cancellation with an error at once, while the tool goes on. */
         if (result != NULL || call->state == CALL_RUNNING)
             mcp_call_finish(call, LAPSE_CALL_ANSWERED);

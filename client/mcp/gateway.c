@@ -223,7 +223,6 @@ static lapse_result begin(struct gateway *gateway, bool accept_new_history, stru
         .guard = {.scope = (const char *const[]){below},
                   .n_scope = 1,
                   .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_SESSIONS,
-                  .end_sessions_when_stale = true,
                   .locations = &(struct lapse_guard_location){below, location},
                   .n_locations = can_scan,
                   .max_work_ms = has_url ? LIMIT_MCP_URL_WORK_MS : 0,

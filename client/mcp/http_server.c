@@ -392,7 +392,7 @@ static void report_loss(struct transfer *transfer)
     bool unsent =
         transfer->sent < transfer->request.len || (status > 299 && status < 499 && status != 303 && status != 408);
     if (transfer->stop != STOP_NONE)
-        (void)snprintf(why, sizeof why, "access has ended");
+        (void)snprintf(why, sizeof why, "Lapse has stopped the call");
     else if (transfer->status == 401 || transfer->status == 403)
         (void)snprintf(why, sizeof why,
                        "it refuses the gateway with HTTP %ld; an operator must check server.secret-file",

@@ -15,6 +15,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/minmax.h"
 #include "client/mcp/limits.h"
 #include "client/mcp/lines.h"
 #include "client/mcp/server_keeper.h"
@@ -262,20 +263,23 @@ static bool start_process(struct link *link)
 
 /* ---- Requests */
 
-/* Until when the keeper lets the server live without another word of this process. */
-static int64_t allowed_until_ms(const struct stdio_server *server)
+/* Sets the time at which the keeper terminates the server if this process is frozen. */
+static void update_keeper_deadline(const struct link *link)
 {
     struct lapse_guard_status status;
     const int64_t now_ms = clock_boot_ms();
-    lapse_guard_get_status(server->point->guard, &status);
-    return now_ms + status.valid_for_ms + LIMIT_MCP_STOP_MS;
+    lapse_guard_get_status(link->server->point->guard, &status);
+    int64_t left_ms = status.sessions_valid_for_ms;
+    for (const struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
+         request = TAILQ_NEXT(request, entry))
+        left_ms = min_i64(left_ms, mcp_call_get_status(request->call).left_ms);
+    link->process->page->until_ms = TAILQ_EMPTY(&link->requests) ? 0 : now_ms + left_ms + LIMIT_MCP_STOP_MS;
 }
 
 static void write_request(struct link *link, struct request *request)
 {
     json_t *message = request->waiting;
-    if (link->process->page->until_ms == 0)
-        link->process->page->until_ms = allowed_until_ms(link->server);
+    update_keeper_deadline(link);
     if (!lines_send(link->lines, message, request)) {
         request->unsent = "it doesn't read its input";
         step_soon(link);
@@ -451,10 +455,9 @@ struct stdio_server *stdio_server_new(struct point *point, char *const *command,
 
 void stdio_server_tick(struct stdio_server *server)
 {
-    const int64_t until_ms = allowed_until_ms(server);
     for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry))
         if (link->process != NULL)
-            link->process->page->until_ms = TAILQ_EMPTY(&link->requests) ? 0 : until_ms;
+            update_keeper_deadline(link);
 }
 
 void stdio_server_close(struct stdio_server *server, void (*done)(void *arg), void *arg)

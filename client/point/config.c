@@ -78,6 +78,9 @@ static lapse_result set_id(const struct setting *setting, const char *value, voi
     return lapse_is_ok(result) ? setting_text(setting, id, config, error) : result;
 }
 
+static const char *const stale_words[] = {
+    [END_WHEN_STALE_DEFAULT] = "default", [END_WHEN_STALE_YES] = "yes", [END_WHEN_STALE_NO] = "no", NULL};
+
 const struct setting point_settings[] = {
 #define MEMBER(name) SETTING_MEMBER(struct point_config, name)
     {"cluster", "endpoints", setting_text, MEMBER(endpoints), .example = "127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420",
@@ -98,6 +101,11 @@ const struct setting point_settings[] = {
     {"point", "max-work-ms", set_max_work, MEMBER(max_work_ms), .fallback = "0", .max = LIMIT_MAX_WORK_MS_MAX,
      .accepted = "0, or a number from 1000 to 2592000000",
      .help = "how long work can continue without this point, after which its exposures are attested; 0: the default"},
+    {"point", "end-when-stale", setting_word, MEMBER(end_when_stale), .fallback = "default", .words = stale_words,
+     .help = "whether existing sessions are terminated when the lease expires: yes, no or default"},
+    {"point", "max-stale-ms", setting_number, MEMBER(max_stale_ms), .fallback = "0", .max = LIMIT_MAX_STALE_MS,
+     .help =
+         "with end-when-stale = no, how long sessions continue after the lease has expired; 0: until their deadlines"},
     {"point", "grants-max", setting_number, MEMBER(grants_max), .fallback = "1000000", .min = 1, .max = 4000000,
      .help = "grants in memory"},
     {"point", "state-directory", setting_text, MEMBER(state_directory), .fallback = "",
@@ -132,6 +140,19 @@ lapse_result point_config_finish(const char *file, struct point_config *config, 
     return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                       "%s: metrics.listen can be reached from elsewhere: set metrics.allow to the address of who reads "
                       "them, or listen on 127.0.0.1",
+                      file);
+}
+
+lapse_result point_config_resolve_stale(const char *file, struct point_config *config, enum end_when_stale fallback,
+                                        struct lapse_error *error)
+{
+    if (config->end_when_stale == END_WHEN_STALE_DEFAULT)
+        config->end_when_stale = fallback;
+    if (config->end_when_stale == END_WHEN_STALE_NO || config->max_stale_ms == 0)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                      "%s: point.max-stale-ms has no effect, because sessions are terminated when the lease expires. "
+                      "Set point.end-when-stale = no, or remove point.max-stale-ms",
                       file);
 }
 

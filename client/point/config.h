@@ -10,6 +10,8 @@
 
 #define AGENT_PATH_SIZE 512
 
+enum end_when_stale { END_WHEN_STALE_DEFAULT, END_WHEN_STALE_YES, END_WHEN_STALE_NO };
+
 struct point_config {
     /* [cluster] */
     char endpoints[AGENT_PATH_SIZE];
@@ -18,7 +20,9 @@ struct point_config {
     /* [point] */
     char id[LIMIT_POINT_ID + 1];
     uint32_t lease_ms, pause_ms;
-    uint32_t max_work_ms; /* 0: the program's default */
+    uint32_t max_work_ms;               /* 0: the program's default */
+    enum end_when_stale end_when_stale; /* YES or NO after point_config_resolve_stale */
+    uint32_t max_stale_ms;
     uint32_t grants_max;
     char state_directory[AGENT_PATH_SIZE]; /* "": what must be remembered is, as long as this process lives */
     /* Files in that directory, or "". The guard has its own, because it stores only a confirmed membership. */
@@ -44,6 +48,9 @@ lapse_result point_config_load_client(const char *file, const struct settings_pa
 /* For a program that reads the file by itself: what these settings must be to one another. FAILED_PRECONDITION. */
 lapse_result point_config_finish(const char *file, struct point_config *config,
                                  struct lapse_error *error) LAPSE_MUST_USE;
+/* Applies the program's default to point.end-when-stale. FAILED_PRECONDITION if point.max-stale-ms would have no effect. */
+lapse_result point_config_resolve_stale(const char *file, struct point_config *config, enum end_when_stale fallback,
+                                        struct lapse_error *error) LAPSE_MUST_USE;
 /* Whether the certificate, its key and the authorities can be used. FAILED_PRECONDITION with the file and what is
  * wrong; UNAUTHENTICATED: the certificate has expired. */
 lapse_result point_config_check(const struct point_config *config, struct lapse_error *error) LAPSE_MUST_USE;

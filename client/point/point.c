@@ -85,6 +85,8 @@ static lapse_result open_guard(struct point *point, struct lapse_guard_options o
     options.pause_ms = config->pause_ms;
     if (config->max_work_ms != 0)
         options.max_work_ms = config->max_work_ms;
+    options.end_sessions_when_stale = config->end_when_stale == END_WHEN_STALE_YES;
+    options.max_stale_ms = config->max_stale_ms;
     options.grants_max = config->grants_max;
     options.head = history_file_head(point->history);
     options.history = history_file_known(point->history);

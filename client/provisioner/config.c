@@ -125,6 +125,13 @@ lapse_result provisioner_config_load(const char *file, struct provisioner_config
     const struct settings_part databases = {of_database, made, .prefix = "database ", .get = get_database,
                                             .last_counts = true};
     lapse_result result = point_config_load(file, &databases, 1, &made->point, error);
+    if (lapse_is_ok(result) && (made->point.end_when_stale == END_WHEN_STALE_NO || made->point.max_stale_ms != 0))
+        result = lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s: the provisioner cannot keep sessions after its lease has expired, because a role also admits new "
+            "logins. Remove point.end-when-stale and point.max-stale-ms, or use \"lapse proxy\"",
+            file);
+    made->point.end_when_stale = END_WHEN_STALE_YES;
     if (lapse_is_ok(result))
         result = complete(file, made, error);
     if (lapse_is_ok(result))

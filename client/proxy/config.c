@@ -156,6 +156,8 @@ lapse_result proxy_config_load(const char *file, struct proxy_config *config, st
     made->person_connections_max = LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT;
     lapse_result result = point_config_load(file, parts, ARRAY_LEN(parts), &made->point, error);
     if (lapse_is_ok(result))
+        result = point_config_resolve_stale(file, &made->point, END_WHEN_STALE_YES, error);
+    if (lapse_is_ok(result))
         result = complete(file, made, error);
     if (lapse_is_ok(result))
         *config = *made;

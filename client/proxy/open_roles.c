@@ -75,7 +75,7 @@ lapse_result open_roles_add(struct open_roles *roles, struct lapse_guard *guard,
         result = lapse_guard_session_begin(guard, &options, &decision, &role->session, error);
         if (lapse_is_ok(result) && role->session == NULL)
             result =
-                lapse_fail(error, LAPSE_PERMISSION_DENIED, "your access has ended: %s", reason_text(decision.verdict));
+                lapse_fail(error, LAPSE_PERMISSION_DENIED, "no access to the role: %s", reason_text(decision.verdict));
         if (!lapse_is_ok(result))
             drop(roles, role);
     }

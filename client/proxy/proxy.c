@@ -248,11 +248,8 @@ static void on_tick(struct point *point)
     struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
     struct lapse_guard_status status;
     lapse_guard_get_status(point->guard, &status);
-    const struct order allow = {.kind = ORDER_ALLOW,
-                                .is_stopping = proxy->host.draining,
-                                .until_ms = clock_boot_ms() + (status.valid_for_ms < 0 ? 0 : status.valid_for_ms)};
     for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
-        watchdog_order(proxy->host.upstreams[i].watchdog, &allow);
+        session_host_renew_watchdog(&proxy->host, proxy->host.upstreams[i].watchdog);
     session_host_tick(&proxy->host);
     if (status.state == LAPSE_GUARD_DECIDING && !proxy->host.draining)
         step_scans(proxy);
@@ -301,7 +298,6 @@ static lapse_result begin(struct proxy *proxy, const struct proxy_config *config
                   .n_locations = locations.n,
                   /* Not ALWAYS: a statement continues while the proxy and its watchdogs are paused. */
                   .ends = LAPSE_POINT_ENDS_SESSIONS,
-                  .end_sessions_when_stale = true,
                   .session_end_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
         .callbacks = {.guard = {.on_end_session = on_end_session,
                                 .on_move_session = on_move_session,

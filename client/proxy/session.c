@@ -287,6 +287,15 @@ bool session_host_list_backends(const struct session_host *host, const struct up
     return true;
 }
 
+void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog)
+{
+    struct lapse_guard_status status;
+    lapse_guard_get_status(host->point->guard, &status);
+    watchdog_order(watchdog, &(struct order){.kind = ORDER_ALLOW,
+                                             .is_stopping = host->draining,
+                                             .until_ms = clock_boot_ms() + status.sessions_valid_for_ms});
+}
+
 void session_host_tick(struct session_host *host)
 {
     int64_t now_ms = clock_boot_ms();

@@ -83,6 +83,8 @@ void session_on_word(void *session, enum watchdog_word word, const char *why);
 
 /* Every now and then: what can't be ended is tried again. */
 void session_host_tick(struct session_host *host);
+/* Sends the watchdog the time at which it must terminate all sessions if this process freezes. */
+void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog);
 /* Ends all that there are; `why` is told to the people. */
 void session_end_all(struct session_host *host, const char *why);
 

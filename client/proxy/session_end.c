@@ -9,6 +9,7 @@
  * also at the beginning: a session that the watchdog doesn't see at the server is not begun, because nobody could end
  * it. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/check.h"
 #include "base/clock.h"
@@ -17,6 +18,10 @@
 #include "proto/grant/reasons.h"
 
 #define FAILURE_SIZE (LAPSE_ERROR_MESSAGE_SIZE + 100)
+/* The watchdog enforces a deadline this much later, so that a running proxy acts first and reports the reason. */
+#define DEADLINE_GRACE_MS 1000
+/* The estimate of a deadline changes with each lease renewal. Smaller changes are not sent to the watchdog. */
+#define DEADLINE_TOLERANCE_MS 250
 
 /* From here on nobody is served, and the server's process has to end. Does nothing when the session ends already. */
 void session_finish(struct session *session)
@@ -68,6 +73,29 @@ void session_end_access(struct session *session, const char *failure)
     session_leave_access(session, record, failure);
 }
 
+/* Sends the final error. `why` is the guard's code, optionally with a colon and a detail, or a sentence of the proxy. */
+static void send_termination_error(struct session *session)
+{
+    char message[300], code[32], hint[REASON_MESSAGE_SIZE];
+    (void)snprintf(code, sizeof code, "%.*s", (int)strcspn(session->why, ":"), session->why);
+    const bool is_code = reason_text(code) != code;
+    const char *failure = reason_point_failure(code);
+    if (!is_code)
+        (void)snprintf(message, sizeof message, "terminating connection: %s (grant %s)", session->why, session->grant);
+    else if (failure != NULL)
+        (void)snprintf(message, sizeof message,
+                       "terminating connection because the proxy %s (%s); grant %s may still be active", failure, code,
+                       session->grant);
+    else
+        (void)snprintf(message, sizeof message, "your access has ended: %s (grant %s)", session->why, session->grant);
+    const struct reason_case about = {session->database->resource, session->role->action, session->grant};
+    if (failure != NULL)
+        (void)reason_advice(code, &about, hint);
+    else
+        (void)reason_explain(code, &about, hint);
+    session_say(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
+}
+
 /* Tells the person at once. The guard is told when the watchdog has looked for what is left at the server. */
 void session_on_server_closed(struct stream *server, const struct lapse_error *why)
 {
@@ -76,30 +104,39 @@ void session_on_server_closed(struct stream *server, const struct lapse_error *w
     session->server = NULL;
     /* The watchdog may have ended the session before the guard's word came. */
     if (session->why[0] == '\0' && session->state == SESSION_OPEN && !lapse_guard_session_may_pass(session->access)) {
+        struct lapse_guard_session_status status;
+        lapse_guard_session_get_status(session->access, &status);
         CHECK(pthread_mutex_lock(&session->host->lock) == 0);
-        (void)snprintf(session->why, sizeof session->why, "%s", session->news.must_end ? session->news.why : "STALE");
+        (void)snprintf(session->why, sizeof session->why, "%s",
+                       session->news.must_end ? session->news.why : status.end_reason);
         session->revision = session->news.revision;
         CHECK(pthread_mutex_unlock(&session->host->lock) == 0);
     }
     session_finish(session);
-    char message[300], code[32], hint[REASON_MESSAGE_SIZE];
     if (session->client != NULL) {
-        if (session->why[0] != '\0' && !session->halfway && stream_pending(session->client) < LIMIT_STREAM_LOW_WATER) {
-            (void)snprintf(message, sizeof message, "your access has ended: %s (grant %s)", session->why,
-                           session->grant);
-            /* `why` is the guard's code, maybe with a colon and a person's reason; or the proxy's own sentence. */
-            (void)snprintf(code, sizeof code, "%.*s", (int)strcspn(session->why, ":"), session->why);
-            const bool is_code = reason_text(code) != code;
-            (void)reason_explain(
-                code, &(struct reason_case){session->database->resource, session->role->action, session->grant}, hint);
-            session_say(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
-        }
+        if (session->why[0] != '\0' && !session->halfway && stream_pending(session->client) < LIMIT_STREAM_LOW_WATER)
+            send_termination_error(session);
         stream_close(session->client, NULL);
     }
     watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
 }
 
 /* ---- The watchdog's word */
+
+/* Sends the session's deadline to the watchdog if it has changed. Otherwise a frozen proxy that keeps its sessions without
+ * a lease would keep them past their deadlines. */
+static void update_deadline(struct session *session)
+{
+    struct lapse_guard_session_status status;
+    if (session->access == NULL || session->settings->config.point.end_when_stale == END_WHEN_STALE_YES)
+        return;
+    lapse_guard_session_get_status(session->access, &status);
+    const struct order order = {
+        .kind = ORDER_DEADLINE, .session = session, .until_ms = clock_boot_ms() + status.left_ms + DEADLINE_GRACE_MS};
+    if (llabs(order.until_ms - session->watchdog_deadline_ms) > DEADLINE_TOLERANCE_MS &&
+        watchdog_order(session->upstream->watchdog, &order))
+        session->watchdog_deadline_ms = order.until_ms;
+}
 
 static void drop_connection(struct session *session)
 {
@@ -141,6 +178,7 @@ void session_on_word(void *arg, enum watchdog_word word, const char *why)
 {
     struct session *session = arg;
     if (word == WATCHDOG_SEEN) {
+        update_deadline(session);
         if (session->state == SESSION_LOGIN)
             session_serve(session);
         else
@@ -185,6 +223,7 @@ static void report_lost(struct session *session)
 void session_check_watched(struct session *session)
 {
     const char *trouble;
+    update_deadline(session);
     if (session->state != SESSION_LOGIN)
         report_lost(session);
     else if (!watchdog_is_ready(session->upstream->watchdog, &trouble))

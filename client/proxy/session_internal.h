@@ -92,6 +92,7 @@ struct session {
     char lost[LAPSE_ERROR_MESSAGE_SIZE]; /* why it may go on at the server; "": it doesn't */
     int64_t report_lost_ms;              /* when `lost` is reported to the guard; 0: its access has not ended */
     bool is_lost_reported;
+    int64_t watchdog_deadline_ms; /* the last ORDER_DEADLINE; 0 if none was sent */
     struct pg_trace *trace;
     int64_t heard_us; /* what is being traced */
     struct statement_lines *lines;
@@ -138,7 +139,8 @@ void session_end_backend(struct session *session);
 /* Closes the statement log, and releases the guard session. `failure` abandons it; NULL: the termination is verified. */
 void session_end_access(struct session *session, const char *failure);
 void session_on_server_closed(struct stream *server, const struct lapse_error *why);
-/* Reports a lost session to the guard, and refuses a login whose watchdog is stuck. Call it periodically. */
+/* Reports a lost session to the guard, updates the watchdog's deadline, and refuses a login whose watchdog is stuck. Call it
+ * periodically. */
 void session_check_watched(struct session *session);
 
 #endif

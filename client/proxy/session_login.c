@@ -127,6 +127,8 @@ void session_on_logged_in(struct session *session)
         memcpy(take.id, session->id, sizeof take.id);
         session->backend = take.pid;
         session->watched = true;
+        session_host_renew_watchdog(session->host,
+                                    session->upstream->watchdog); /* the lease may be newer than the last tick */
         watchdog_order(session->upstream->watchdog, &take);
     } else if (session->failed) {
         log_warn("a login failed", LOG_STR("database", session->database->name), LOG_STR("role", session->role->name),

@@ -118,15 +118,16 @@ bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble)
 
 /* ---- What it is told */
 
-void watchdog_order(struct watchdog *watchdog, const struct order *order)
+bool watchdog_order(struct watchdog *watchdog, const struct order *order)
 {
     bool comes_again = order->kind != ORDER_TAKE && order->kind != ORDER_LEFT;
     if (comes_again && watchdog->unsent.len >= UNSENT_MAX / 2)
-        return;
+        return false;
     if (lapse_is_ok(buf_append(&watchdog->unsent, order, sizeof *order)))
-        return;
+        return true;
     watchdog->ready = false;
     (void)snprintf(watchdog->trouble, sizeof watchdog->trouble, "%s", STUCK);
+    return false;
 }
 
 void watchdog_flush(struct watchdog *watchdog)

@@ -9,9 +9,9 @@
  * balancer or a failover has come in between. And a session is over when it isn't there any more, not when its
  * connection is closed.
  *
- * When the proxy dies, or stands still until its lease has run out, it ends them all: a statement that is under way
- * would go on without any client, and commit. It is forked before the proxy has threads or reads anything from outside.
- * */
+ * It terminates all sessions when the proxy dies, because a running statement would continue without a client, and commit.
+ * While the proxy is frozen, it enforces the last limits that it has received (ORDER_ALLOW and ORDER_DEADLINE). It is forked
+ * before the proxy has threads or reads anything from outside. */
 #ifndef LAPSE_CLIENT_PROXY_WATCHDOG_H
 #define LAPSE_CLIENT_PROXY_WATCHDOG_H
 
@@ -56,6 +56,7 @@ enum order_kind {
     ORDER_LEFT,     /* its connection has closed: end whatever is left of it. GONE follows, maybe after LOST */
     ORDER_CANCEL,   /* end only the statement that is under way */
     ORDER_PREPARED, /* it has prepared a transaction, which would outlive it */
+    ORDER_DEADLINE, /* terminate this session at `until_ms` */
     ORDER_ALLOW     /* the proxy may let people work until `until_ms` */
 };
 #define WATCHDOG_ID_SIZE 17
@@ -66,11 +67,12 @@ struct order {
     void *session;    /* by which the caller knows it; all but ALLOW */
     union {
         char id[WATCHDOG_ID_SIZE]; /* TAKE: chosen at random for this session, and the end of its application_name */
-        int64_t until_ms;          /* ALLOW: on the clock of clock_boot_ms */
+        int64_t until_ms;          /* ALLOW and DEADLINE: on the clock of clock_boot_ms */
     };
 };
-/* Orders are collected, and leave with watchdog_flush, once in each turn of the loop. Neither waits. */
-void watchdog_order(struct watchdog *watchdog, const struct order *order);
+/* Orders are collected, and leave with watchdog_flush, once in each turn of the loop. Neither waits.
+ * Returns false if the order was dropped, because the watchdog is stuck. */
+bool watchdog_order(struct watchdog *watchdog, const struct order *order);
 void watchdog_flush(struct watchdog *watchdog);
 
 #endif

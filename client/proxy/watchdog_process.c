@@ -48,7 +48,8 @@ struct backend {
     bool told_lost;
     bool in_table; /* it is also in this machine's table of processes */
     char id[WATCHDOG_ID_SIZE];
-    char since[24]; /* by the server's clock, seconds */
+    char since[24];      /* by the server's clock, seconds */
+    int64_t deadline_ms; /* from ORDER_DEADLINE; 0 if there is none */
 };
 
 struct keeper {
@@ -405,8 +406,9 @@ static void connect_to_server(struct keeper *keeper)
 /* Returns what there is to do at the server then. */
 static unsigned carry_out(struct keeper *keeper, const struct order *order)
 {
-    static const unsigned wishes[] = {[ORDER_TAKE] = WISH_SEE,      [ORDER_END] = WISH_END, [ORDER_LEFT] = WISH_LEFT,
-                                      [ORDER_CANCEL] = WISH_CANCEL, [ORDER_PREPARED] = 0,   [ORDER_ALLOW] = 0};
+    static const unsigned wishes[] = {
+        [ORDER_TAKE] = WISH_SEE, [ORDER_END] = WISH_END, [ORDER_LEFT] = WISH_LEFT, [ORDER_CANCEL] = WISH_CANCEL,
+        [ORDER_PREPARED] = 0,    [ORDER_DEADLINE] = 0,   [ORDER_ALLOW] = 0};
     struct backend *backend =
         order->kind == ORDER_ALLOW || order->kind == ORDER_TAKE ? NULL : find(keeper, order->session);
     if (order->kind == ORDER_ALLOW) {
@@ -424,6 +426,8 @@ static unsigned carry_out(struct keeper *keeper, const struct order *order)
     }
     if (order->kind == ORDER_PREPARED)
         backend->prepared = true;
+    if (order->kind == ORDER_DEADLINE)
+        backend->deadline_ms = order->until_ms;
     return wishes[order->kind];
 }
 
@@ -442,6 +446,23 @@ static bool take_orders(struct keeper *keeper, unsigned *wishes)
         memmove(bytes, keeper->orders + whole, keeper->n_bytes);
     }
     return n < 0 && (errno == EAGAIN || errno == EINTR);
+}
+
+/* Marks the backends that must be terminated without an order. Returns the wishes that it has added. */
+static unsigned mark_overdue(struct keeper *keeper, bool proxy_is_there)
+{
+    const int64_t now_ms = clock_boot_ms();
+    const unsigned wish = proxy_is_there ? WISH_END : WISH_LEFT;
+    unsigned added = 0;
+    for (uint32_t i = 0; i < keeper->n; i++) {
+        struct backend *backend = &keeper->backends[i];
+        if (proxy_is_there && now_ms < keeper->allowed_until_ms &&
+            (backend->deadline_ms == 0 || now_ms < backend->deadline_ms))
+            continue;
+        backend->wishes |= wish;
+        added = wish;
+    }
+    return added;
 }
 
 static void wait_for_orders(const struct keeper *keeper, bool proxy_is_there)
@@ -493,11 +514,7 @@ _Noreturn void watchdog_run(int fd, const struct proxy_database *database, const
             alone_until_ms = clock_boot_ms() + ALONE_MS;
             places_rename(&keeper.places);
         }
-        if (!proxy_is_there || clock_boot_ms() >= keeper.allowed_until_ms) {
-            for (uint32_t i = 0; i < keeper.n; i++)
-                keeper.backends[i].wishes |= proxy_is_there ? WISH_END : WISH_LEFT;
-            wishes |= keeper.n == 0 ? 0 : proxy_is_there ? WISH_END : WISH_LEFT;
-        }
+        wishes |= mark_overdue(&keeper, proxy_is_there);
         if ((wishes & (WISH_END | WISH_LEFT)) != 0 || (keeper.n > 0 && clock_boot_ms() >= keeper.again_ms))
             end_backends(&keeper);
         if ((wishes & WISH_SEE) != 0)

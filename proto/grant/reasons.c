@@ -35,7 +35,7 @@ static const struct reason {
     /* because of the enforcement point */
     {"STARTING", "the enforcement point has just started, and doesn't know the grants yet", TRY_AGAIN},
     {"STALE", "the enforcement point has lost the cluster, and lets nobody in", "Try again in a minute. An operator sees whether the cluster is there: lapse cluster status"},
-    {"FENCED", "another process has taken the enforcement point's place", "Try again. If it stays so, an operator looks at: lapse points"},
+    {"FENCED", "the enforcement point was replaced by another process, or locked", "Try again. If it stays so, an operator looks at: lapse points"},
     {"FAILED", "the enforcement point can't work, and lets nobody in", TELL_OPERATOR},
     {"OUT_OF_SCOPE", "the enforcement point doesn't guard this resource", "No grant helps here. An operator sees what it guards: lapse points"},
     {"BUSY", "the enforcement point has too much to do", TRY_AGAIN},
@@ -95,6 +95,14 @@ const char *reason_text(const char *code)
 {
     const struct reason *reason = find(code);
     return reason != NULL ? reason->text : code;
+}
+
+const char *reason_point_failure(const char *code)
+{
+    return strcmp(code, "STALE") == 0    ? "has lost contact with the Lapse cluster"
+           : strcmp(code, "FENCED") == 0 ? "was replaced or locked"
+           : strcmp(code, "FAILED") == 0 ? "is no longer accepted by the Lapse cluster"
+                                         : NULL;
 }
 
 /* Of REASON_MESSAGE_SIZE, what is kept for the table's own words: a value is put in whole, or not at all. */

@@ -19,6 +19,9 @@ struct reason_case {
 /* What the code means, as a clause without a full stop: "the grant is for other actions". Static. For a code of a newer
  * version it is `code` itself. */
 const char *reason_text(const char *code);
+/* If a session ended because of its enforcement point, returns a predicate that completes "the proxy ...". The session's grant
+ * may still be active then. Returns NULL for all other codes. */
+const char *reason_point_failure(const char *code);
 
 /* Writes what to do now, as sentences. A command stands at the end, quoted for a shell, without a full stop; "" for a
  * code that is unknown or needs nothing. Returns false if that is so, or if a placeholder was left. */

@@ -41,8 +41,10 @@ class Target:
         self.n -= 1
 
 
-class Programs:
-    """The tests, for each language."""
+class ProgramsCase:
+    """A cluster, an agent and one of the example programs."""
+
+    point_settings = "lease-ms = 60000"
 
     @classmethod
     def setUpClass(cls):
@@ -70,7 +72,7 @@ authorities = {ca}
 [point]
 id = programs
 scope = db/*
-lease-ms = 60000
+{cls.point_settings}
 ends = sessions
 state-directory = {cls.cluster.dir}/agent
 [http]
@@ -113,6 +115,10 @@ listen = 127.0.0.1:{cls.agent_port}
 
     def wait_resolved(self):
         eventually("the agent resolves its exposures", lambda: not self.cluster.exposures("programs"))
+
+
+class Programs(ProgramsCase):
+    """The tests, for each language."""
 
     def test_a_connection_is_closed_before_the_revocation_returns(self):
         grant, client = self.let_in()
@@ -178,6 +184,21 @@ class Python(Programs, unittest.TestCase):
 
 class Node(Programs, unittest.TestCase):
     command = ["node", EXAMPLES / "tcp_proxy.mjs"]
+
+
+class Outage(ProgramsCase, unittest.TestCase):
+    command = Python.command
+    point_settings = "lease-ms = 2000\nend-when-stale = no"
+
+    def test_G6_a_connection_survives_a_loss_of_quorum_if_the_agent_keeps_it(self):
+        _, client = self.let_in()
+        for node in self.cluster.nodes[1:]:
+            node.pause()
+            self.addCleanup(node.resume)
+        eventually("the agent logs the expiry of its lease", lambda: "state=STALE" in self.agent.log())
+        eventually("the agent rejects a new connection", lambda: self.connect() is None)
+        self.assertTrue(self.echoes(client))
+        self.assertNotIn("connection must end", self.agent.log())
 
 
 if __name__ == "__main__":

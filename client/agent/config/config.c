@@ -118,6 +118,8 @@ static const struct setting rows[] = {
     {"point", "lease-ms"},
     {"point", "pause-ms"},
     {"point", "max-work-ms"},
+    {"point", "end-when-stale"},
+    {"point", "max-stale-ms"},
     {"point", "ends", setting_word, MEMBER(ends), .fallback = "nothing", .words = ends,
      .help = "of what it lets in, when access ends: nothing, or all sessions, when nobody gets in without one"},
     {"point", "grants-max"},
@@ -147,8 +149,6 @@ static const struct setting rows[] = {
     {"local", "state", setting_text, MEMBER(local_state), .fallback = "/run/lapse/sessions",
      .help = "a directory that remembers sessions over restarts of the agent"},
     {"local", "uids", set_uids, MEMBER(local_callers), .fallback = "0", .help = "who may ask, with commas between"},
-    {"local", "end-when-stale", setting_switch, MEMBER(end_when_stale), .fallback = "no",
-     .help = "whether sessions end, too, when the agent has not heard from the cluster for its lease"},
     {"metrics", "listen"},
     {"metrics", "allow"},
     {"log", "level"},
@@ -240,6 +240,9 @@ lapse_result agent_config_load(const char *file, struct agent_config *config, st
     lapse_result result = settings_read(file, parts, ARRAY_LEN(parts), error);
     if (lapse_is_ok(result))
         result = point_config_finish(file, &made->point, error);
+    if (lapse_is_ok(result))
+        result = point_config_resolve_stale(
+            file, &made->point, agent_config_has_programs(made) ? END_WHEN_STALE_YES : END_WHEN_STALE_NO, error);
     if (lapse_is_ok(result))
         result = check_agent(file, made, error);
     if (lapse_is_ok(result))

@@ -21,11 +21,9 @@ struct agent_config {
     /* Where it listens: "127.0.0.1:7480", "[::1]:7480", "unix:/run/lapse/agent.sock"; "": not at all. Loopback only. */
     char http[AGENT_PATH_SIZE], ext_authz[AGENT_PATH_SIZE];
     struct agent_callers http_callers, ext_authz_callers; /* who may ask there, on TCP */
-    /* [local] "unix:/PATH" or "": no local socket; where sessions are remembered; who may ask; whether sessions end
-     * when the guard loses its lease. */
+    /* [local] "unix:/PATH" or "": no local socket; where sessions are remembered; who may ask. */
     char local[AGENT_PATH_SIZE], local_state[AGENT_PATH_SIZE];
     struct agent_callers local_callers;
-    bool end_when_stale;
     /* [http] In which header the proxy says what about the original request. */
     char uri_header[64], method_header[64], host_header[64], address_header[64], certificate_header[64];
     char connection_header[64];
@@ -33,6 +31,12 @@ struct agent_config {
     struct closer_ports ports; /* [connections] Where the agent closes connections when access ends; none: nowhere. */
     struct agent_maps maps;
 };
+
+/* Returns true if the HTTP callers are programs that terminate their own connections. */
+static inline bool agent_config_has_programs(const struct agent_config *config)
+{
+    return config->http[0] != '\0' && config->ends == LAPSE_POINT_ENDS_SESSIONS;
+}
 
 /* Fills in the defaults and reads `file`. FAILED_PRECONDITION with "FILE:LINE: ..."; `config` is untouched then.
  * Release with agent_config_free. */

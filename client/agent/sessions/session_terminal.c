@@ -42,6 +42,10 @@ static lapse_result add_left(struct buf *out, int64_t left_ms)
 
 static lapse_result add_end(struct buf *out, const struct lapse_guard_ending *ending)
 {
+    const char *failure = reason_point_failure(ending->reason);
+    if (failure != NULL)
+        return buf_printf(out, " is interrupted, because this host's agent %s. This session is terminated now.",
+                          failure);
     lapse_result result = buf_printf(out, " has ended: %s", reason_text(ending->reason));
     if (lapse_is_ok(result) && *ending->detail != '\0')
         result = buf_append(out, ": ", 2);

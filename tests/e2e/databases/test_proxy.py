@@ -35,7 +35,8 @@ GRANT SELECT ON orders TO orders_read, orders_write; GRANT UPDATE ON orders TO o
 
 
 class Proxy(Process):
-    def __init__(self, test, name="proxy", port=None, lease_ms=None, **settings):
+    def __init__(self, test, name="proxy", port=None, lease_ms=None, point="", **settings):
+        self.point = point
         self.lease = f"lease-ms = {lease_ms}" if lease_ms else ""
         self.port, self.metrics_port = port or free_ports(1)[0], free_ports(1)[0]
         self.cluster, self.server, self.dir = test.cluster, test.server, test.cluster.dir
@@ -55,6 +56,7 @@ authorities = {authorities}
 [point]
 id = {name}
 {self.lease}
+{self.point}
 [metrics]
 listen = 127.0.0.1:{self.metrics_port}
 [proxy]
@@ -254,7 +256,7 @@ class ProxyTest(ProxyCase):
         self.ended(session)
         for node in lost:
             node.resume()
-        self.assert_told(session, "STALE")
+        self.assert_told(session, "FATAL:  terminating connection because the proxy has lost contact with the Lapse cluster (STALE)")
         self.session()
 
     def test_a_token_is_the_password_of_who_has_no_certificate(self):

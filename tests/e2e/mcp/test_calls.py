@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import select
 import signal
 import subprocess
 import time
@@ -60,13 +61,13 @@ def checks_of(grant):
 
 
 class Command(unittest.TestCase):
-    def prepare(self, name, kind="old", lease_ms=50000):
+    def prepare(self, name, kind="old", lease_ms=50000, point=""):
         """The server stands behind a shell, as behind npx. It leaves a process in another session that ignores SIGTERM."""
         self.server, self.left = Server(cluster.dir, name), cluster.dir / f"{name}.left"
         certificate, key, ca = cluster.pki.files("proxy1")
         self.file = cluster.dir / f"{name}.conf"
         self.file.write_text(f"[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {ca}\n"
-                             f"[point]\nid = {name}\nlease-ms = {lease_ms}\nstate-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
+                             f"[point]\nid = {name}\nlease-ms = {lease_ms}\n{point}state-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
                              f"[server]\nname = {name}\n[access]\nrequests = no\n")
         self.shell = ["sh", "-c", f"(trap '' TERM; setsid sleep 600 </dev/null >/dev/null & echo $! >>{self.left}); \"$@\"; exit", "-", *self.server.command(kind)]
         self.command = [LAPSE, "mcp", self.file, "--", *self.shell]
@@ -139,6 +140,47 @@ class Command(unittest.TestCase):
                 gateway.send_signal(how)
                 revoke(self.grant, 7)
                 eventually("the keeper has terminated the server", lambda: not self.alive())
+
+    def start_kept_call(self, name, tool, point=""):
+        """Returns a gateway that keeps its calls without a lease, and has one call in progress."""
+        self.prepare(name, lease_ms=2000, point=f"end-when-stale = no\n{point}")
+        gateway, _ = self.start()
+
+        def runs():  # A busy machine may cause the short lease to reject a call.
+            self.say("tools/call", name=tool, arguments={"tag": name})
+            return self.server.events("began")
+        eventually("a call runs", runs, pause_s=1)
+        return gateway
+
+    def test_G6_a_call_survives_an_outage_and_a_frozen_gateway_if_the_gateway_keeps_it(self):
+        gateway = self.start_kept_call("kept", "slow")
+        cluster.nodes[0].pause()
+        self.addCleanup(cluster.nodes[0].resume)
+        gateway.send_signal(signal.SIGSTOP)
+        time.sleep(4.5)  # The keeper must not act after the lease and LIMIT_MCP_STOP_MS.
+        gateway.send_signal(signal.SIGCONT)
+        self.say("ping")
+        self.assertIn("STALE", next(line for line in gateway.stdout if b'"ping"' in line).decode())
+        self.server.release("kept")
+        self.assertEqual(text_of(json.loads(gateway.stdout.readline())["result"]), "done kept")
+
+    def test_the_keeper_of_a_frozen_gateway_enforces_the_maximum_and_the_deadline(self):
+        self.start_kept_call("maximum", "stubborn", "max-stale-ms = 1000\n").send_signal(signal.SIGSTOP)
+        eventually("the keeper has terminated the server at the maximum", lambda: not self.alive())
+
+        self.prepare("deadline", lease_ms=50000, point="end-when-stale = no\n")
+
+        def start_short_call():
+            grant = cluster.request_active(resource="mcp/deadline/*", actions=("call",), duration_ms=5000).id
+            self.token = cluster.lapse("dev1", "token", grant, code=None).stdout.strip()
+            if not self.token:
+                return None
+            gateway, _ = self.start()
+            self.say("tools/call", name="stubborn", arguments={})
+            eventually("the call runs or is rejected", lambda: self.server.events("began") or select.select([gateway.stdout], [], [], 0)[0])
+            return self.server.events("began") and gateway
+        eventually("a call runs", start_short_call).send_signal(signal.SIGSTOP)
+        eventually("the keeper has terminated the server at the deadline", lambda: not self.alive())
 
     def start_stubborn_call(self):
         """Returns the gateway and the IDs of its two keepers, the inner one first."""

@@ -164,6 +164,18 @@ Test(agent_config, an_agent_that_ends_sessions_lets_nobody_in_beside_them)
     assert_refused(text, "http.listen and local.listen are for different agents");
 }
 
+Test(agent_config, only_an_agent_for_programs_terminates_sessions_without_a_lease_by_default)
+{
+#define PROGRAMS HEAD "[point]\nends = sessions\nstate-directory = /var/lib/lapse-agent\n"
+    struct lapse_error error;
+    expect(lapse_is_ok(load(HEAD, &error)) && config.point.end_when_stale == END_WHEN_STALE_NO);
+    expect(lapse_is_ok(load(PROGRAMS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
+    expect(lapse_is_ok(load(PROGRAMS "end-when-stale = no\nmax-stale-ms = 9000\n", &error)), "%s", error.message);
+    expect(config.point.end_when_stale == END_WHEN_STALE_NO && config.point.max_stale_ms == 9000);
+    expect_not(lapse_is_ok(load(PROGRAMS "max-stale-ms = 9000\n", &error)));
+    expect_not_null(strstr(error.message, "point.max-stale-ms has no effect"));
+}
+
 Test(agent_config, what_must_be_set_is_named)
 {
     assert_refused("[point]\nid = x\n", "cluster.endpoints must be set");

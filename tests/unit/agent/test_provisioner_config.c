@@ -35,6 +35,14 @@ Test(provisioner_config, the_example_is_right)
     expect_str_eq(config.databases[0].roles[1].name, "orders_write");
 }
 
+Test(provisioner_config, sessions_cannot_be_kept_without_a_lease)
+{
+    struct lapse_error error;
+    expect(lapse_is_ok(load(HEAD ORDERS, &error)) && config.point.end_when_stale == END_WHEN_STALE_YES);
+    expect_not(lapse_is_ok(load(HEAD "end-when-stale = no\n" ORDERS, &error)));
+    expect_not_null(strstr(error.message, "the provisioner cannot keep sessions"));
+}
+
 Test(provisioner_config, a_person_has_the_account_of_their_name_and_a_workload_of_that_name_has_not)
 {
     struct lapse_error error;

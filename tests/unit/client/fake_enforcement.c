@@ -268,6 +268,7 @@ static void note_registration(struct fake_messages *messages, const lapse_v1_Reg
     noted->lease_ms = message->lease_ms;
     noted->ends = message->ends;
     noted->grace_ms = message->grace_ms;
+    noted->max_stale_ms = message->max_stale_ms;
     noted->head_epoch = message->head.epoch;
     noted->head_revision = message->head.revision;
     noted->known_epoch = message->known.epoch;

@@ -38,7 +38,7 @@ struct fake_lock {
 struct fake_registration {
     uint8_t instance[16], process[16];
     uint64_t epoch, revision;
-    uint32_t lease_ms, ends, grace_ms;
+    uint32_t lease_ms, ends, grace_ms, max_stale_ms;
     char scope[257], address[257];
     uint64_t head_epoch, head_revision; /* of the head that it brought; 0: none */
     uint64_t known_epoch, known_revision;

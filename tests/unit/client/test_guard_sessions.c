@@ -278,6 +278,83 @@ Test(guard_sessions, stale_sessions_are_ended_if_asked_for)
     fake_edge_free(f.edge);
 }
 
+/* Returns a session of a guard that keeps its sessions for `max_stale_ms`, and whose lease has just expired. */
+static struct lapse_guard_session *enter_and_lose_lease(struct fixture *f, uint32_t max_stale_ms)
+{
+    prepare(f);
+    f->options.max_stale_ms = max_stale_ms;
+    open_guard(f);
+    ready(f);
+    struct lapse_guard_decision decision;
+    struct lapse_guard_session *session;
+    WAIT_UNTIL((session = begin_session(f, "db/prod/orders", "read", &decision)) != NULL);
+    SET(f->edge, mute, true);
+    while (status_of(f).state == LAPSE_GUARD_DECIDING) {
+        atomic_fetch_add(&f->guard->clock_shift_us, 1000000);
+        guard_wake(f->guard);
+    }
+    return session;
+}
+
+Test(guard_sessions, G6_a_session_continues_without_a_lease_until_the_maximum)
+{
+    struct fixture f;
+    struct lapse_guard_session_status status;
+    struct lapse_guard_session *session = enter_and_lose_lease(&f, 300000);
+    WAIT_FOR(f.edge, f.edge->messages.registrations[0].max_stale_ms == 300000);
+    atomic_fetch_add(&f.guard->clock_shift_us, 100000000);
+    expect(lapse_guard_session_may_pass(session));
+    expect_not(permits(&f));
+    const int64_t valid_for_ms = status_of(&f).sessions_valid_for_ms;
+    expect(valid_for_ms > 0 && valid_for_ms <= 204000);
+    lapse_guard_session_get_status(session, &status);
+    expect(status.end_reason == NULL && status.left_ms > 0);
+
+    atomic_fetch_add(&f.guard->clock_shift_us, 204000000);
+    guard_wake(f.guard);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    lapse_guard_session_get_status(session, &status);
+    expect_str_eq(status.end_reason, "STALE");
+    expect(status.left_ms == 0 && status_of(&f).sessions_valid_for_ms == 0);
+    lapse_guard_close(f.guard);
+    fake_edge_free(f.edge);
+}
+
+Test(guard_sessions, a_guard_that_keeps_sessions_terminates_them_when_its_registration_is_denied)
+{
+    struct fixture f;
+    (void)enter_and_lose_lease(&f, 0);
+    SET(f.edge, refuses, LAPSE_PERMISSION_DENIED);
+    fake_edge_cut(f.node);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    expect_str_eq(f.seen.reason, "FAILED");
+    lapse_guard_close(f.guard);
+    fake_edge_free(f.edge);
+}
+
+Test(guard_sessions, a_guard_that_keeps_sessions_terminates_them_when_it_is_fenced)
+{
+    struct fixture f;
+    begin(&f);
+    (void)enter(&f);
+    fake_edge_end(f.edge, GUARD_END_FENCED, LAPSE_FAILED_PRECONDITION);
+    WAIT_FOR(&f.seen, f.seen.n_ends == 1);
+    expect_str_eq(f.seen.reason, "FENCED");
+    lapse_guard_close(f.guard);
+    fake_edge_free(f.edge);
+}
+
+Test(guard_sessions, the_maximum_duration_of_work_limits_sessions_without_a_lease)
+{
+    struct fixture f;
+    prepare(&f);
+    f.options.max_work_ms = 120000;
+    open_guard(&f);
+    WAIT_FOR(f.edge, f.edge->messages.n_registrations > 0);
+    expect_eq(f.edge->messages.registrations[0].max_stale_ms, 120000);
+    end(&f);
+}
+
 /* ---- Uses */
 
 static lapse_result use(struct fixture *f, uint32_t timeout_ms, struct lapse_guard_decision *decision)
