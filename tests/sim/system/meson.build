@@ -56,6 +56,7 @@ system_breaks = {
   'ends': [short_runs, '--with', 'point-kill'],
   'grace': [exposure_runs, '--with', 'point-partition', '--without', 'stuck-sessions,point-pause,point-kill,point-stop'],
   'goodbye': [short_runs, '--with', 'point-stop'],
+  'max-stale': [exposure_runs, '--with', 'kept-sessions,point-partition,long-outages', '--without', 'point-pause'],
   'put-back': ['--with', 'rollback'],
   'restore': ['--with', 'restore', '--without', 'rollback'],
   'report-once': [exposure_runs, '--with', 'stuck-sessions,reported-failures,node-partition,point-reset',

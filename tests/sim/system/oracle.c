@@ -233,14 +233,42 @@ static bool has_path_to_quorum(const struct host *host)
     return false;
 }
 
+void oracle_check_stale_termination(const struct known_session *session)
+{
+    const struct instance *instance = session->instance;
+    const int64_t stale_us = sim_now_us() - instance->lease_seen_us;
+    if (stale_us < instance->point->max_stale_ms * MILLISECOND * 98 / 100)
+        oracle_report(FAIL_CLOSED, "%s terminates %s after only %" PRId64 " ms without a lease", instance->point->id,
+                      session->description, stale_us / MILLISECOND);
+}
+
+/* Checks that an instance without a lease keeps no session past its maximum, unless its process is paused. */
+static void check_kept_sessions(const struct instance *instance)
+{
+    const struct enforcement_point *point = instance->point;
+    const int64_t limit_us = ((int64_t)point->lease_ms + point->max_stale_ms) * MILLISECOND * 102 / 100 + SECOND;
+    if (!instance_has_guard(instance) || sim_now_us() - instance->lease_seen_us <= limit_us ||
+        faults_occurred(FEATURE_BIT(WITH_POINT_PAUSE), point, sim_now_us() - SECOND, FOREVER))
+        return;
+    for (uint32_t i = 0; i < world.n_sessions; i++) {
+        const struct known_session *session = world.sessions[i];
+        if (session->instance == instance && session->handle != NULL && !session->must_end)
+            oracle_report(FAIL_CLOSED, "%s keeps %s for more than %u ms without a lease", point->id,
+                          session->description, point->max_stale_ms);
+    }
+}
+
 void oracle_check_leases(void)
 {
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
         struct instance *instance = point->instance;
         if (has_path_to_quorum(point->host))
             instance->quorum_seen_us = sim_now_us();
-        if (!instance_is_deciding(instance))
+        if (!instance_is_deciding(instance)) {
+            check_kept_sessions(instance);
             continue;
+        }
+        instance->lease_seen_us = sim_now_us();
         const int64_t isolated_us = sim_now_us() - instance->quorum_seen_us;
         if (history_has_lease_expiry(instance->guard->instance))
             oracle_report(NO_DECISION_AFTER_EXPIRY, "%s still decides", point->id);

@@ -63,8 +63,11 @@ void oracle_forget_locks(void);
 void oracle_check_decisions(const struct known_grant *grant);
 /* Records that an enforcement point has permitted one use of a grant. */
 void oracle_count_use(const struct enforcement_point *point, struct known_grant *grant);
-/* No guard may decide under an instance whose lease has expired according to the history, or without a quorum. */
+/* No guard may decide under an instance whose lease has expired according to the history, or without a quorum.
+ * No guard may keep a session past the point's maximum time without a lease. */
 void oracle_check_leases(void);
+/* A guard must not terminate a session for lack of a lease before the point's maximum time has passed. */
+void oracle_check_stale_termination(const struct known_session *session);
 /* A thread's function: checks the leases and a sample of each guard's decisions, until the run ends. */
 void oracle_monitor(void *unused);
 /* Each session must be in the audit log with its start and its end, unless its process could not report them. */

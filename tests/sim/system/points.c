@@ -275,7 +275,9 @@ static void admit_user(struct instance *instance, struct known_grant *grant, boo
     if (!begin_session(instance, access, is_role))
         return; /* It stays in the list as an access that was never open. */
     access->opened_us = sim_now_us();
-    const int64_t longest_us = point->max_work_ms != 0 ? point->max_work_ms * MILLISECOND * 98 / 100 : 100 * SECOND;
+    /* A connection without a statement stops with its proxy, so the maximum duration of work does not limit it. */
+    const bool is_limited = point->max_work_ms != 0 && (!is_forwarding(point) || access->has_statement);
+    const int64_t longest_us = is_limited ? point->max_work_ms * MILLISECOND * 98 / 100 : 100 * SECOND;
     access->closed_us =
         is_role ? FOREVER : sim_now_us() + (is_stuck ? longest_us : sim_spread(100 * MILLISECOND, longest_us));
     const bool can_be_stuck = !is_forwarding(point) || access->has_statement;
@@ -337,6 +339,8 @@ static void on_end_session(void *arg, struct lapse_guard_session *handle, const 
 {
     struct known_session *session = lapse_guard_session_data(handle);
     sim_trace("must end %s: %s", session->description, ending->reason);
+    if (strcmp(ending->reason, "STALE") == 0)
+        oracle_check_stale_termination(session);
     session->must_end = true;
     thread_wake_all(&session->access->changed);
 }
@@ -357,6 +361,8 @@ static void on_state(void *arg, enum lapse_guard_state state, const char *messag
 {
     struct instance *instance = arg;
     sim_trace("is %s %s", lapse_guard_state_name(state), message);
+    if (state == LAPSE_GUARD_DECIDING)
+        instance->lease_seen_us = sim_now_us();
     instance->is_stopping |= state == LAPSE_GUARD_FENCED;
     thread_wake_all(&instance->changed);
 }
@@ -408,8 +414,10 @@ static void open_guard(struct instance *instance)
                                           .lease_ms = point->lease_ms,
                                           .use_share = 1 + sim_below(2),
                                           .ends = kinds[point->kind].ends,
-                                          .end_sessions_when_stale =
-                                              point->kind == POINT_PROVISIONER || point->kind == POINT_PROXY,
+                                          .end_sessions_when_stale = point->max_stale_ms == 0,
+                                          .max_stale_ms = point->max_stale_ms != 0 && is_broken(BREAK_MAX_STALE)
+                                                              ? LIMIT_MAX_STALE_MS
+                                                              : point->max_stale_ms,
                                           .locations = locations,
                                           .n_locations = n_locations,
                                           .max_work_ms = point->max_work_ms,
@@ -576,6 +584,13 @@ static void add_point(enum point_kind kind)
     point->session_end_ms = (uint32_t)sim_between(200, min_i64(point->lease_ms * 2 / 3, 2000));
     if (feature_is_enabled(WITH_MAX_WORK) && (kind == POINT_GATEWAY || kind == POINT_PROXY))
         point->max_work_ms = (uint32_t)sim_between(2000, 15000);
+    if (kind == POINT_AGENT)
+        point->max_stale_ms = LIMIT_MAX_STALE_MS;
+    if (feature_is_enabled(WITH_KEPT_SESSIONS) && (kind == POINT_AGENT || kind == POINT_GATEWAY || kind == POINT_PROXY))
+        point->max_stale_ms =
+            point->max_work_ms == 0 && sim_chance(30) ? LIMIT_MAX_STALE_MS : (uint32_t)sim_spread(200, 20000);
+    if ((is_broken(BREAK_ENDS) && kind == POINT_AGENT) || (is_broken(BREAK_ENDS_PROXY) && kind == POINT_PROXY))
+        point->max_stale_ms = 0; /* The guard accepts no other value with LAPSE_POINT_ENDS_ALWAYS. */
     buf_init(&point->audit_head, LAPSE_GUARD_HEAD_MAX);
     point_start(point, false);
 }
@@ -608,6 +623,7 @@ static void run_transient_point(void *arg)
                                                 .n_scope = 1,
                                                 .lease_ms = 1000,
                                                 .max_work_ms = TRANSIENT_MAX_WORK_MS,
+                                                .end_sessions_when_stale = true,
                                                 .ends = LAPSE_POINT_ENDS_SESSIONS};
     struct lapse_guard *guard;
     struct lapse_error error;

@@ -98,6 +98,7 @@ struct enforcement_point {
     struct host *spare_host; /* Where a replacement starts; NULL until one is needed. */
     uint32_t lease_ms, session_end_ms;
     uint32_t max_work_ms;      /* 0: its work has no maximum duration. */
+    uint32_t max_stale_ms;     /* How long it keeps sessions after its lease has expired. */
     struct instance *instance; /* The latest process, which may be dead. */
     struct lapse_guard_history history;
     struct buf audit_head;
@@ -119,6 +120,7 @@ struct instance {
     bool is_stopping;
     int64_t ended_us;       /* FOREVER while it runs. */
     int64_t quorum_seen_us; /* Last time at which it had a path to a majority of the nodes. */
+    int64_t lease_seen_us;  /* Last time at which it was seen to hold a lease. */
     uint32_t guard_calls;   /* Threads inside of a function of the guard, which must not be closed meanwhile. */
     struct thread_queue changed;
 };
