@@ -3,14 +3,16 @@
 import http.client
 import itertools
 import json
+import pathlib
 import re
 import signal
 import subprocess
 import sys
 import urllib.request
 
-import peers  # noqa: F401
-from harness import LAPSE, PATIENCE_S, eventually, free_ports
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+
+from harness import LAPSE, PATIENCE_S, eventually, free_ports  # noqa: E402
 
 NEW = "2026-07-28"
 META = {"io.modelcontextprotocol/protocolVersion": NEW, "io.modelcontextprotocol/clientCapabilities": {},
