@@ -539,7 +539,8 @@ static const char triggers[] =
     "t.tgfoid JOIN pg_roles o ON o.oid = p.proowner WHERE NOT t.tgisinternal AND o.rolname = ANY ($1::text[]) AND "
     "c.relowner <> o.oid";
 
-/* A session survives DROP ROLE, and keeps the role that it has set. The server no longer shows its account's name. */
+/* A session survives DROP ROLE, and keeps the role that it has set. The server no longer shows its account's name,
+ * and the name may exist again, so the session counts for every account. */
 static const char orphaned_sessions[] = "SELECT format('process %s of a dropped account may still use the role: SELECT "
                                         "pg_terminate_backend(%s)', pid, pid) "
                                         "FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL";
@@ -557,13 +558,12 @@ static lapse_result find_rest(struct server *server, const struct server_access 
     if (lapse_is_ok(result))
         result = find_of_access(server, access, triggers, "", "", faults, error);
     if (lapse_is_ok(result))
+        result = report_each(server, orphaned_sessions, NULL, "", "", faults, error);
+    if (lapse_is_ok(result))
         result = find_other_way(server, access, &has_it, error);
     if (has_it && !lapse_is_ok(server_refuse_role(access, &why)))
         faults->each(faults->arg, why.message);
-    if (result.code != LAPSE_NOT_FOUND)
-        return result;
-    const lapse_result listed = report_each(server, orphaned_sessions, NULL, "", "", faults, error);
-    return lapse_is_ok(listed) ? result : listed;
+    return result;
 }
 
 static lapse_result elsewhere(struct server *server, const struct server_access *access, server_fault_cb each,

@@ -413,7 +413,7 @@ role.write = orders_write
         eventually("dev3 has the role", lambda: self.has_role("dev3", "orders_read"))
         with self.server.session("dev3", "orders") as session:
             session.ask("SET ROLE orders_read")
-            self.server.sql("DROP ROLE dev3")
+            self.server.sql("DROP ROLE dev3; CREATE ROLE dev3 LOGIN")
             self.assertEqual(session.ask("SELECT current_user"), "orders_read")
             self.assertIn("of a dropped account may still use the role", self.revoke(grant, code=CONFLICT).stderr)
         wait_enforced(self.cluster, grant)
