@@ -1,12 +1,15 @@
 #include "client/login/login_targets.h"
 
-#include <netdb.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "net/resolver.h"
 
 /* As in dist/lapsed.conf. */
 #define DEFAULT_PORT ":7403"
 #define SEPARATORS ", "
+/* Time to wait for DNS when there are other names to try. libcurl resolves a slower name while they are tried. */
+#define RESOLVE_MS 50
 
 struct target_list {
     struct login_target *targets;
@@ -18,7 +21,7 @@ static void add_target(struct target_list *list, const struct login_target *targ
 {
     for (const struct login_target *other = list->targets; other < list->targets + list->n; other++)
         if (strcmp(other->endpoint, target->endpoint) == 0 ||
-            (target->is_learned && strcmp(other->address, target->address) == 0))
+            (target->is_learned && !other->is_learned && strcmp(other->address, target->address) == 0))
             return;
     if (list->n < LIMIT_LOGIN_TARGETS)
         list->targets[list->n++] = *target;
@@ -26,29 +29,28 @@ static void add_target(struct target_list *list, const struct login_target *targ
 
 /* Adds one target for each IP address of the name. libcurl would stop at the first address that accepts the
  * connection, which a frozen or partitioned node also does. Returns false if the name does not resolve. */
-static bool add_ip_addresses(struct target_list *list, struct login_target target)
+static bool add_ip_addresses(struct target_list *list, struct login_target target, uint32_t timeout_ms)
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     const char *port = strrchr(target.address, ':');
-    char host[LOGIN_ADDRESS_SIZE], ip[64];
-    struct addrinfo *found = NULL;
+    char host[LOGIN_ADDRESS_SIZE];
+    struct sockaddr_storage numeric;
+    struct resolver_addresses found;
     (void)snprintf(host, sizeof host, "%.*s", (int)(port - target.address), target.address);
-    if (host[0] == '[' || getaddrinfo(host, NULL, &hints, &found) != 0)
+    if (host[0] == '[' || resolver_parse_address(host, 0, &numeric) ||
+        !lapse_is_ok(resolver_resolve(host, RESOLVER_CLUSTER, timeout_ms, &found, NULL)))
         return false;
-    for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
-        if (getnameinfo(at->ai_addr, at->ai_addrlen, ip, sizeof ip, NULL, 0, NI_NUMERICHOST) != 0)
-            continue;
+    for (unsigned i = 0; i < found.count; i++) {
+        const char *ip = found.items[i];
         (void)snprintf(target.endpoint, sizeof target.endpoint, strchr(ip, ':') != NULL ? "[%s]%.16s" : "%s%.16s", ip,
                        port);
         add_target(list, &target);
     }
-    freeaddrinfo(found);
-    return list->n > 0;
+    return true;
 }
 
 static void add_addresses(struct target_list *list, const char *addresses, bool is_learned)
 {
-    bool is_single_name = !is_learned && strpbrk(addresses, SEPARATORS) == NULL;
+    bool is_only_name = !is_learned && strpbrk(addresses, SEPARATORS) == NULL;
     for (const char *at = addresses; *(at += strspn(at, SEPARATORS)) != '\0';) {
         struct login_target target = {.is_learned = is_learned};
         size_t len = strcspn(at, SEPARATORS);
@@ -57,7 +59,7 @@ static void add_addresses(struct target_list *list, const char *addresses, bool 
         (void)snprintf(target.address, sizeof target.address, "%.*s%s", (int)(len < len_max ? len : len_max), at,
                        has_port && len <= len_max ? "" : DEFAULT_PORT);
         memcpy(target.endpoint, target.address, sizeof target.endpoint);
-        if (!is_single_name || !add_ip_addresses(list, target))
+        if (!add_ip_addresses(list, target, is_only_name ? LIMIT_LOGIN_PROBE_MS : RESOLVE_MS))
             add_target(list, &target);
         at += len;
     }
@@ -70,7 +72,7 @@ size_t login_targets_list(const char *given, const char *learned, const char *pr
     add_addresses(&list, given, false);
     add_addresses(&list, learned, true);
     for (size_t i = 1; i < list.n; i++)
-        if (strcmp(targets[i].endpoint, preferred) == 0) {
+        if (strcmp(targets[i].endpoint, preferred) == 0 || strcmp(targets[i].address, preferred) == 0) {
             const struct login_target first = targets[i];
             memmove(targets + 1, targets, i * sizeof *targets);
             targets[0] = first;

@@ -15,9 +15,9 @@ struct login_target {
     bool is_learned;                   /* The address came from the cluster, not from the user. */
 };
 
-/* Fills `targets` and returns their number. `given` and `learned` are comma-separated lists of HOST[:PORT]. If `given`
- * is a single name, it is resolved and yields one target for each IP address. The target whose endpoint is `preferred`
- * comes first, followed by the given and then the learned addresses. */
+/* Fills `targets` and returns their number. `given` and `learned` are comma-separated lists of HOST[:PORT]. A name
+ * yields one target for each of its IP addresses (net/resolver.h). The target that matches `preferred` comes first,
+ * followed by the given and then the learned addresses. */
 size_t login_targets_list(const char *given, const char *learned, const char *preferred,
                           struct login_target targets[LIMIT_LOGIN_TARGETS]);
 

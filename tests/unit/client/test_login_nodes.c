@@ -10,24 +10,23 @@
 
 #define NODES 3
 
-static unsigned asked;
-
-/* A name server's: the same addresses, in another order each time. In the place of libc's. */
+/* Replaces libc's function. Only login.example.com resolves. */
 int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints, struct addrinfo **found)
 {
     static struct sockaddr_in addresses[NODES];
     (void)service, (void)hints;
-    expect_str_eq(host, "login.example.com");
+    if (strcmp(host, "login.example.com") != 0)
+        return EAI_NONAME;
     *found = NULL;
     for (unsigned i = 0; i < NODES; i++) {
         struct addrinfo *at = calloc(1, sizeof *at);
-        addresses[i] =
-            (struct sockaddr_in){.sin_family = AF_INET, .sin_addr.s_addr = htonl(0x0A000001u + (asked + i) % NODES)};
-        *at = (struct addrinfo){
-            .ai_addr = (struct sockaddr *)&addresses[i], .ai_addrlen = sizeof addresses[i], .ai_next = *found};
+        addresses[i] = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr.s_addr = htonl(0x0A000001u + i)};
+        *at = (struct addrinfo){.ai_family = AF_INET,
+                                .ai_addr = (struct sockaddr *)&addresses[i],
+                                .ai_addrlen = sizeof addresses[i],
+                                .ai_next = *found};
         *found = at;
     }
-    asked++;
     return 0;
 }
 
@@ -55,10 +54,9 @@ static const char *list_endpoints(const char *given, const char *learned, const 
 
 Test(login_nodes, each_ip_address_of_a_name_is_a_target_and_the_preferred_one_comes_first)
 {
+    expect_str_eq(list_endpoints("login.example.com", "", ""), "10.0.0.3:7403 10.0.0.2:7403 10.0.0.1:7403 ");
     expect_str_eq(list_endpoints("login.example.com", "", "10.0.0.2:7403"),
                   "10.0.0.2:7403 10.0.0.3:7403 10.0.0.1:7403 ");
-    expect_str_eq(list_endpoints("login.example.com", "", "10.0.0.2:7403"),
-                  "10.0.0.2:7403 10.0.0.1:7403 10.0.0.3:7403 ");
 }
 
 Test(login_nodes, learned_addresses_follow_the_given_ones_without_duplicates)
