@@ -252,6 +252,8 @@ void core_objects_list(struct core_call *call);
 void core_cluster_status(struct core_call *call);
 /* Writes the client endpoint that this node advertises to its peers; "" if the system chooses the port. */
 void core_advertised_endpoint(const struct config *config, char endpoint[HOST_PORT_SIZE]);
+/* Returns the members' login ports at their client hosts, separated by commas. The call owns the string. */
+struct slice core_list_login_addresses(struct core_call *call);
 /* Publishes the membership for the edges, if it has changed. */
 void core_membership_publish(struct core *core);
 void core_membership_list(struct core_call *call);

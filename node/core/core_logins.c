@@ -11,36 +11,9 @@
 #include "proto/policy/issuer.h"
 #include "proto/policy/login.h"
 
-/* Returns the address of a member's login port. Returns false if the member has none, or has not connected yet. */
-static bool find_login_address(const struct core *core, const struct replica_member *member, struct host_port *address)
-{
-    if (!lapse_is_ok(host_port_parse(member->address, address, NULL)))
-        return false;
-    address->port = peers_login_port(core->peers, member->id);
-    return address->port != 0;
-}
-
-static struct slice list_login_addresses(struct core_call *call)
-{
-    const struct replica_member *members = NULL;
-    uint32_t n = replica_members(call->core->replica, &members);
-    char *list = (char *)core_call_room(call, n * HOST_PORT_SIZE + 1);
-    size_t len = 0;
-    for (uint32_t i = 0; i < n; i++) {
-        struct host_port address;
-        if (!find_login_address(call->core, &members[i], &address))
-            continue;
-        if (len > 0)
-            list[len++] = ',';
-        host_port_format(&address, list + len);
-        len += strlen(list + len);
-    }
-    return slice_of(list, len);
-}
-
 void core_issuers_list(struct core_call *call)
 {
-    call->scan.login_addresses = list_login_addresses(call);
+    call->scan.login_addresses = core_list_login_addresses(call);
     call->roles = ROLE_OPERATOR;
     call->scan.kind = OBJECT_ISSUER;
     core_objects_list(call);

@@ -17,18 +17,46 @@ void core_advertised_endpoint(const struct config *config, char endpoint[HOST_PO
         host_port_format(address, endpoint);
 }
 
-/* A node that listens on all addresses is reached at the host of its peer address. */
+/* Finds the endpoint at which clients reach a member. Returns false if the member has not advertised one yet. A node
+ * that listens on all addresses is reached at the host of its peer address. */
+static bool find_client_endpoint(const struct core *core, const struct replica_member *member, struct host_port *client)
+{
+    struct host_port peer;
+    if (!lapse_is_ok(host_port_parse(peers_client_endpoint(core->peers, member->id), client, NULL)) ||
+        !lapse_is_ok(host_port_parse(member->address, &peer, NULL)))
+        return false;
+    if (host_is_wildcard(client->host))
+        memcpy(client->host, peer.host, sizeof client->host);
+    return true;
+}
+
 static void fill_member(const struct core *core, const struct replica_member *member, lapse_v1_Member *out)
 {
-    struct host_port client, peer;
+    struct host_port client;
     _Static_assert(sizeof out->endpoint >= HOST_PORT_SIZE, "an endpoint fits");
     out->id = member->id;
-    if (!lapse_is_ok(host_port_parse(peers_client_endpoint(core->peers, member->id), &client, NULL)) ||
-        !lapse_is_ok(host_port_parse(member->address, &peer, NULL)))
-        return;
-    if (host_is_wildcard(client.host))
-        memcpy(client.host, peer.host, sizeof client.host);
-    host_port_format(&client, out->endpoint);
+    if (find_client_endpoint(core, member, &client))
+        host_port_format(&client, out->endpoint);
+}
+
+struct slice core_list_login_addresses(struct core_call *call)
+{
+    const struct replica_member *members = NULL;
+    uint32_t n = replica_members(call->core->replica, &members);
+    char *list = (char *)core_call_room(call, n * HOST_PORT_SIZE + 1);
+    size_t len = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        struct host_port address;
+        uint16_t port = peers_login_port(call->core->peers, members[i].id);
+        if (port == 0 || !find_client_endpoint(call->core, &members[i], &address))
+            continue;
+        address.port = port;
+        if (len > 0)
+            list[len++] = ',';
+        host_port_format(&address, list + len);
+        len += strlen(list + len);
+    }
+    return slice_of(list, len);
 }
 
 void core_membership_publish(struct core *core)

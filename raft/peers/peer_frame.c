@@ -17,12 +17,12 @@ enum {
     HELLO_LOG_INDEX = 8,
     HELLO_LEVEL = 9,
     HELLO_RELEASE = 10,
-    HELLO_LOGIN_PORT = 16,
     HELLO_FOUND_TERM = 11,
     HELLO_FOUND_INDEX = 12,
     HELLO_MEMBERS = 13,
     HELLO_MEMBERS_INDEX = 14,
-    HELLO_CLIENT_ENDPOINT = 15
+    HELLO_CLIENT_ENDPOINT = 15,
+    HELLO_LOGIN_PORT = 16
 };
 
 lapse_result peer_hello_encode(const struct peer_hello *hello, struct buf *out)

@@ -145,7 +145,7 @@ class Failover(unittest.TestCase):
         self.wait_connected()
 
     def test_a_node_dies_after_it_has_used_a_code_or_a_refresh_token(self):
-        self.start_cluster()
+        self.start_cluster(lambda cluster: cluster.settings.update({"listen-advertise-client": lambda node: f"localhost:{node.client_port}"}))
         self.victims = queue.Queue()
         self.issuer.requests.clear()
         self.issuer.meanwhile = self.kill_calling_node
@@ -155,6 +155,8 @@ class Failover(unittest.TestCase):
 
         # If the provider accepts the refresh token again, the same command succeeds at another node.
         self.dev.log_in()
+        learned = json.loads(login_file(self.dev, "login.json").read_text())["nodes"]["login_addresses"]
+        self.assertCountEqual(learned.split(","), [f"localhost:{port}" for port in self.cluster.login_ports])
         tokens = dict(self.issuer.refresh_tokens)
         self.issuer.meanwhile = lambda: (self.issuer.refresh_tokens.update(tokens), self.kill_calling_node())
         self.assertIn("user:dev1", renew(self.dev))
