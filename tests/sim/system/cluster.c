@@ -79,6 +79,7 @@ static void run_node(void *arg)
     struct node *running;
     config.node_id = node->id;
     strcpy(config.data_dir, node->data_dir);
+    strcpy(config.client.host, node->host->name); /* Clients learn this address. */
     (void)snprintf(config.certificate, sizeof config.certificate, "spiffe://" TRUST_DOMAIN "/lapse/node/%" PRIu64,
                    node->id);
     if (!lapse_is_ok(node_start(&config, &running, &error)))
