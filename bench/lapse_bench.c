@@ -112,7 +112,7 @@ static const struct {
     {"fault", FAULT, "KIND", "kill or freeze; failover: partition, none; points: stop"},
     {"victim", VICTIM, "NODE", "leader or follower"},
     {"brief", BRIEF, NULL, "a short form, for function: its figures mean nothing"},
-    {"system", SYSTEM, "NAME", "lapse (default), etcd, redis, nats"},
+    {"system", SYSTEM, "NAME", "lapse (default), etcd, redis, nats, vault"},
     {"tuning", TUNING, "NAME", "of the system; see --list"},
     {"program", PROGRAM, "FILE", "the server's; otherwise lapsed of this build, or what PATH has"},
     {"lapsed", PROGRAM, "FILE", "the same"},
@@ -388,7 +388,11 @@ static int check_system(const struct command_line *line)
     const char *name = line->scenario->name;
     if ((needs & NEEDS_LAPSE) != 0 && kind != system_kinds[0])
         return usage_error("%s is about Lapse alone", name);
-    if (((needs & NEEDS_EXPIRY) != 0 && (kind->can & SYSTEM_CAN_EXPIRE) == 0) ||
+    if (kind->is_failover_only && options->endpoints != NULL)
+        return usage_error("%s can be measured only on a cluster that lapse-bench starts: remove --endpoints",
+                           kind->name);
+    if ((kind->is_failover_only && line->scenario != &scenario_failover) ||
+        ((needs & NEEDS_EXPIRY) != 0 && (kind->can & SYSTEM_CAN_EXPIRE) == 0) ||
         ((needs & NEEDS_FAIL_OVER) != 0 && (kind->can & SYSTEM_CAN_FAIL_OVER) == 0) ||
         ((needs & NEEDS_WATCH) != 0 && (kind->can & SYSTEM_CAN_WATCH) == 0))
         return usage_error("%s can't do what %s needs", kind->name, name);

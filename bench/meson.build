@@ -27,7 +27,8 @@ database_sources = files('databases/connections.c', 'databases/databases.c', 'da
 # A peer whose C library is not here is known by name all the same.
 peer_sources = files('peers/etcd/etcd.c', 'peers/etcd/etcd_clients.c', 'peers/etcd/etcd_messages.c', 'peers/nats.c', 'peers/nats_link.c',
   'peers/peer.c', 'peers/peer_ask.c', 'peers/peer_fleet.c', 'peers/peer_link.c', 'peers/peer_link_watchers.c',
-  'peers/peer_link_writer.c', 'peers/peer_pending.c', 'peers/redis/redis_push.c')
+  'peers/peer_link_writer.c', 'peers/peer_pending.c', 'peers/redis/redis_push.c', 'peers/vault/vault.c',
+  'peers/vault/vault_writer.c')
 hiredis_dep = dependency('hiredis', required: false)
 if hiredis_dep.found()
   peer_sources += files('peers/redis/redis.c', 'peers/redis/redis_watcher.c', 'peers/redis/redis_writer.c')

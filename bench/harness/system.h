@@ -1,4 +1,4 @@
-/* A system under test: a cluster of one kind (Lapse, etcd, Redis, NATS), as scenarios see it. Every scenario
+/* A system under test: a cluster of one kind (Lapse, etcd, Redis, NATS, Vault), as scenarios see it. Every scenario
  * runs the same code on all of them.
  *
  * What is compared: an *item* is a record whose end others must learn of: a grant that is revoked or expires, a key
@@ -45,6 +45,7 @@ struct system {
     char version[64]; /* "3.4.23" */
     char flags[512];  /* what a node was started with, for the report */
     const char *tuning;
+    const char *note; /* A finding that each report about this system includes; may be NULL. */
     /* Items from this one on are where no watcher looks, if the kind can do that; 0: none. Set before use. */
     uint32_t quiet_from;
     struct system_limited limited; /* the writers' loop's while it runs; of kinds that can tell */
@@ -78,6 +79,8 @@ struct system_kind {
     const char *package;        /* what to install when it is missing: "etcd-server" */
     const char *const *tunings; /* NULL-terminated; the first is "default" */
     unsigned can;               /* enum system_can */
+    bool is_failover_only;      /* It supports only `failover`, on a cluster that the benchmark starts. */
+    uint32_t rate_max;          /* Of revocations a second in `failover`; 0: no limit of its own. */
     int64_t ttl_ms_min;         /* the shortest deadline that it takes; 0: any */
     int64_t ttl_ms_step;        /* it takes multiples of this only; 0: any */
 

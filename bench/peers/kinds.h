@@ -4,6 +4,6 @@
 
 #include "bench/harness/system.h"
 
-extern const struct system_kind kind_etcd, kind_redis, kind_nats;
+extern const struct system_kind kind_etcd, kind_redis, kind_nats, kind_vault;
 
 #endif

@@ -11,10 +11,10 @@
 
 #define SILENCE_S 1
 
-static lapse_result connect_to(const char *address, int *fd, struct lapse_error *error)
+static lapse_result connect_to(const char *address, uint32_t silence_s, int *fd, struct lapse_error *error)
 {
     struct sockaddr_in at = {.sin_family = AF_INET};
-    const struct timeval silence = {.tv_sec = SILENCE_S};
+    const struct timeval silence = {.tv_sec = silence_s};
     char host[64];
     const char *colon = strrchr(address, ':');
     if (colon == NULL || !slice_to_cstr(slice_of(address, (size_t)(colon - address)), host, sizeof host) ||
@@ -57,9 +57,15 @@ static lapse_result converse(int fd, const char *request, const char *enough, ch
 lapse_result peer_ask(const char *address, const char *request, const char *enough, char *answer, size_t size,
                       struct lapse_error *error)
 {
+    return peer_ask_within(address, SILENCE_S, request, enough, answer, size, error);
+}
+
+lapse_result peer_ask_within(const char *address, uint32_t silence_s, const char *request, const char *enough,
+                             char *answer, size_t size, struct lapse_error *error)
+{
     int fd = -1;
     answer[0] = '\0';
-    lapse_result result = connect_to(address, &fd, error);
+    lapse_result result = connect_to(address, silence_s, &fd, error);
     if (!lapse_is_ok(result))
         return result;
     result = converse(fd, request, enough, answer, size, error);

@@ -9,6 +9,9 @@
  * second; then `answer` has what came before. */
 lapse_result peer_ask(const char *address, const char *request, const char *enough, char *answer, size_t size,
                       struct lapse_error *error) LAPSE_MUST_USE;
+/* The same with a timeout of `silence_s` seconds. */
+lapse_result peer_ask_within(const char *address, uint32_t silence_s, const char *request, const char *enough,
+                             char *answer, size_t size, struct lapse_error *error) LAPSE_MUST_USE;
 
 /* The text behind `"name":` in JSON that a server wrote, up to its end quote; false when it isn't there. */
 bool peer_json_text(const char *json, const char *name, char *out, size_t size);

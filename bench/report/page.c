@@ -150,7 +150,7 @@ static void write_stage_row(FILE *out, const char *label, const struct report *r
         struct samples *samples = find_stage(run, stage, suffix);
         if (samples == NULL)
             snprintf(cells[stage], sizeof cells[stage], "%s",
-                     is_lapse(run) || stage < STAGE_PERMIT ? "no samples" : "-");
+                     report_find_series(run, stage_name(stage)) != NULL ? "no samples" : "-");
         else
             snprintf(cells[stage], sizeof cells[stage], "%s / %s / %s (%zu)", format_percentile(samples, 50, p50),
                      format_percentile(samples, 99, p99), format_percentile(samples, 100, max), samples->n);
@@ -300,7 +300,9 @@ static void write_method(FILE *out, const struct page *page)
                               "node receives SIGSTOP. A partitioned node loses its packets to and from other nodes, "
                               "while clients still reach it. All nodes and clients share the machine below.");
     html_facts(out);
-    html_fact(out, stage_label(STAGE_COMMITTED), "The call has returned, or the first subscriber has the event.");
+    html_fact(out, stage_label(STAGE_COMMITTED),
+              "The call has returned, or the first subscriber has the event. Vault returns after it has dropped the "
+              "database role.");
     html_fact(out, stage_label(STAGE_SUBSCRIBER),
               "All subscribers have the event. They leave a silent node after 3 s (Lapse), 8 s (etcd) or 10 s (NATS). "
               "A revocation does not wait for them.");

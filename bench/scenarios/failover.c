@@ -288,15 +288,17 @@ static lapse_result check_load(struct bench *bench, struct lapse_error *error)
     struct bench_settings *settings = &bench->settings;
     bool is_running = bench->options.endpoints != NULL;
     uint32_t rate_max = settings->points > 0 ? RATE_ENFORCED_MAX : RATE_MAX;
+    if (bench->kind->rate_max != 0)
+        rate_max = bench->kind->rate_max;
     if (settings->rounds == 0)
         settings->rounds = settings->brief || is_running ? 1 : ROUNDS;
     if (settings->rate == 0)
-        settings->rate = settings->brief ? RATE_BRIEF : RATE;
+        settings->rate = (uint32_t)min_i64(settings->brief ? RATE_BRIEF : RATE, rate_max);
     if (settings->seconds == 0)
         settings->seconds = settings->brief ? 1 : is_running ? SECONDS_RUNNING_CLUSTER : SECONDS_AFTER_FAULT;
     if (settings->rate > rate_max)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most %u with --wait %s, not %u", rate_max,
-                          settings->wait, settings->rate);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "--rate is at most %u for %s with --wait %s, not %u", rate_max,
+                          bench->kind->name, settings->wait, settings->rate);
     if ((uint64_t)settings->rate * (settings->seconds + 1) * settings->rounds > REVOCATIONS_MAX)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
                           "more than %u revocations: lower --rate, --seconds or --rounds", REVOCATIONS_MAX);
@@ -328,7 +330,7 @@ const struct scenario scenario_failover = {
     .summary = "a node is killed, frozen or partitioned: time until commit, last subscriber, last permit, enforced",
     .flags = "--rounds --rate --seconds --fault --victim --wait --points --lease --plots",
     .endpoint_flags = "--rate --seconds --wait --points --lease --metrics --plots",
-    .needs = NEEDS_FAIL_OVER | NEEDS_WATCH | NEEDS_THREE_NODES,
+    .needs = NEEDS_FAIL_OVER | NEEDS_THREE_NODES,
     .check = check,
     .run = run,
 };

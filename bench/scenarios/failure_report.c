@@ -10,14 +10,13 @@
 #include "base/check.h"
 #include "bench/lapse/cluster.h"
 #include "bench/lapse/partition.h"
+#include "bench/peers/kinds.h"
 #include "bench/report/page.h"
 #include "bench/scenarios/scenario.h"
 
 #define NS_PER_S 1000000000LL
-/* No run starts after this time, which leaves the last run a minute and a half of the ten minutes. */
-#define BUDGET_S 510
-/* A run of Lapse gets this many times the share of a peer's run. */
-#define LAPSE_WEIGHT 2
+/* No run starts after this time, which leaves the last run two of the ten minutes. */
+#define BUDGET_S 480
 
 /* Kills come last, because a restarted node detects a silent leader more slowly during its first minute. */
 static const struct {
@@ -48,6 +47,9 @@ static void plan_system(struct plan *plan, const struct system_kind *kind, const
         if ((strcmp(faults[i].fault, "partition") == 0 && !can_partition) ||
             (strcmp(faults[i].fault, "none") == 0 && kind != &kind_lapse))
             continue;
+        /* Without subscribers, a follower's failure affects nothing that is measured. */
+        if (strcmp(faults[i].victim, "follower") == 0 && (kind->can & SYSTEM_CAN_WATCH) == 0)
+            continue;
         CHECK(plan->n_steps < ARRAY_LEN(plan->steps));
         plan->steps[plan->n_steps++] = (struct step){kind, tuning, faults[i].fault, faults[i].victim};
     }
@@ -58,7 +60,7 @@ static void plan_peer(struct plan *plan, const struct system_kind *kind)
     if ((kind->can & SYSTEM_CAN_FAIL_OVER) == 0) {
         page_add_omission(&plan->page, "%s has no automatic failover.", kind->name);
     } else if (!kind->is_here()) {
-        page_add_omission(&plan->page, "%s is not installed (package %s).", kind->name, kind->package);
+        page_add_omission(&plan->page, "%s is not installed. It needs %s.", kind->name, kind->package);
     } else {
         for (const char *const *tuning = kind->tunings; *tuning != NULL; tuning++)
             if (strcmp(*tuning, "default") == 0 || strcmp(*tuning, "tuned") == 0)
@@ -83,9 +85,10 @@ static void plan_steps(struct plan *plan)
         plan_peer(plan, system_kinds[i]);
 }
 
+/* Returns the step's share of the time. Lapse gets more for more rounds, and Vault because it starts slowly. */
 static int64_t weight_of(const struct step *step)
 {
-    return step->kind == &kind_lapse ? LAPSE_WEIGHT : 1;
+    return step->kind == &kind_lapse || step->kind == &kind_vault ? 2 : 1;
 }
 
 /* Returns the time by which the step should be complete, or 0. The baseline uses the time in which the cluster settles. */
@@ -117,6 +120,8 @@ static lapse_result step_prepare(struct plan *plan, const struct step *step, str
     if (step->kind != &kind_lapse) {
         bench->settings.wait = "committed";
         bench->settings.points = bench->settings.lease = 0;
+        if (step->kind->rate_max != 0 && bench->settings.rate > step->kind->rate_max)
+            bench->settings.rate = step->kind->rate_max;
         bench->options.program = NULL;
         bench->options.flags = NULL;
     }
@@ -155,8 +160,10 @@ static lapse_result run_steps(struct plan *plan, FILE *out, struct lapse_error *
             return lapse_fail(error, LAPSE_CANCELLED, "interrupted");
         }
         if (plan->end_ns != 0 && bench_now_ns() > plan->end_ns) {
-            page_add_omission(&plan->page, "The last %zu runs, for lack of time. --rounds removes the time limit.",
-                              left);
+            page_add_omission(
+                &plan->page,
+                "%zu of the runs, starting with %s (%s), for lack of time. --rounds removes the time limit.", left,
+                step->kind->name, step->tuning);
             break;
         }
         if (!lapse_is_ok(step_run(plan, step, out, &failure)) && lapse_is_ok(result))

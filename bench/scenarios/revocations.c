@@ -21,14 +21,16 @@ struct revocations {
     uint32_t first, n, n_started;
     struct writer_pool *pool;
     struct writer_pool_write *writes;
-    struct watcher_times *subscribers;
-    struct guarded *guarded; /* NULL with --wait committed. */
+    struct watcher_times *subscribers; /* NULL if the system has none. */
+    struct guarded *guarded;           /* NULL with --wait committed. */
     struct revocation_times *times;
 };
 
-enum stage revocations_stages(const struct bench_settings *settings)
+enum stage revocations_stages(const struct bench *bench)
 {
-    return settings->points > 0 ? STAGES : STAGE_PERMIT;
+    if ((bench->kind->can & SYSTEM_CAN_WATCH) == 0)
+        return STAGE_SUBSCRIBER;
+    return bench->settings.points > 0 ? STAGES : STAGE_PERMIT;
 }
 
 static lapse_result guards_open(struct revocations *r, struct lapse_error *error)
@@ -59,7 +61,7 @@ lapse_result revocations_open(struct bench *bench, uint32_t n, struct revocation
         result = system_make_items(bench->system, bench->writers, r->first, n, 0, error);
     if (lapse_is_ok(result) && bench->settings.points > 0)
         result = guards_open(r, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) && revocations_stages(bench) > STAGE_SUBSCRIBER)
         result = watcher_times_subscribe(bench->system, bench->watchers, bench->next_item, &r->subscribers, error);
     if (lapse_is_ok(result))
         result = writer_pool_open(bench->system, bench->writers, &r->pool, error);
@@ -119,7 +121,7 @@ lapse_result revocations_wait(struct revocations *r, struct lapse_error *error)
 {
     uint64_t missing; /* revocations_finish() counts them. */
     lapse_result result = writer_pool_wait(r->pool, CALL_TIMEOUT_MS, error);
-    if (lapse_is_ok(result))
+    if (lapse_is_ok(result) && r->subscribers != NULL)
         result = watcher_times_wait(r->subscribers, r->first, r->n_started, STAGE_TIMEOUT_MS, &missing, error);
     if (lapse_is_ok(result) && r->guarded != NULL)
         wait_for_guards(r);
@@ -128,10 +130,12 @@ lapse_result revocations_wait(struct revocations *r, struct lapse_error *error)
 
 static struct revocation_times read_times(const struct revocations *r, const struct writer_pool_write *write)
 {
-    struct revocation_times times = {.due_ns = write->due_ns};
+    struct revocation_times times = {.due_ns = write->due_ns, .stage_ns[STAGE_COMMITTED] = write->acked_ns};
+    if (r->subscribers == NULL)
+        return times;
     int64_t first_ns = watcher_times_first_ns(r->subscribers, write->item), acked_ns = write->acked_ns;
-    times.stage_ns[STAGE_COMMITTED] =
-        first_ns != 0 && acked_ns != 0 ? min_i64(first_ns, acked_ns) : max_i64(first_ns, acked_ns);
+    if (first_ns != 0 && (acked_ns == 0 || first_ns < acked_ns))
+        times.stage_ns[STAGE_COMMITTED] = first_ns;
     times.stage_ns[STAGE_SUBSCRIBER] = watcher_times_last_ns(r->subscribers, write->item);
     if (r->guarded == NULL)
         return times;
@@ -152,7 +156,7 @@ const struct revocation_times *revocations_finish(struct revocations *r)
         const int64_t *stage_ns = r->times[i].stage_ns;
         bool is_complete = true;
         r->times[i] = read_times(r, &r->writes[i]);
-        for (enum stage stage = 0; stage < revocations_stages(&r->bench->settings); stage++)
+        for (enum stage stage = 0; stage < revocations_stages(r->bench); stage++)
             is_complete = is_complete && stage_ns[stage] != 0;
         incomplete += !is_complete;
         late += stage_ns[STAGE_ENFORCED] != 0 && stage_ns[STAGE_PERMIT] > stage_ns[STAGE_ENFORCED];
@@ -188,6 +192,6 @@ void revocations_record(struct report *report, const struct revocation_times *ti
 
 void revocations_mark(struct bench *bench, enum report_mark mark, int64_t at_ns, const char *what)
 {
-    for (enum stage stage = 0; stage < revocations_stages(&bench->settings); stage++)
+    for (enum stage stage = 0; stage < revocations_stages(bench); stage++)
         report_moment(bench->report, stage_name(stage), mark, at_ns, what);
 }

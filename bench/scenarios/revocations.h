@@ -2,7 +2,7 @@
  *
  *   due --> committed --> last subscriber --> last permit --> enforced
  *
- * A subscriber starts at each node. With --wait enforced, guards with open sessions start at each node, too
+ * A subscriber starts at each node, if the system has them. With --wait enforced, guards with open sessions start at each node, too
  * (bench/lapse/guarded.h), and each Revoke call returns only when its revocation is enforced. The commit is then
  * observed through the first subscriber that receives the event. */
 #ifndef LAPSE_BENCH_SCENARIOS_REVOCATIONS_H
@@ -18,8 +18,8 @@ struct revocation_times {
     int64_t stage_ns[STAGES]; /* 0: not reached. Never before due_ns. */
 };
 
-/* Returns the number of stages that a run with these settings measures. */
-enum stage revocations_stages(const struct bench_settings *settings);
+/* Returns the number of stages that the run measures. */
+enum stage revocations_stages(const struct bench *bench);
 
 /* Creates `n` items and connects all clients. Call revocations_close() after a failure, too. */
 lapse_result revocations_open(struct bench *bench, uint32_t n, struct revocations **revocations,

@@ -233,12 +233,19 @@ class BenchTest(unittest.TestCase):
     def test_each_peer_that_is_here_is_measured_by_the_same_scenario(self):
         here = [line.split()[0] for line in self.bench("--list").stdout.splitlines() if line.split()[1].startswith("here")]
         self.assertIn("lapse", here)
-        for system in here[1:]:
+        for system in [name for name in here[1:] if name != "vault"]:
             with self.subTest(system):
                 report = self.measure("revocation", "--system", system)
                 self.assertEqual(report["system"]["name"], system)
                 self.assertGreater(report["samples"]["last"]["n"], 0)
                 print(f"{system}: ok", flush=True)
+
+    if shutil.which("vault"):  # Debian has no package of it, so its absence is not a skip.
+        def test_vault_revokes_leases_after_its_leader_is_killed(self):
+            report = self.measure("failover", "--system", "vault", "--tuning", "tuned", "--rounds", 2)
+            self.assertEqual(set(report["series"]), {"committed"})
+            self.assertEqual(report["samples"]["committed_after"]["n"], 20)
+            self.assertIn("new logins failed", " ".join(report["notes"]))
 
     def live(self, cluster):
         """Requests and grants that could still let somebody in, or could soon."""
@@ -423,6 +430,8 @@ class BenchTest(unittest.TestCase):
             ("failover", "--system", "db2"): ["db2"],
             ("expiry", "--system", "nats"): ["nats"],
             ("agent", "--system", "etcd"): ["agent"],
+            ("throughput", "--system", "vault"): ["vault", "throughput"],
+            ("failover", "--system", "vault", "--rate", "11"): ["--rate", "10"],
             ("expiry", "--tuning", "warp"): ["warp"],
             ("restart", "--items", "10", "--writes", "100"): ["writes", "items"],
             ("overrun", "--items", "100000"): ["items"],
@@ -464,7 +473,7 @@ class BenchTest(unittest.TestCase):
         listed = {line.split()[0]: line for line in self.bench("--list", env={**self.env, "PATH": ""}).stdout.splitlines()}
         missing = [name for name, line in listed.items() if "not here" in line]
         for system in missing:
-            done = self.bench("memory", "--brief", "--system", system, code=1, env={**self.env, "PATH": ""})
+            done = self.bench("failover" if system == "vault" else "memory", "--brief", "--system", system, code=1, env={**self.env, "PATH": ""})
             self.assertIn(f"{system} is not here: install", done.stderr)
 
     def test_a_report_that_can_not_be_written_is_an_error(self):
