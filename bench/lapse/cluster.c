@@ -97,7 +97,8 @@ void cluster_user(const struct system *system, const char *name, uint32_t node, 
                                                   .certificate = user->certificate,
                                                   .key = user->key,
                                                   .authorities = user->authorities,
-                                                  .backoff_max_ms = 100};
+                                                  .backoff_max_ms = 100,
+                                                  .fixed_endpoints = node != 0};
 }
 
 static lapse_result identity_load(struct cluster *cluster, const char *name, struct ssl_ctx_st **tls,

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
@@ -84,19 +85,25 @@ lapse_result lapse_points_open_here(const struct cluster_user *user, uint32_t fi
     struct lapse_points *points = *out = mem_calloc(1, sizeof *points);
     struct client_thread *thread = NULL;
     lapse_result result = n > THREADS_MAX || counts != NULL ? client_thread_new(&thread, error) : lapse_ok();
+    /* The points start with a stored membership, as they do with a state directory. Only the first ones confirm it. */
+    char membership_file[] = P_tmpdir "/lapse-bench-members-XXXXXX";
+    struct cluster_user stored = *user;
+    const int fd = mkstemp(membership_file);
+    stored.options.membership_file = fd >= 0 && close(fd) == 0 ? membership_file : NULL;
     points->here = mem_calloc(n, sizeof *points->here);
     while (points->n < n && lapse_is_ok(result)) {
         points->here[points->n].counts = counts != NULL ? counts : &points->counts;
         if (points->n >= AT_ONCE)
             result = wait_ready(points->here[points->n - AT_ONCE].guard, lease_ms, error);
         if (lapse_is_ok(result))
-            result = point_open(thread, user, first + points->n, lease_ms, &points->here[points->n], error);
+            result = point_open(thread, &stored, first + points->n, lease_ms, &points->here[points->n], error);
         points->n += lapse_is_ok(result);
     }
     if (thread != NULL)
         client_thread_unref(thread);
     for (uint32_t i = 0; i < points->n && lapse_is_ok(result); i++)
         result = wait_ready(points->here[i].guard, lease_ms, error);
+    (void)unlink(membership_file);
     return result;
 }
 
