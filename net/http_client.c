@@ -1,5 +1,6 @@
 #include "net/http_client.h"
 
+#include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -238,4 +239,13 @@ void http_client_close(struct http_client *client)
 {
     curl_easy_cleanup(client->curl);
     client->curl = NULL;
+}
+
+struct x509_st *http_client_peer_certificate(const struct http_client *client)
+{
+    const struct curl_tlssessioninfo *session = NULL;
+    CHECK(curl_easy_getinfo(client->curl, CURLINFO_TLS_SSL_PTR, &session) == CURLE_OK);
+    if (session->backend != CURLSSLBACKEND_OPENSSL || session->internals == NULL)
+        return NULL;
+    return SSL_get0_peer_certificate(session->internals);
 }

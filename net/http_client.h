@@ -50,5 +50,7 @@ void http_client_close(struct http_client *client);
  * CURLOPT_RESOLVE, which the caller frees. It is NULL on failure, and for a host that is left to libcurl, such as a numeric
  * address. Returns CURLE_OPERATION_TIMEDOUT while the lookup is in progress, or CURLE_COULDNT_RESOLVE_HOST. */
 CURLcode http_resolve_url(const char *url, uint32_t timeout_ms, struct curl_slist **addresses);
+/* Returns the certificate that the server has presented (borrowed), or NULL. Call it from a callback of the transfer. */
+struct x509_st *http_client_peer_certificate(const struct http_client *client);
 
 #endif

@@ -175,6 +175,7 @@ static struct login_attempt *attempt_new(const struct login_options *options, co
     attempt->port.address = copy(attempt, options->address);
     attempt->port.ca_file = copy(attempt, ca_file == NULL ? options->ca_file : ca_file);
     if (strcmp(text_of(before, "address"), options->address) == 0) {
+        attempt->port.directory = attempt->options.directory;
         attempt->usual = copy(attempt, json_string_value(json_object_get(before, "issuer")));
         if (options->ca_file == NULL)
             attempt->port.ca_file = copy(attempt, json_string_value(json_object_get(before, "ca_file")));
@@ -656,6 +657,7 @@ static lapse_result renew(const char *directory, json_t *state, struct lapse_err
     struct renewal renewal = {.directory = directory,
                               .state = state,
                               .port = {.address = text_of(state, "address"),
+                                       .directory = directory,
                                        .ca_file = json_string_value(json_object_get(state, "ca_file")),
                                        .nodes = json_incref(json_object_get(state, "nodes")),
                                        .waits_for_quorum = !is_valid(directory),

@@ -12,6 +12,8 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "client/lib/membership.h"
+#include "client/login/login.h"
 #include "client/login/login_targets.h"
 #include "net/http_client.h"
 #include "net/tls/certificate.h"
@@ -38,6 +40,7 @@ struct probe {
     bool expects_node; /* The server must present a node certificate. */
     bool is_sent;      /* The current request was sent. */
     bool is_untrusted;
+    bool is_removed;  /* The server has presented the certificate of a removed node. */
     int64_t retry_ms; /* Boot time at which a node without a quorum is probed again; 0: never. */
     struct lapse_error error;
 };
@@ -47,6 +50,7 @@ struct selection {
     struct login_port *port;
     CURLM *multi;
     struct curl_slist *headers;
+    struct membership membership;
     char given[LOGIN_ADDRESS_SIZE]; /* HOST:PORT of the first address that the user gave. */
     struct login_target targets[LIMIT_LOGIN_TARGETS];
     struct probe probes[LIMIT_LOGIN_TARGETS];
@@ -72,12 +76,15 @@ static CURLcode on_tls_context(CURL *curl, void *context, void *arg)
     return CURLE_OK;
 }
 
-/* libcurl silently resends a request if a reused connection closes without a response. This callback prevents that. */
+/* Runs before each request. libcurl silently resends a request if a reused connection closes without a response, which
+ * this callback prevents. */
 static int on_connected(void *arg, char *remote_ip, char *local_ip, int remote_port, int local_port)
 {
     struct probe *probe = arg;
     (void)remote_ip, (void)local_ip, (void)remote_port, (void)local_port;
-    if (probe->is_sent)
+    X509 *leaf = http_client_peer_certificate(&probe->client);
+    probe->is_removed = leaf != NULL && membership_is_removed(&probe->selection->membership, certificate_node_id(leaf));
+    if (probe->is_sent || probe->is_removed)
         return CURL_PREREQFUNC_ABORT;
     probe->is_sent = true;
     return CURL_PREREQFUNC_OK;
@@ -177,6 +184,8 @@ static lapse_result finish_request(struct probe *probe, CURLcode code, json_t **
 {
     (void)curl_easy_getinfo(probe->client.curl, CURLINFO_RESPONSE_CODE, &probe->status);
     probe->is_untrusted = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    if (probe->is_removed)
+        return lapse_fail(&probe->error, LAPSE_UNAVAILABLE, "the node was removed from the cluster");
     return code == CURLE_OK ? parse_response(probe, response)
                             : lapse_fail(&probe->error, LAPSE_UNAVAILABLE, "%s", describe_failure(code));
 }
@@ -203,7 +212,10 @@ static struct probe *poll_requests(struct selection *selection, CURLcode *code)
 static struct selection *selection_new(struct login_port *port)
 {
     struct selection *selection = mem_calloc(1, sizeof *selection);
+    char path[LOGIN_PATH_SIZE];
     selection->port = port;
+    if (port->directory != NULL)
+        membership_load(login_file(port->directory, LOGIN_MEMBERS_FILE, path), &selection->membership);
     selection->multi = curl_multi_init();
     selection->headers = curl_slist_append(NULL, "Content-Type: application/json");
     CHECK(selection->multi != NULL && selection->headers != NULL);

@@ -14,8 +14,9 @@
 #include "base/result.h"
 
 struct login_port {
-    const char *address; /* "login.example.com", "HOST:PORT", or several of these separated by commas. */
-    const char *ca_file; /* CA certificates to trust for `address`; NULL: the system's. */
+    const char *address;   /* "login.example.com", "HOST:PORT", or several of these separated by commas. */
+    const char *ca_file;   /* CA certificates to trust for `address`; NULL: the system's. */
+    const char *directory; /* The login's directory, whose stored membership lists the removed nodes; may be NULL. */
     /* What earlier calls learned about the nodes, or NULL. Each successful probe replaces it. The caller may store it
      * for later calls, and releases it. */
     json_t *nodes;

@@ -23,6 +23,8 @@ bool certificate_authority_domain(const X509 *authority, char domain[LIMIT_PRINC
 /* For a TLS context that another library has configured: in addition to a valid chain, the server must have the identity
  * of a node of the trust domain. `domain` must stay valid until the handshake completes. */
 void certificate_require_node(SSL_CTX *context, const char *domain);
+/* Returns the ID of the node that a leaf certificate names, or 0. It does not verify the certificate. */
+uint64_t certificate_node_id(X509 *leaf);
 
 bool certificate_mark_login_authority(X509 *authority);
 bool certificate_is_login_authority(const X509 *authority);

@@ -237,6 +237,12 @@ static int verify_node(X509_STORE_CTX *store, void *expected_domain)
     return 0;
 }
 
+uint64_t certificate_node_id(X509 *leaf)
+{
+    char principal[LIMIT_PRINCIPAL + 1], domain[LIMIT_PRINCIPAL + 1];
+    return lapse_is_ok(tls_leaf_principal(leaf, NULL, "", principal, domain, NULL)) ? spiffe_node_id(principal) : 0;
+}
+
 void certificate_require_node(SSL_CTX *context, const char *domain)
 {
     SSL_CTX_set_cert_verify_callback(context, verify_node, (void *)domain);

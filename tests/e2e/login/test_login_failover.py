@@ -56,14 +56,31 @@ class Failover(unittest.TestCase):
         statuses = lambda: map(self.cluster.try_status, self.cluster.nodes)  # noqa: E731
         eventually("all nodes are connected", lambda: all(status and all(node.link != "unreachable" for node in status.nodes) for status in statuses()))
 
+    def serve_as(self, name):
+        """Starts an HTTPS server with this certificate. Returns its address, and the list of paths that it is sent."""
+        requests = []
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                requests.append(self.path)
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(*self.cluster.pki.files(name)[:2])
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        server.handle_error = lambda *args: None
+        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        self.addCleanup(server.shutdown)
+        return f"127.0.0.1:{server.server_port}", requests
+
     def deny(self, identity):
         self.deny_list.write_text(identity)
         for node in self.cluster.nodes[1:]:
             node.process.send_signal(signal.SIGHUP)
 
-    def test_a_certificate_is_renewed_when_its_signer_is_removed(self):
+    def test_a_removed_node_neither_signs_for_a_login_nor_receives_its_credentials(self):
         self.start_cluster()
         self.dev.log_in()
+        self.dev.lapse("whoami")
         before = login_file(self.dev, "certificate.pem").read_text()
         signer, = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in before)
         signer.kill()
@@ -73,6 +90,12 @@ class Failover(unittest.TestCase):
             len(self.cluster.call("operator", "Cluster", "ListMembers", node).members) == 2 for node in self.cluster.nodes))
         self.assertIn("user:dev1", self.dev.lapse("whoami", "--timeout", f"{PATIENCE_S}s"))
         self.assertNotIn(self.cluster.signer(signer, "pem").read_text(), login_file(self.dev, "certificate.pem").read_text())
+
+        address, requests = self.serve_as(f"node{signer.id}")
+        file = login_file(self.dev, "login.json")
+        file.write_text(json.dumps(json.loads(file.read_text()) | {"address": address, "nodes": None}))
+        self.assertIn(f"{address}: the node was removed", renew(self.dev, code=EXIT_UNAVAILABLE))
+        self.assertEqual(requests, [])
 
     def test_logins_and_renewals_continue_when_the_known_node_is_frozen_partitioned_or_killed(self):
         self.start_cluster()
@@ -189,7 +212,7 @@ class Failover(unittest.TestCase):
         self.dev.log_in()
         self.cluster.nodes[0].kill()
         self.wait_for_leader_among(self.cluster.nodes[1:])
-        file, requests = login_file(self.dev, "login.json"), []
+        file = login_file(self.dev, "login.json")
 
         def keep_only(address):
             state = json.loads(file.read_text())
@@ -200,18 +223,9 @@ class Failover(unittest.TestCase):
             keep_only(address)
             self.assertIn("user:dev1", renew(self.dev))
 
-        class Impostor(http.server.BaseHTTPRequestHandler):
-            def do_POST(self):
-                requests.append(self.path)
-        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Impostor))
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(*self.cluster.pki.files("impostor")[:2])
-        server.socket = context.wrap_socket(server.socket, server_side=True)
-        server.handle_error = lambda *args: None
-        threading.Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
-        self.addCleanup(server.shutdown)
-        keep_only(f"127.0.0.1:{server.server_port}")
-        self.assertIn(f"127.0.0.1:{server.server_port}: certificate not trusted", renew(self.dev, code=EXIT_UNAVAILABLE))
+        address, requests = self.serve_as("impostor")
+        keep_only(address)
+        self.assertIn(f"{address}: certificate not trusted", renew(self.dev, code=EXIT_UNAVAILABLE))
         self.assertEqual(requests, [])
 
 

@@ -670,8 +670,8 @@ Test(peers, a_hello_that_is_too_long_is_refused_by_its_header)
     struct rogue rogue;
     start(1, "lab-1");
     rogue_connect(&rogue, "n2");
-    rogue_write(&rogue, "\0\0\4\1", 4);
-    expect_turned_away(&rogue, "a frame of 1025 bytes; at most 1024");
+    rogue_write(&rogue, "\0\0\6\1", 4);
+    expect_turned_away(&rogue, "a frame of 1537 bytes; at most 1536");
 }
 
 Test(peers, an_oversized_or_empty_frame_ends_the_link)
