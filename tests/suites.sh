@@ -21,7 +21,7 @@ suite unit       default 'tools'       'Criterion tests of single modules, with 
 suite fuzz       default 'tools'       'Mutated input for every parser, with sanitizers'
 suite sim        default 'build'       'Deterministic simulation with injected faults'
 suite e2e        default 'build npm'   'Real clusters with real clients, proxies and databases'
-suite fault      default 'build'       'Attacks, partitions and failing disks against real clusters'
+suite fault      default 'build npm'   'Attacks, partitions and failing disks against real clusters'
 suite chaos      default 'build npm'   'Random faults against a real cluster for LAPSE_CHAOS_SECONDS'
 suite house      default 'build'       'Formatting, includes, links, documents and the test runner'
 suite peers      --all   'bench build' 'The benchmark against NATS'

@@ -25,7 +25,6 @@ from postgres import Postgres
 from provisioner import Provisioner
 from proxies import Process, shipped, write_nginx
 
-LEASE_MS = 3000
 PROVISIONED_SCHEMA = """
 CREATE ROLE stock_read; CREATE ROLE archive_read; CREATE ROLE lapse_provisioner LOGIN;
 GRANT pg_signal_backend, pg_read_all_stats TO lapse_provisioner;
@@ -74,9 +73,13 @@ class Member:
 class Deployment:
     """Starts everything. There is no teardown: the sandbox removes all processes and files."""
 
+    lease_ms = 3000
+    agent_names = "web1", "web2"
+
     def __init__(self):
-        places = network.Network(8).places
-        self.cluster = Cluster(places=[(place.address, place.command) for place in places[:3]]).__enter__()
+        self.network = network.Network(3)
+        places = list(self.network.places)
+        self.cluster = self.create_cluster([(place.address, place.command) for place in places]).__enter__()
         self.dir = self.cluster.dir
         self.nodes = [Member(f"node{node.id}", "node", place, node) for node, place in zip(self.cluster.nodes, places)]
         self.start_postgres()
@@ -84,14 +87,17 @@ class Deployment:
         self.web_users = self.dir / "users"
         self.web_users.touch(0o644)
         self.web_port, self.agent_port = free_ports(2)
-        self.agents = [self.create_agent("web1", places[3]), self.create_agent("web2", places[4])]
-        self.proxy = Member("pg-proxy", "proxy", places[5], test_proxy.Proxy(self, "pg-proxy", lease_ms=LEASE_MS), signal.SIGINT)
-        self.provisioner = Member("pg-provisioner", "provisioner", places[6], self.configure_provisioner("stock"))
-        self.gateway = self.create_gateway(places[7])
+        self.agents = [self.create_agent(name, self.network.add_place()) for name in self.agent_names]
+        self.proxy = Member("pg-proxy", "proxy", self.network.add_place(), test_proxy.Proxy(self, "pg-proxy", lease_ms=self.lease_ms), signal.SIGINT)
+        self.provisioner = Member("pg-provisioner", "provisioner", self.network.add_place(), self.configure_provisioner("stock"))
+        self.gateway = self.create_gateway(self.network.add_place())
         self.points = [*self.agents, self.proxy, self.provisioner, self.gateway]
         self.members = self.nodes + self.points
         for point in self.points:
             point.start()
+
+    def create_cluster(self, places):
+        return Cluster(places=places)
 
     def start_postgres(self):
         # With "mmap", a killed server leaves nothing in /dev/shm.
@@ -132,7 +138,7 @@ authorities = {ca}
 [point]
 id = {name}
 scope = {name}/*
-lease-ms = {LEASE_MS}
+lease-ms = {self.lease_ms}
 state-directory = {self.dir / f"{name}-state"}
 [http]
 listen = 127.0.0.1:{self.agent_port}
@@ -153,11 +159,11 @@ kind = postgresql
 resource = db/prod/{database}
 server = {self.server.conninfo("lapse_provisioner", "stock")}
 role.read = {database}_read
-""", LEASE_MS)
+""", self.lease_ms)
 
     def create_gateway(self, place):
         self.tool_server = peers.Server(self.dir)
         settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / 'mcp-tools-state'}\n"
-        self.mcp = Gateway(self.cluster, "tools", self.tool_server.command("old"), more=settings, lease_ms=LEASE_MS)
+        self.mcp = Gateway(self.cluster, "tools", self.tool_server.command("old"), more=settings, lease_ms=self.lease_ms)
         program = Process("mcp-tools", self.dir, LAPSE, "mcp", self.mcp.file, *self.mcp.command)
         return Member("mcp-tools", "gateway", place, program, signal.SIGINT)

@@ -14,7 +14,7 @@ import sys
 import tempfile
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / directory) for directory in ("e2e", "e2e/databases", "e2e/mcp", "e2e/servers", "fault")]
+sys.path += [str(TESTS / directory) for directory in ("e2e", "e2e/databases", "e2e/mcp", "e2e/records", "e2e/scim", "e2e/servers", "fault")]
 
 import network  # noqa: E402
 import peers  # noqa: E402, F401  (The import installs the MCP server from npm, which is impossible in the private network.)
@@ -36,11 +36,11 @@ def run(main):
         sys.stdout.flush()
         os._exit(code)  # After a failure, threads may still be blocked in a request.
     if os.getuid() != 0 or subprocess.run([*UNSHARE, "ip", "link", "add", "br0", "type", "bridge"], capture_output=True).returncode != 0:
-        print("skipped: the chaos tests require root and permission to create namespaces")
+        print("skipped: this test requires root and permission to create namespaces")
         sys.exit(network.SKIPPED)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, lambda received, _: sys.exit(128 + received))
     with tempfile.TemporaryDirectory(prefix="lapse-chaos-") as directory:
-        environment = {**os.environ, "LAPSE_IN_SANDBOX": "1", "TMPDIR": directory}
+        environment = {**os.environ, "LAPSE_IN_SANDBOX": "1", "LAPSE_IN_MOUNT_NAMESPACE": "1", "TMPDIR": directory}
         # subprocess.run kills its child when a signal handler raises SystemExit.
         sys.exit(subprocess.run([*UNSHARE, *INIT, sys.executable, "-u", *sys.argv], env=environment).returncode)

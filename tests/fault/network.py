@@ -92,6 +92,10 @@ class Network:
             ip("link", "set", "br0", "up")
         self.places = [Place(i + 1) for i in range(places)]
 
+    def add_place(self):
+        self.places.append(Place(len(self.places) + 1))
+        return self.places[-1]
+
     def cut(self, some, others, there=True, back=True):
         for a in some:
             for b in others:

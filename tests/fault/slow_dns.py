@@ -57,12 +57,13 @@ class NameServer:
     delay_s    how long each query waits for its response; math.inf holds all responses until the value is lowered
     is_failing responds with SERVFAIL
     lookups    counts the queries of type A for each name
+    clients    counts the queries from each source address
     """
 
     def __init__(self, zone, address="127.0.0.53"):
         self.zone, self.address = dict(zone), address
         self.delay_s, self.is_failing = 0, False
-        self.lookups = collections.Counter()
+        self.lookups, self.clients = collections.Counter(), collections.Counter()
 
     def __enter__(self):
         assert os.environ.get("LAPSE_IN_MOUNT_NAMESPACE"), "call slow_dns.enter() first"
@@ -94,6 +95,7 @@ class NameServer:
                 query, client = self.socket.recvfrom(512)
                 name, record_type, _ = parse_question(query)
                 self.lookups[name] += record_type == TYPE_OF_IP_VERSION[4]
+                self.clients[client[0]] += 1
                 waiting.append((time.monotonic(), query, client))
             while waiting and time.monotonic() - waiting[0][0] >= self.delay_s:
                 _, query, client = waiting.popleft()

@@ -29,7 +29,7 @@ ENDED = "https://schemas.openid.net/secevent/caep/event-type/session-revoked"
 class Receiver:
     """Keeps what it was sent. `answer` says with which status, per path and attempt; None: never. `headers` are those of each answer."""
 
-    def __init__(self):
+    def __init__(self, address="127.0.0.1"):
         self.headers = {}
         self.got, self.lock, self.released = [], threading.Lock(), threading.Event()
         self.answer = lambda path, attempt: 204
@@ -58,7 +58,7 @@ class Receiver:
             def log_message(self, *_):
                 pass
 
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        self.server = http.server.ThreadingHTTPServer((address, 0), Handler)
         self.server.daemon_threads = True
         self.thread = threading.Thread(target=self.server.serve_forever, daemon=True)
         self.thread.start()
