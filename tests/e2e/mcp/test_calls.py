@@ -161,6 +161,7 @@ class Command(unittest.TestCase):
         gateway.send_signal(signal.SIGCONT)
         self.say("ping")
         self.assertIn("STALE", next(line for line in gateway.stdout if b'"ping"' in line).decode())
+        self.assertTrue(is_alive(self.server.events("began")[0]["pid"]), "the server was terminated")
         self.server.release("kept")
         self.assertEqual(text_of(json.loads(gateway.stdout.readline())["result"]), "done kept")
 
