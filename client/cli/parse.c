@@ -316,7 +316,7 @@ bool cli_is_remote(const struct cli *cli)
 static lapse_result check_required(const struct cli *cli, struct lapse_error *error)
 {
     if (cli_given(cli, "stale") && !cli->command->reads)
-        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s needs a quorum's word: leave out --stale",
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s requires a quorum; omit --stale",
                           cli->command->name);
     if (cli->n_operands < cli->command->operands_min)
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lapse %s needs %s", cli->command->name,

@@ -661,5 +661,5 @@ const struct cli_command command_cluster_set_address = {
 EXAMPLES(remove_node_examples) = {
     {"a node whose disk is lost", "lapse cluster remove-node 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_remove_node = {
-    "cluster remove-node", "NODE-ID", 1, 1, "remove a node from the cluster for good", "Its id is never used again: a node that comes back joins with a new one. Needs the standing role operator.", NULL, remove_node_examples, cmd_remove_node, true};
+    "cluster remove-node", "NODE-ID", 1, 1, "remove a node from the cluster for good", "Clients then reject the node, and certificates from its login signer become invalid. Never add a node with the same ID, because that makes the old certificate and signer valid again. Needs the standing role operator.", NULL, remove_node_examples, cmd_remove_node, true};
 /* clang-format on */
