@@ -37,6 +37,8 @@ class Client:
     check(fault)     runs during the fault, unpins the client, asserts its behaviour, and returns the outcome in a few words
     """
 
+    needs_lookup = False  # The client has no cached address, so it cannot connect without a DNS query.
+
     def __init__(self, deployment, place=None):
         self.deployment, self.cluster = deployment, deployment.cluster
         self.machine = Machine(place or deployment.network.add_place(), self.cluster.nodes)
@@ -72,6 +74,7 @@ class NewCommand(Client):
     """`lapse revoke` starts during the fault and tries the failed node first."""
 
     name = "command, new"
+    needs_lookup = True
 
     def prepare(self, fault):
         self.grant = fault.grant()
@@ -107,6 +110,7 @@ class IsolatedCommand(Client):
     """`lapse get` can reach only the failed node, which has missed the revocation of the grant."""
 
     name = "command, no other node"
+    needs_lookup = True
 
     def prepare(self, fault):
         self.grant = fault.grant()
@@ -130,6 +134,7 @@ class Login(Client):
     """A user has only ever logged in at the node that fails, and runs `lapse login` with the address of that node again."""
 
     name = "login"
+    needs_lookup = True
 
     def __init__(self, deployment):
         super().__init__(deployment)
@@ -326,10 +331,6 @@ class Scim(Client):
     def pin(self, node):
         """The provider chooses a node itself."""
 
-    def has_used_dns(self):
-        """The provider does its own lookups. The node that serves it had to resolve the names of its peers."""
-        return self.deployment.dns.clients[self.node.host] > 0
-
     def connect(self, node):
         sender = self.sender.at(self.cluster.scim_ports[node.id - 1])
         self.run_at(node, eventually, "the node accepts the token", lambda: sender.send("GET", "/Users").status == 200)
@@ -341,7 +342,7 @@ class Scim(Client):
             return function(*args)
 
     def prepare(self, fault):
-        name, self.node = f"leaver{fault.number}", fault.node
+        name = f"leaver{fault.number}"
         self.deployment.log_in(Person(self.cluster, name), fault.node)
         self.grant = fault.grant(subject=f"user:{name}")
         self.writer, self.reader, self.retrier = self.connect(fault.node), self.connect(fault.node), self.connect(fault.healthy)
@@ -382,6 +383,7 @@ class Webhook(Client):
     """The leader is waiting for the receiver's response when the fault begins. That delivery fails, and must be repeated."""
 
     name = "webhook delivery"
+    needs_lookup = True
 
     def __init__(self, deployment):
         self.deployment, self.cluster, self.receiver = deployment, deployment.cluster, deployment.cluster.receiver

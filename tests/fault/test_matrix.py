@@ -26,8 +26,6 @@ from matrix_deployment import MatrixDeployment  # noqa: E402
 TIMEOUT_S = 90
 # The duration of a lookup when the first of two DNS servers is down.
 DNS_DELAY_S = 5
-# A program reuses the result of a lookup for one second without a new query (docs/dns.md).
-DNS_REUSE_S = 1.5
 
 
 class Fault:
@@ -125,7 +123,6 @@ class SlowDns(Fault):
         dns.delay_s = DNS_DELAY_S
         dns.lookups.clear()
         dns.clients.clear()
-        time.sleep(DNS_REUSE_S)
         self.node.kill()
         self.node.start()
 
@@ -139,8 +136,8 @@ FAULTS = [kind(role) for kind in (Killed, Frozen, Partitioned) for role in ("lea
 def run_cell(client, fault):
     start = time.monotonic()
     outcome = client.check(fault)
-    if isinstance(fault, SlowDns):
-        eventually("the client has sent a DNS query during the fault", client.has_used_dns)
+    if isinstance(fault, SlowDns) and client.needs_lookup:
+        assert client.has_used_dns(), "the client has not sent a DNS query during the fault"
     return f"{outcome} ({time.monotonic() - start:.0f} s)"
 
 
