@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/sha256.h"
 #include "client/limits.h"
 #include "client/provisioner/limits.h"
 #include "proto/grant/grant.h"
@@ -151,17 +152,12 @@ void provisioner_config_take_live(struct provisioner_config *config, struct prov
 /* ---- Accounts */
 
 /* A person's name is their account's; a workload that is called the same must not become that person. */
-lapse_result provisioner_account_of(const struct provisioner_database *database, const char *subject,
-                                    char out[LIMIT_PROVISIONER_NAME + 1], struct lapse_error *error)
+static lapse_result derive_account(const struct provisioner_database *database, const char *subject,
+                                   char out[LIMIT_PROVISIONER_NAME + 1], struct lapse_error *error)
 {
     static const char user[] = "user:";
     char name[LIMIT_PROVISIONER_NAME + LIMIT_SUBJECT + 1];
     const char *at = strstr(database->user, DATABASES_NAME);
-    for (uint32_t i = 0; i < database->n_accounts; i++)
-        if (strcmp(database->accounts[i].subject, subject) == 0) {
-            memcpy(out, database->accounts[i].name, sizeof database->accounts[i].name);
-            return lapse_ok();
-        }
     if (strncmp(subject, user, sizeof user - 1) != 0 || at == NULL)
         return lapse_fail(error, LAPSE_NOT_FOUND, "%s has no account here: write account.NAME = %s into [database %s]",
                           subject, subject, database->name);
@@ -171,6 +167,46 @@ lapse_result provisioner_account_of(const struct provisioner_database *database,
         return lapse_fail(error, LAPSE_NOT_FOUND, "the account of %s would have more than %u bytes", subject,
                           LIMIT_PROVISIONER_NAME);
     return lapse_ok();
+}
+
+/* Returns the first account.NAME line for the subject, or NULL. */
+static const struct provisioner_account *find_account(const struct provisioner_database *database, const char *subject)
+{
+    for (uint32_t i = 0; i < database->n_accounts; i++)
+        if (strcmp(database->accounts[i].subject, subject) == 0)
+            return &database->accounts[i];
+    return NULL;
+}
+
+lapse_result provisioner_account_of(const struct provisioner_database *database, const char *subject,
+                                    char out[LIMIT_PROVISIONER_NAME + 1], struct lapse_error *error)
+{
+    const struct provisioner_account *account = find_account(database, subject);
+    if (account == NULL)
+        return derive_account(database, subject, out, error);
+    memcpy(out, account->name, sizeof account->name);
+    return lapse_ok();
+}
+
+void provisioner_digest_accounts(const struct provisioner_database *database, char out[ACCOUNTS_DIGEST_SIZE])
+{
+    const struct slice user = slice_str(database->user);
+    uint8_t digest[SHA256_BYTES], hash[SHA256_BYTES];
+    char derived[LIMIT_PROVISIONER_NAME + 1];
+    sha256_of(&user, 1, digest);
+    for (uint32_t i = 0; i < database->n_accounts; i++) {
+        const struct provisioner_account *account = &database->accounts[i];
+        if (account != find_account(database, account->subject) ||
+            (lapse_is_ok(derive_account(database, account->subject, derived, NULL)) &&
+             strcmp(derived, account->name) == 0))
+            continue;
+        const struct slice line[] = {slice_of(account->subject, strlen(account->subject) + 1),
+                                     slice_str(account->name)};
+        sha256_of(line, ARRAY_LEN(line), hash);
+        for (size_t j = 0; j < sizeof digest; j++)
+            digest[j] ^= hash[j]; /* The subjects differ, so no line cancels another. */
+    }
+    slice_to_hex(slice_of(digest, ACCOUNTS_DIGEST_SIZE / 2), out);
 }
 
 bool provisioner_subject_of(const struct provisioner_database *database, const char *account,

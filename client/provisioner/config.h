@@ -62,6 +62,10 @@ lapse_result provisioner_account_of(const struct provisioner_database *database,
  * grant. */
 bool provisioner_subject_of(const struct provisioner_database *database, const char *account,
                             char out[LIMIT_SUBJECT + 1]);
+/* Writes a digest of the mapping from subjects to accounts, in hexadecimal. It ignores the order of the account.NAME
+ * lines, and the lines that do not change a subject's account. */
+#define ACCOUNTS_DIGEST_SIZE 17
+void provisioner_digest_accounts(const struct provisioner_database *database, char out[ACCOUNTS_DIGEST_SIZE]);
 /* Whether the file says whose it is, by a line account.NAME. */
 bool provisioner_names_account(const struct provisioner_database *database, const char *account);
 /* To begin with. */

@@ -28,15 +28,21 @@ void servers_close(struct servers *servers)
 void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations)
 {
     const struct server_kind *kind = server_kind_of(config);
-    char server[SERVER_DESCRIPTION_SIZE];
+    char server[SERVER_DESCRIPTION_SIZE], accounts[ACCOUNTS_DIGEST_SIZE];
+    char name[sizeof config->roles[0] + sizeof ",action=,accounts=" + sizeof accounts];
     bool is_local = kind->describe(config->server, server);
-    for (uint32_t i = 0; i < config->n_roles; i++)
-        server_locations_add(locations, config->resource, server, is_local, "role", config->roles[i].name);
+    provisioner_digest_accounts(config, accounts);
+    for (uint32_t i = 0; i < config->n_roles; i++) {
+        const struct database_role *role = &config->roles[i];
+        (void)snprintf(name, sizeof name, "%s,action=%s,accounts=%s", role->name, role->action, accounts);
+        server_locations_add(locations, config->resource, server, is_local, "role", name);
+    }
     for (uint32_t i = 0; i < config->n_servers; i++) {
         if (*config->servers[i].address == '\0')
             continue;
         is_local = kind->describe(config->servers[i].address, server);
-        server_locations_add(locations, config->resource, server, is_local, "server", config->servers[i].name);
+        (void)snprintf(name, sizeof name, "%s,accounts=%s", config->servers[i].name, accounts);
+        server_locations_add(locations, config->resource, server, is_local, "server", name);
     }
 }
 

@@ -29,7 +29,8 @@ struct servers {
 /* Connects to none yet. */
 void servers_open(struct servers *servers, const struct provisioner_database *config);
 void servers_close(struct servers *servers);
-/* Adds the locations that a scan of this database covers: each role on the first server, and each follower. */
+/* Adds the locations that a scan of this database covers: each role on the first server, and each follower. A scan
+ * derives accounts and roles from grants, so each location also includes the settings that determine them. */
 void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations);
 
 /* Why follower `i` isn't to be asked now; NULL: it may be. The first server always may. */

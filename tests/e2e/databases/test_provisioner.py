@@ -844,6 +844,30 @@ class ScanByAProgram(unittest.TestCase):
         wait_enforced(self.cluster, grant)
         self.assertEqual(list(self.sessions.iterdir()), [])
 
+    def test_G5_a_scan_with_another_mapping_of_grants_to_accounts_is_no_evidence(self):
+        grant = self.cluster.request_active(actions=["read"])
+        eventually("dev1 has a session", (self.sessions / "dev1").exists)
+        self.provisioner.stop()
+        self.cluster.lapse("operator", "revoke", grant.id, "--reason", "over", code=ABSENT)
+        original = self.provisioner.path.read_text()
+        changed = [original + "user = staff_${name}\n", original + f"account.other = {principal('dev1')}\n", original.replace("role.read", "role.select")]
+        (self.members / "dev1 readers").unlink()
+        for text in changed:
+            scans = self.provisioner.log().count("is dealt with")
+            self.provisioner.path.write_text(text)
+            self.provisioner.start().wait_settled(scans + 1)
+            # A confirmation follows the report of the scan.
+            self.cluster.lapse("operator", "revoke", self.cluster.request_active(subject=principal("dev2"), actions=["connect"]).id, "--reason", "over")
+            eventually("the scan has no termination in progress", lambda: "SESSION" not in exposures(self.cluster, self.resource), pause_s=0.2)
+            self.assertEqual(self.provisioner.stop(), 0)
+            self.assertTrue((self.sessions / "dev1").exists())
+            self.assertNotEqual(outcome(self.cluster, grant), ENFORCED, text)
+        unrelated = original[original.index("[database"):].replace("directory]", "other]").replace(self.resource, "db/prod/other").replace("readers", "others")
+        self.provisioner.path.write_text(original + f"account.dev1 = {principal('dev1')}\n" + unrelated + "user = staff_${name}\n")
+        self.provisioner.start()
+        wait_enforced(self.cluster, grant)
+        self.assertEqual(list(self.sessions.iterdir()), [])
+
     def test_G5_a_scan_does_not_resolve_an_exposure_whose_grants_may_have_been_dropped(self):
         """The sessions that a truncated report omits may be older than the retention of their grants."""
         grants = [self.cluster.request_active(subject=f"user:member{i}", actions=["read"]) for i in range(50)]

@@ -141,10 +141,39 @@ Test(provisioner_config, a_location_names_the_server_and_the_role_but_no_passwor
            "%s", error.message);
     servers_add_locations(&config.databases[0], &locations);
     expect_eq(locations.n, 2);
-    expect_str_eq(locations.items[0].name, "postgresql:lapse@db1:5432/orders,role=orders_read");
+    expect_str_eq(locations.items[0].name,
+                  "postgresql:lapse@db1:5432/orders,role=orders_read,action=read,accounts=6d20d61554cd67b2");
     /* A loopback address is a location on one host, so the name has a host before it and a hash after it. */
-    expect(strstr(locations.items[1].name, ",postgresql:lapse@127.0.0.1:5432/orders,server=copy#") != NULL);
+    expect(strstr(locations.items[1].name,
+                  ",postgresql:lapse@127.0.0.1:5432/orders,server=copy,accounts=6d20d61554cd67b2#") != NULL);
     server_locations_free(&locations);
+}
+
+static bool has_same_digest(const char *first, const char *second)
+{
+    const char *const files[] = {first, second};
+    char digests[2][ACCOUNTS_DIGEST_SIZE];
+    struct lapse_error error;
+    for (size_t i = 0; i < ARRAY_LEN(files); i++) {
+        expect(lapse_is_ok(load(files[i], &error)), "%s", error.message);
+        provisioner_digest_accounts(&config.databases[0], digests[i]);
+    }
+    return strcmp(digests[0], digests[1]) == 0;
+}
+
+Test(provisioner_config, the_digest_of_the_accounts_changes_only_if_a_subject_gets_another_account)
+{
+#define ACCOUNTS(lines) HEAD ORDERS lines
+    expect(has_same_digest(ACCOUNTS(""), ACCOUNTS("account.dev1 = user:dev1\npeople = staff\n")));
+    expect(has_same_digest(ACCOUNTS("account.a = user:dev1\naccount.b = user:dev2\n"),
+                           ACCOUNTS("account.b = user:dev2\naccount.a = user:dev1\n")));
+    expect(!has_same_digest(ACCOUNTS(""), ACCOUNTS("user = staff_${name}\n")));
+    expect(!has_same_digest(ACCOUNTS(""), ACCOUNTS("account.a = user:dev1\n")));
+    expect(!has_same_digest(ACCOUNTS("account.a = user:dev1\naccount.b = user:dev2\n"),
+                            ACCOUNTS("account.a = user:dev2\naccount.b = user:dev1\n")));
+    expect(!has_same_digest(ACCOUNTS("account.a = user:dev1\naccount.b = user:dev1\n"),
+                            ACCOUNTS("account.b = user:dev1\naccount.a = user:dev1\n")));
+#undef ACCOUNTS
 }
 
 Test(provisioner_config, locations_beyond_the_limit_become_a_hash_of_all_of_them)
