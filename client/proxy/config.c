@@ -167,9 +167,38 @@ lapse_result proxy_config_load(const char *file, struct proxy_config *config, st
 
 /* ---- A running proxy */
 
-void proxy_config_take_live(struct proxy_config *config, struct proxy_config *fresh, struct buf *changed,
-                            struct buf *held)
+static bool has_all_roles(const struct proxy_database *database, const struct proxy_database *other)
 {
+    for (uint32_t i = 0; i < other->n_roles; i++) {
+        uint32_t j = 0;
+        while (j < database->n_roles && strcmp(database->roles[j].name, other->roles[i].name) != 0)
+            j++;
+        if (j == database->n_roles)
+            return false;
+    }
+    return true;
+}
+
+/* The registered locations name the roles that another proxy must scan, so a session must not use any other role. */
+static void hold_unregistered_roles(const struct proxy_database *running, const struct proxy_database *registered,
+                                    struct proxy_config *fresh, struct buf *held)
+{
+    char section[sizeof "database " + sizeof running->name];
+    for (struct proxy_database *each = fresh->databases; each < fresh->databases + fresh->n_databases; each++) {
+        if (strcmp(each->name, running->name) != 0 || has_all_roles(registered, each))
+            continue;
+        each->n_roles = running->n_roles;
+        memcpy(each->roles, running->roles, sizeof each->roles);
+        (void)snprintf(section, sizeof section, "database %s", running->name);
+        settings_append_name(held, section, "role.");
+    }
+}
+
+void proxy_config_take_live(struct proxy_config *config, const struct proxy_config *registered,
+                            struct proxy_config *fresh, struct buf *changed, struct buf *held)
+{
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        hold_unregistered_roles(&config->databases[i], &registered->databases[i], fresh, held);
     settings_take_live(point_settings, NULL, &config->point, &fresh->point, changed, held);
     settings_take_live(of_proxy, NULL, config, fresh, changed, held);
     const struct databases databases = databases_of(config), others = databases_of(fresh);

@@ -47,9 +47,10 @@ struct proxy_config {
 
 /* FAILED_PRECONDITION with "FILE:LINE: ..."; `config` is untouched then. Nothing has to be released. */
 lapse_result proxy_config_load(const char *file, struct proxy_config *config, struct lapse_error *error) LAPSE_MUST_USE;
-/* As settings_take_live: roles, settings, limits, and how the proxy shows itself to a server can change. */
-void proxy_config_take_live(struct proxy_config *config, struct proxy_config *fresh, struct buf *changed,
-                            struct buf *held);
+/* As settings_take_live: roles, settings, limits, and how the proxy shows itself to a server can change. A database keeps
+ * its roles if `fresh` names a role that is not in `registered`, the configuration with which the proxy started. */
+void proxy_config_take_live(struct proxy_config *config, const struct proxy_config *registered,
+                            struct proxy_config *fresh, struct buf *changed, struct buf *held);
 /* It could be the name of a setting of PostgreSQL, and nothing else that options can have. */
 bool proxy_setting_is_name(const char *name);
 /* The server is on this machine, and reached by a socket that the network has no part in. */

@@ -27,6 +27,7 @@
 struct proxy {
     struct point point;
     const char *file;
+    const struct proxy_config *registered; /* the configuration at the start */
     struct session_host host;
     struct tls_identity *identity;
     struct tls_listener *listener; /* NULL: it has stopped listening */
@@ -222,7 +223,7 @@ static lapse_result reload(struct point *point, struct buf *changed, struct buf 
     if (lapse_is_ok(result)) {
         proxy->host.settings = fresh = mem_calloc(1, sizeof *fresh);
         *fresh = (struct proxy_settings){.config = old->config, .refs = 1};
-        proxy_config_take_live(&fresh->config, loaded, changed, held);
+        proxy_config_take_live(&fresh->config, proxy->registered, loaded, changed, held);
         proxy_settings_unref(old);
         log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
         proxy_check_aside(&fresh->config, proxy->host.upstreams[0].logins);
@@ -358,6 +359,7 @@ lapse_result proxy_run(const char *file, const struct proxy_config *config, bool
     CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
     (void)umask(0027);
     proxy->file = file;
+    proxy->registered = config;
     proxy->host.settings = mem_calloc(1, sizeof *proxy->host.settings);
     *proxy->host.settings = (struct proxy_settings){.config = *config, .refs = 1};
     uint8_t id[8];

@@ -38,7 +38,7 @@ struct scan {
     struct agent_job job;
     _Atomic(bool) is_working; /* the worker owns `started_us` and the members below */
     struct proxy_database database;
-    char roles[SERVER_NAMES_SIZE(2 * LIMIT_DATABASE_ROLES)];
+    char roles[SERVER_NAMES_SIZE(LIMIT_DATABASE_ROLES)];
     struct buf own_pids;
     struct scanned_server *servers;
     uint32_t n_servers, capacity;
@@ -229,14 +229,12 @@ void scan_free(struct scan *scan)
     free(scan);
 }
 
-/* A reload can change the roles, so the scan covers the current ones in addition to the registered ones. */
+/* The scan covers the registered roles, including any that a reload has removed. */
 static void start_scan(struct scan *scan)
 {
-    const struct proxy_database *const databases[] = {scan->registered, &scan->database};
     scan->roles[0] = '\0';
-    for (size_t i = 0; i < ARRAY_LEN(databases); i++)
-        for (uint32_t j = 0; j < databases[i]->n_roles; j++)
-            CHECK(server_add_name(scan->roles, sizeof scan->roles, slice_str(databases[i]->roles[j].name)));
+    for (uint32_t i = 0; i < scan->registered->n_roles; i++)
+        CHECK(server_add_name(scan->roles, sizeof scan->roles, slice_str(scan->registered->roles[i].name)));
     for (uint32_t i = 0; i < scan->n_servers; i++)
         scan->servers[i].phase = SCAN_LISTING;
     scan->started_us = clock_boot_us();

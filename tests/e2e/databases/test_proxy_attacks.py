@@ -205,14 +205,19 @@ class AttackTest(ProxyCase):
         eventually("the watchdog keeps its locks, and holds no vacuum back", lambda: self.server.sql(
             "select bool_and(backend_xmin is null) from pg_stat_activity where application_name like 'lapse proxy: watchdog %' and state = 'idle in transaction'") == "t")
 
-    def test_G5_a_role_of_after_a_reload_is_ended_too(self):
+    def test_G5_a_new_role_requires_a_restart_and_its_sessions_are_terminated(self):
+        """Another proxy's scan would miss a session under a role that this proxy has not registered."""
         self.server.sql("create role \"orders-Report\" login valid until '1970-01-01'")
         self.addCleanup(self.server.sql, 'drop role "orders-Report"')
         self.proxy.write("proxy", {"role.report": "orders-Report"})
         self.proxy.send(signal.SIGHUP)
-        eventually("it has read its file", lambda: "configuration reloaded" in self.proxy.log())
+        eventually("the role is held", lambda: "database orders.role" in self.proxy.log().partition("until this program is restarted")[2])
         grant = self.grant("report")
+        self.assertNotIn("orders-Report", self.proxy.psql("report", "select current_user").stdout)
+        self.assertEqual(self.proxy.stop(signal.SIGINT), 0)
+        self.proxy.start()
         session = self.session("report")
+        self.assertEqual(session.ask("select current_user"), "orders-Report")
         self.revoke(grant)
         self.assertNotIn(session.pid, self.server.backends("orders-Report"))
 

@@ -49,7 +49,9 @@ Test(proxy_config, a_running_proxy_takes_over_roles_and_settings_but_no_other_se
 {
     struct lapse_error error;
     struct buf changed, held;
-    struct proxy_config *running = malloc(sizeof *running);
+    struct proxy_config *running = malloc(sizeof *running), *registered = malloc(sizeof *registered);
+    expect(lapse_is_ok(load(HEAD ORDERS "role.write = orders_write\n", &error)), "%s", error.message);
+    *registered = config;
     expect(lapse_is_ok(load(HEAD ORDERS, &error)), "%s", error.message);
     *running = config;
     expect(lapse_is_ok(load(HEAD "connections-max = 7\n" ORDERS "role.write = orders_write\nset.work_mem = 1MB\n"
@@ -59,7 +61,7 @@ Test(proxy_config, a_running_proxy_takes_over_roles_and_settings_but_no_other_se
            "%s", error.message);
     buf_init(&changed, 4096);
     buf_init(&held, 4096);
-    proxy_config_take_live(running, &config, &changed, &held);
+    proxy_config_take_live(running, registered, &config, &changed, &held);
     assert_names(&changed, "proxy.connections-max, database orders.role, database orders.set");
     assert_names(&held, "database orders.server, database bills.*");
     expect_eq(running->connections_max, 7);
@@ -67,6 +69,14 @@ Test(proxy_config, a_running_proxy_takes_over_roles_and_settings_but_no_other_se
     expect_str_eq(running->databases[0].settings[0].value, "1MB");
     expect_str_eq(running->databases[0].server, "unix:/run/postgresql/.s.PGSQL.5432");
     expect_eq(running->n_databases, 1);
+
+    /* A role that the proxy has not registered requires a restart. */
+    expect(lapse_is_ok(load(HEAD ORDERS "role.write = orders_admin\n", &error)), "%s", error.message);
+    buf_clear(&held);
+    proxy_config_take_live(running, registered, &config, &changed, &held);
+    assert_names(&held, "database orders.role");
+    expect_str_eq(running->databases[0].roles[1].name, "orders_write");
+    free(registered);
     free(running);
     buf_free(&changed);
     buf_free(&held);
