@@ -35,7 +35,7 @@ static lapse_result ask_status(struct checkup_node *node, uint32_t timeout_ms, s
 }
 
 /* A node answers a read only when a quorum has confirmed the leader, and it has applied all that was committed. */
-static void try_endpoint(struct checkup *checkup, const char *endpoint)
+static void try_endpoint(struct checkup *checkup, const char *endpoint, bool may_be_member)
 {
     const struct cli *cli = checkup->cli;
     const struct lapse_client_options options = {.endpoints = endpoint,
@@ -50,6 +50,12 @@ static void try_endpoint(struct checkup *checkup, const char *endpoint)
     lapse_result result = lapse_client_new(&options, &node.client, &error);
     if (lapse_is_ok(result))
         result = ask_status(&node, cli->timeout_ms, &error);
+    if (!lapse_is_ok(result) && !may_be_member) {
+        checkup_say(checkup, CHECKUP_WARNING, "If this node was removed, remove it from your endpoints.",
+                    "does not respond, and no member advertises this address");
+        lapse_client_free(node.client);
+        return;
+    }
     if (!lapse_is_ok(result)) {
         checkup_say(checkup, CHECKUP_FAILED,
                     checkup_port_is_open(checkup, endpoint)
@@ -231,13 +237,40 @@ static void check_health(struct checkup *checkup, const struct checkup_node *nod
                         node->status.warnings[i]);
 }
 
-void checkup_nodes(struct checkup *checkup)
+/* Returns false only if the addresses of all members are known, and this is none of them. */
+static bool may_be_member(const struct membership *membership, const char *endpoint)
 {
-    char *endpoints = mem_strdup(cli_text(checkup->cli, "endpoints")), *rest = NULL;
+    for (const struct membership_node *node = membership->nodes; node < membership->nodes + membership->n_nodes; node++)
+        if (node->endpoint[0] == '\0' || strcmp(node->endpoint, endpoint) == 0 || strcmp(node->seed, endpoint) == 0)
+            return true;
+    return membership->n_nodes == 0;
+}
+
+/* Tries the seeds, and then the members that were not found at a seed. */
+static void try_endpoints(struct checkup *checkup)
+{
+    struct cli *cli = checkup->cli;
+    struct lapse_cluster_status status;
+    struct membership membership;
+    /* Any call updates the stored membership. */
+    if (!cli->has_fixed_endpoints &&
+        lapse_is_ok(lapse_cluster_status(cli->client, NULL, cli->timeout_ms, &status, NULL)))
+        lapse_cluster_status_free(&status);
+    cli_load_membership(cli, &membership);
+    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
     for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL && checkup->n_nodes < LINK_ENDPOINTS_MAX;
          one = strtok_r(NULL, ", ", &rest))
-        try_endpoint(checkup, one);
+        try_endpoint(checkup, one, may_be_member(&membership, one));
     free(endpoints);
+    for (const struct membership_node *node = membership.nodes; node < membership.nodes + membership.n_nodes; node++)
+        if (checkup->n_nodes < LINK_ENDPOINTS_MAX && node_with_id(checkup, node->id) == NULL &&
+            node->endpoint[0] != '\0' && !cli_is_seed(cli, node->endpoint))
+            try_endpoint(checkup, node->endpoint, true);
+}
+
+void checkup_nodes(struct checkup *checkup)
+{
+    try_endpoints(checkup);
     for (size_t i = 0; i < checkup->n_nodes; i++)
         if (checkup->best == NULL || (checkup->nodes[i].serves && !checkup->best->serves))
             checkup->best = &checkup->nodes[i];

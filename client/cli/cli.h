@@ -158,6 +158,11 @@ int cli_connect(struct cli *cli);
 bool cli_cache_directory(char directory[CLI_CACHE_PATH_SIZE]);
 /* Returns the file that stores the membership of this command's cluster, or NULL. `cli` owns the string. */
 const char *cli_membership_file(struct cli *cli);
+/* Reads the membership that the command's calls have stored. It has no nodes if --endpoints was given, or if none is stored. */
+struct membership;
+void cli_load_membership(struct cli *cli, struct membership *membership);
+/* Returns whether `endpoint` is one of the configured endpoints. */
+bool cli_is_seed(const struct cli *cli, const char *endpoint);
 /* Call before a fork and at the end, also when not connected. */
 void cli_disconnect(struct cli *cli);
 

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/sha256.h"
 #include "client/cli/cli.h"
+#include "client/lib/membership.h"
 #include "client/login/login.h"
 #include "client/text/value.h"
 
@@ -77,6 +78,25 @@ const char *cli_membership_file(struct cli *cli)
     }
     free(ca_file);
     return is_stored ? cli->membership_file : NULL;
+}
+
+void cli_load_membership(struct cli *cli, struct membership *membership)
+{
+    const char *file = cli->has_fixed_endpoints ? NULL : cli_membership_file(cli);
+    *membership = (struct membership){0};
+    if (file != NULL)
+        membership_load(file, membership);
+}
+
+bool cli_is_seed(const struct cli *cli, const char *endpoint)
+{
+    for (const char *at = cli_text(cli, "endpoints"); *at != '\0'; at += strspn(at, ", ")) {
+        const struct slice seed = slice_of(at, strcspn(at, ", "));
+        if (slice_equal(seed, slice_str(endpoint)))
+            return true;
+        at += seed.len;
+    }
+    return false;
 }
 
 int cli_connect(struct cli *cli)

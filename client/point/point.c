@@ -12,6 +12,7 @@
 
 /* Names of all settings and databases. */
 #define NAMES_MAX (16u * 1024)
+#define STARTING_LOG_INTERVAL_MS 10000
 /* How often host names are looked up again, so that a failover finds recent addresses in the DNS cache. */
 #define DNS_REFRESH_MS 30000
 
@@ -159,6 +160,11 @@ static void on_timer(uv_timer_t *timer)
         log_warn("this machine was paused, and its clock with it", LOG_I64("ms", paused_ms));
     notify_watchdog(); /* one that hangs ends nothing */
     lapse_guard_get_status(point->guard, &status);
+    if (status.state == LAPSE_GUARD_STARTING && status.message[0] != '\0' &&
+        clock_boot_ms() >= point->starting_log_ms) {
+        point->starting_log_ms = clock_boot_ms() + STARTING_LOG_INTERVAL_MS;
+        log_warn("cannot start yet", LOG_STR("error", status.message));
+    }
     point->put_out = status.state == LAPSE_GUARD_FENCED;
     if (point->callbacks.catalog != NULL)
         catalog_sender_tick(point, status.state == LAPSE_GUARD_DECIDING);

@@ -62,7 +62,8 @@ struct point {
     uv_loop_t loop;
     uv_signal_t signals[3];
     uv_timer_t timer;
-    bool put_out; /* another process has taken the point's id: this one denies everything for good */
+    int64_t starting_log_ms; /* Boot time at which to log why the guard is still starting. */
+    bool put_out;            /* another process has taken the point's id: this one denies everything for good */
 };
 
 /* Starts threads, so the program forks before. After a failure there is nothing to end. */

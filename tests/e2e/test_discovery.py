@@ -87,6 +87,17 @@ class Seeds(Case):
         learner.stop()
         learner.start().wait_for("ALLOWS")
 
+    def test_commands_for_all_nodes_use_the_members_instead_of_outdated_seeds(self):
+        cluster = self.enterContext(Cluster())
+        removed, unlisted = cluster.followers()
+        environment = {"LAPSE_ENDPOINTS": f"{removed.endpoint},{cluster.leader().endpoint}"}
+        self.remove(cluster, removed)
+        cluster.lapse("dev1", "check", principal("dev1"), "db/only/here", "read", "--endpoints", unlisted.endpoint, code=2)
+        self.assertIn(f"by node {unlisted.id}", run(LAPSE, "why", env=cluster.environment("dev1") | environment).stdout)
+        check = run(LAPSE, "cluster", "check", "--output", "json", "--timeout", "5s", env=cluster.environment("operator") | environment, check=False)
+        results = {each["target"]: each["result"] for each in map(json.loads, check.stdout.splitlines()) if each["check"] == "node"}
+        self.assertEqual((results[removed.endpoint], results[unlisted.endpoint]), ("warning", "ok"))
+
     def test_an_advertised_address_that_leads_to_another_cluster_is_not_used(self):
         other = self.enterContext(Cluster(nodes=1, name="staging"))
         cluster = self.enterContext(Cluster(nodes=1, settings={"listen-advertise-client": other.nodes[0].endpoint}))
@@ -136,6 +147,7 @@ class RemovedNode(Case):
             self.assertIn(agent.verdict(), (None, "STARTING"))
             return fetch(agent.port, "/readyz")[2] + agent.log()
         eventually("the poll fails", lambda: "1 of 3 configured endpoints agree, and 2 must" in status(fresh))
+        eventually("the cause is logged", lambda: "cannot start yet" in fresh.log())
         eventually("the node is rejected", lambda: f"node {removed.id} was removed from the cluster" in status(informed))
 
         for node in cluster.nodes:

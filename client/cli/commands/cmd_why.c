@@ -14,11 +14,12 @@
 #include "client/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
+#include "client/lib/link.h"
 #include "client/text/value.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 
-#define ENDPOINTS_MAX 16
+#define ENDPOINTS_MAX (LINK_ENDPOINTS_MAX + LIMIT_PEERS)
 #define ENDED_MAX 200 /* how many ended grants of the subject are searched, the newest first */
 
 /* ---- Asking all nodes */
@@ -51,17 +52,19 @@ static void on_answer(void *arg, const struct lapse_explanation *answer, const s
     pthread_mutex_unlock(&inquiry->lock);
 }
 
-static lapse_result ask(struct cli *cli, struct asked *asked, const char *endpoint,
-                        const struct lapse_explain_args *args)
+static lapse_result ask(struct cli *cli, struct inquiry *inquiry, const char *endpoint,
+                        const struct lapse_explain_args *args, struct lapse_error *error)
 {
+    struct asked *asked = &inquiry->asked[inquiry->n++];
+    asked->inquiry = inquiry;
     const struct lapse_client_options options = {.endpoints = endpoint,
                                                  .certificate = cli_text(cli, "cert"),
                                                  .key = cli_text(cli, "key"),
                                                  .authorities = cli_text(cli, "ca"),
                                                  .fixed_endpoints = true};
-    lapse_result result = lapse_client_new(&options, &asked->client, &asked->error);
+    lapse_result result = lapse_client_new(&options, &asked->client, error);
     return lapse_is_ok(result)
-               ? lapse_explain_async(asked->client, args, cli->timeout_ms, on_answer, asked, NULL, &asked->error)
+               ? lapse_explain_async(asked->client, args, cli->timeout_ms, on_answer, asked, NULL, error)
                : result;
 }
 
@@ -73,39 +76,48 @@ static size_t reachable(const struct lapse_cluster_status *status)
     return n;
 }
 
-static lapse_result ask_all(struct cli *cli, struct inquiry *inquiry, const struct lapse_explain_args *args,
-                            struct lapse_error *error)
-{
-    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
-    lapse_result result = lapse_ok();
-    for (char *one = strtok_r(endpoints, ", ", &rest); one != NULL && inquiry->n < ENDPOINTS_MAX && lapse_is_ok(result);
-         one = strtok_r(NULL, ", ", &rest)) {
-        struct asked *asked = &inquiry->asked[inquiry->n++];
-        asked->inquiry = inquiry;
-        result = ask(cli, asked, one, args);
-        if (!lapse_is_ok(result))
-            *error = asked->error;
-    }
-    free(endpoints);
-    if (lapse_is_ok(result)) {
-        /* A client would retry an unreachable node until its time is up: don't wait for nodes that the others can't reach. */
-        size_t wanted = reachable(&inquiry->status) < inquiry->n ? reachable(&inquiry->status) : inquiry->n;
-        pthread_mutex_lock(&inquiry->lock);
-        while (inquiry->n_done < wanted)
-            CHECK(pthread_cond_wait(&inquiry->changed, &inquiry->lock) == 0);
-        pthread_mutex_unlock(&inquiry->lock);
-    }
-    for (size_t i = 0; i < inquiry->n; i++)
-        lapse_client_free(inquiry->asked[i].client);
-    return result;
-}
-
 static const struct lapse_explanation *answer_of(const struct inquiry *inquiry, uint64_t node_id)
 {
     for (size_t i = 0; i < inquiry->n; i++)
         if (inquiry->asked[i].answer.node_id != 0 && (node_id == 0 || inquiry->asked[i].answer.node_id == node_id))
             return &inquiry->asked[i].answer;
     return NULL;
+}
+
+/* Returns the number of calls that are complete, without second responses of the same node. */
+static size_t count_nodes_done(const struct inquiry *inquiry)
+{
+    size_t n = inquiry->n_done;
+    for (const struct asked *asked = inquiry->asked; asked < inquiry->asked + inquiry->n; asked++)
+        n -= asked->answer.node_id != 0 && answer_of(inquiry, asked->answer.node_id) != &asked->answer;
+    return n;
+}
+
+/* Queries the seeds, and the members that are not among them. */
+static lapse_result ask_all(struct cli *cli, struct inquiry *inquiry, const struct lapse_explain_args *args,
+                            struct lapse_error *error)
+{
+    char *endpoints = mem_strdup(cli_text(cli, "endpoints")), *rest = NULL;
+    struct membership membership;
+    lapse_result result = lapse_ok();
+    for (char *one = strtok_r(endpoints, ", ", &rest);
+         one != NULL && inquiry->n < LINK_ENDPOINTS_MAX && lapse_is_ok(result); one = strtok_r(NULL, ", ", &rest))
+        result = ask(cli, inquiry, one, args, error);
+    free(endpoints);
+    cli_load_membership(cli, &membership);
+    for (uint32_t i = 0; i < membership.n_nodes && lapse_is_ok(result); i++)
+        if (membership.nodes[i].endpoint[0] != '\0' && !cli_is_seed(cli, membership.nodes[i].endpoint))
+            result = ask(cli, inquiry, membership.nodes[i].endpoint, args, error);
+    if (lapse_is_ok(result)) {
+        /* A client would retry an unreachable node until its time is up: don't wait for nodes that the others can't reach. */
+        pthread_mutex_lock(&inquiry->lock);
+        while (inquiry->n_done < inquiry->n && count_nodes_done(inquiry) < reachable(&inquiry->status))
+            CHECK(pthread_cond_wait(&inquiry->changed, &inquiry->lock) == 0);
+        pthread_mutex_unlock(&inquiry->lock);
+    }
+    for (size_t i = 0; i < inquiry->n; i++)
+        lapse_client_free(inquiry->asked[i].client);
+    return result;
 }
 
 /* ---- Refusals, from all of them in one order */
