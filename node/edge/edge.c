@@ -143,6 +143,20 @@ static bool is_signer_removed(struct edge *edge, const struct stream_peer *peer)
     return true;
 }
 
+/* A watch or a point's stream makes no further call, so its connection is closed when the membership changes. */
+static void close_logins_of_removed_signers(struct edge *edge)
+{
+    core_membership_copy(edge->core, &edge->membership);
+    if (edge->signers_version == edge->membership.version)
+        return;
+    edge->signers_version = edge->membership.version;
+    for (struct edge_connection *connection = edge->connections; connection != NULL; connection = connection->next) {
+        const struct stream_peer *peer = connection->entry != NULL ? grpc_connection_peer(connection->grpc) : NULL;
+        if (peer != NULL && peer->login && is_signer_removed(edge, peer))
+            grpc_connection_shutdown(connection->grpc, SIGNER_REMOVED_GRACE_MS);
+    }
+}
+
 /* Groups are as old as the certificate: whoever never renews it must not keep them. What is open on the connection lives on
  * until the login ends. Clients are told to connect again, and those with a renewed certificate don't notice. */
 static lapse_result check_certificate(struct grpc_connection *grpc, const struct grpc_method *method,
@@ -281,6 +295,7 @@ static void on_tick(uv_timer_t *timer)
     struct edge *edge = timer->data;
     subscription_scheduler_tick(&edge->scheduler, clock_boot_ms());
     edge_places_look(edge);
+    close_logins_of_removed_signers(edge);
     verify_some(edge);
 }
 

@@ -71,6 +71,7 @@ struct edge {
     struct h2_budget refusals; /* budget for the refusals that all points report */
     struct refusals_logged refusals_logged[REFUSALS_LOGGED_ROWS];
     struct core_membership membership; /* A copy of the core's. */
+    uint64_t signers_version;          /* The membership against which all open logins were last checked. */
     struct own_domains own;            /* a copy of the core's */
     bool draining;
     bool listener_closed;

@@ -13,6 +13,8 @@ import ssl
 import threading
 import unittest
 
+import grpc
+
 from login_cluster import Issuer, LoginCluster, Person  # First, because it sets the module path.
 
 from harness import DOMAIN, LAPSE, PATIENCE_S, eventually, free_ports
@@ -96,6 +98,29 @@ class Failover(unittest.TestCase):
         file.write_text(json.dumps(json.loads(file.read_text()) | {"address": address, "nodes": None}))
         self.assertIn(f"{address}: the node was removed", renew(self.dev, code=EXIT_UNAVAILABLE))
         self.assertEqual(requests, [])
+
+    def test_removing_a_node_ends_the_open_watches_of_its_signer(self):
+        self.start_cluster()
+        self.dev.log_in()
+        self.cluster.lapse("operator", "cluster", "roles", "set", "user:dev1", "auditor", "--yes")
+        for name, copy in zip(("certificate.pem", "key.pem"), self.cluster.pki.files("login")):
+            copy.write_text(login_file(self.dev, name).read_text())
+        chain = login_file(self.dev, "certificate.pem").read_text()
+        signer, = (node for node in self.cluster.nodes if self.cluster.signer(node, "pem").read_text() in chain)
+        signer.kill()
+        self.cluster.nodes.remove(signer)
+
+        def is_delivering(watch):
+            with contextlib.suppress(grpc.RpcError):
+                return next(watch) is not None
+
+        def open_watch():
+            watch = self.cluster.watch("login", self.cluster.leader(), progress_ms=500)
+            return watch if is_delivering(watch) else None
+        watch = eventually("the watch is open", open_watch)
+        self.cluster.lapse("operator", "cluster", "remove-node", signer.id)
+        eventually("the watch ends", lambda: not is_delivering(watch))
+        self.assertEqual(watch.code(), grpc.StatusCode.UNAVAILABLE)
 
     def test_logins_and_renewals_continue_when_the_known_node_is_frozen_partitioned_or_killed(self):
         self.start_cluster()
