@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/sha256.h"
 
 #define LIST_MEMBERS_PATH "/lapse.v1.Cluster/ListMembers"
 #define LINEARIZABLE_REQUEST "\x08\x01"
@@ -40,6 +41,21 @@ static struct endpoint *find_endpoint(const struct link *link, const char *text)
         if (strcmp(link->endpoints[i]->text, text) == 0)
             return link->endpoints[i];
     return NULL;
+}
+
+/* Returns a hash of the configured endpoints that does not depend on their order. */
+static uint64_t hash_seeds(const struct link *link)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < link->n_endpoints; i++) {
+        const struct slice text = slice_str(link->endpoints[i]->text);
+        uint8_t digest[SHA256_BYTES];
+        uint64_t hash;
+        sha256_of(&text, 1, digest);
+        memcpy(&hash, digest, sizeof hash);
+        sum += link->endpoints[i]->is_seed ? hash : 0;
+    }
+    return sum;
 }
 
 /* Makes the endpoints match the membership. Each member has one primary endpoint, so that a failed node costs one
@@ -98,7 +114,12 @@ static bool record_seed(struct link *link, const struct link_connection *connect
 
 static void adopt(struct link *link, const struct link_connection *source, const struct membership *received)
 {
-    const bool has_changed = membership_update(&link->membership, received);
+    const uint64_t seeds_hash = hash_seeds(link);
+    bool has_changed = membership_update(&link->membership, received);
+    if (!link->has_fixed_endpoints && link->membership.seeds_hash != seeds_hash) {
+        link->membership.seeds_hash = seeds_hash;
+        has_changed = true;
+    }
     if (has_changed)
         update_endpoints(link);
     if (record_seed(link, source) || has_changed)
@@ -110,7 +131,9 @@ void link_members_load(struct link *link)
 {
     if (link->membership_file != NULL)
         membership_load(link->membership_file, &link->membership);
-    update_endpoints(link);
+    /* Other seeds may belong to another cluster, so the stored addresses wait until a seed has responded. */
+    if (link->membership.seeds_hash == hash_seeds(link))
+        update_endpoints(link);
 }
 
 bool link_take_membership(struct link_connection *connection, struct slice bytes)

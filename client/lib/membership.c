@@ -1,6 +1,7 @@
 /* The file has one line for each fact. "-" stands for an empty string.
  *
  *   lapse-membership 1 CLUSTER EPOCH INDEX
+ *   seeds HASH
  *   member ID ENDPOINT SEED
  *   removed ID
  *   end */
@@ -104,6 +105,7 @@ bool membership_update(struct membership *known, const struct membership *receiv
         return false;
     struct membership next = *received;
     bool has_changed = !membership_agrees(known, received);
+    next.seeds_hash = is_same_cluster ? known->seeds_hash : 0;
     for (uint32_t i = 0; is_same_epoch && i < known->n_removed; i++)
         add_removed(&next, known->removed[i]);
     for (uint32_t i = 0; is_same_epoch && i < known->n_nodes; i++) {
@@ -133,6 +135,8 @@ static bool parse_line(const char *line, struct membership *membership)
     if (membership->cluster[0] == '\0')
         return sscanf(line, HEADER " %127s %" SCNu64 " %" SCNu64, membership->cluster, &membership->epoch,
                       &membership->index) == 3;
+    if (sscanf(line, "seeds %" SCNx64, &membership->seeds_hash) == 1)
+        return true;
     if (sscanf(line, "member %" SCNu64 " %263s %263s", &id, endpoint, seed) == 3)
         return add_node(membership, id, endpoint, seed);
     if (sscanf(line, "removed %" SCNu64, &id) != 1)
@@ -168,8 +172,8 @@ void membership_save(const char *path, const struct membership *membership)
     const int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd < 0)
         return;
-    bool is_written = dprintf(fd, HEADER " %s %" PRIu64 " %" PRIu64 "\n", membership->cluster, membership->epoch,
-                              membership->index) > 0;
+    bool is_written = dprintf(fd, HEADER " %s %" PRIu64 " %" PRIu64 "\nseeds %" PRIx64 "\n", membership->cluster,
+                              membership->epoch, membership->index, membership->seeds_hash) > 0;
     for (const struct membership_node *node = membership->nodes; node < membership->nodes + membership->n_nodes; node++)
         is_written = is_written && dprintf(fd, "member %" PRIu64 " %s %s\n", node->id, or_dash(node->endpoint),
                                            or_dash(node->seed)) > 0;

@@ -27,6 +27,7 @@ struct membership {
     uint32_t n_nodes;
     uint64_t removed[MEMBERSHIP_REMOVED_MAX]; /* Former members in this epoch, oldest first. */
     uint32_t n_removed;
+    uint64_t seeds_hash; /* Identifies the configured endpoints that have led to this cluster; 0 if unknown. */
 };
 
 /* Decodes a lapse.v1.Membership. Returns false if the message is malformed or has no members. */

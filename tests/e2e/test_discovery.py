@@ -112,6 +112,16 @@ class Seeds(Case):
         failed = cluster.lapse("auditor", "list", "--timeout", "2s", code=4)
         self.assertNotIn(foreign, failed.stdout)
 
+    def test_a_client_with_other_seeds_does_not_return_to_the_stored_cluster(self):
+        before, after = (self.enterContext(Cluster(nodes=1, name=name)) for name in ("staging", "prod"))
+        before.request_active()
+        agent = self.agent(before, "agent", before.nodes, stores_state=True)
+        agent.wait_for("ALLOWS")
+        agent.stop()
+        for name in "history.json", "audit-head.json":  # These files would make the agent reject the second cluster.
+            (agent.state / name).unlink(missing_ok=True)
+        self.agent(before, "agent", after.nodes, stores_state=True).wait_for("NO_GRANT")
+
 
 class RemovedNode(Case):
     def impersonate(self, cluster, removed):
