@@ -13,8 +13,6 @@
 #include "base/clock.h"
 #include "base/sha256.h"
 
-#define LIST_MEMBERS_PATH "/lapse.v1.Cluster/ListMembers"
-#define LINEARIZABLE_REQUEST "\x08\x01"
 #define REQUEST_TIMEOUT_MS 5000
 /* Interval at which a plain client with an open call, such as a watch, requests the membership again. */
 #define REFRESH_MS 60000
@@ -186,7 +184,7 @@ static void on_request_end(struct grpc_request *request, enum lapse_code code, c
 static void request_membership(struct link_connection *connection)
 {
     static const struct grpc_request_handler handler = {on_response, on_request_end, NULL};
-    if (lapse_is_ok(grpc_channel_call(connection->channel, LIST_MEMBERS_PATH, NULL, slice_of(NULL, 0), false,
+    if (lapse_is_ok(grpc_channel_call(connection->channel, MEMBERSHIP_LIST_PATH, NULL, slice_of(NULL, 0), false,
                                       REQUEST_TIMEOUT_MS, &handler, connection, NULL)))
         connection->calls++;
     else if (!connection->is_verified)
@@ -329,9 +327,9 @@ void link_members_opened(struct link_connection *connection, const struct stream
     if (membership_is_removed(&link->membership, node)) {
         link_reject(connection, "node %" PRIu64 " was removed from the cluster", node);
     } else if (connection->is_poll) {
-        if (!lapse_is_ok(grpc_channel_call(connection->channel, LIST_MEMBERS_PATH, NULL,
-                                           slice_str(LINEARIZABLE_REQUEST), false, REQUEST_TIMEOUT_MS, &poll_handler,
-                                           connection, NULL)))
+        if (!lapse_is_ok(grpc_channel_call(connection->channel, MEMBERSHIP_LIST_PATH, NULL,
+                                           slice_str(MEMBERSHIP_LINEARIZABLE_REQUEST), false, REQUEST_TIMEOUT_MS,
+                                           &poll_handler, connection, NULL)))
             link_reject(connection, "the node accepts no calls");
     } else if (link->confirms_nodes && membership_find(&link->membership, node) == NULL &&
                !(is_seed && link->n_seeds == 1)) {

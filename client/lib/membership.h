@@ -12,6 +12,9 @@
 #define MEMBERSHIP_CLUSTER_SIZE 128
 /* Number of removed nodes that a client remembers. It forgets the oldest first. */
 #define MEMBERSHIP_REMOVED_MAX 64
+/* The method that returns the membership, and its encoded request for a response that a quorum has confirmed. */
+#define MEMBERSHIP_LIST_PATH "/lapse.v1.Cluster/ListMembers"
+#define MEMBERSHIP_LINEARIZABLE_REQUEST "\x08\x01"
 
 struct membership_node {
     uint64_t id;

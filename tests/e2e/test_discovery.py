@@ -165,6 +165,14 @@ class RemovedNode(Case):
         for agent in fresh, informed:
             agent.wait_for("NO_GRANT")
 
+    def test_remove_node_succeeds_only_when_the_removal_is_committed(self):
+        cluster = self.enterContext(Cluster())
+        leader, (removed, needed) = cluster.leader(), cluster.followers()
+        needed.process.send_signal(signal.SIGSTOP)
+        unconfirmed = cluster.lapse("operator", "cluster", "remove-node", removed.id, "--endpoints", leader.endpoint, "--timeout", "2s", code=None)
+        needed.process.send_signal(signal.SIGCONT)
+        self.assertNotEqual(unconfirmed.returncode, 0, unconfirmed.stdout)
+
     def test_a_point_accepts_a_node_that_was_added_while_it_was_stopped(self):
         cluster = self.enterContext(Cluster(nodes=1))
         first, = cluster.nodes

@@ -14,6 +14,7 @@
 #include "client/cli/output.h"
 #include "client/include/lapse_governance.h"
 #include "client/lib/call.h"
+#include "client/lib/membership.h"
 #include "client/text/value.h"
 #include "proto/policy/login.h"
 
@@ -530,16 +531,58 @@ static int cmd_add_node(struct cli *cli)
     return code;
 }
 
+/* Requests the committed configuration. The cluster's status would also show a change that is not committed. */
+static lapse_result list_members(struct cli *cli, int64_t timeout_ms, struct membership *membership,
+                                 struct lapse_error *error)
+{
+    static const struct call_method method = {.path = MEMBERSHIP_LIST_PATH,
+                                              .input = &call_message_codec,
+                                              .output = &call_message_codec,
+                                              .request_id_offset = CALL_NO_REQUEST_ID};
+    const struct slice linearizable = slice_str(MEMBERSHIP_LINEARIZABLE_REQUEST);
+    const struct call_message request = {.bytes = {linearizable.data, linearizable.len}};
+    struct call_message response;
+    lapse_result result = call_blocking(cli->client, &method, &request, (uint32_t)timeout_ms, &response, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (!membership_decode(slice_of(response.bytes.data, response.bytes.len), membership))
+        result = lapse_fail(error, LAPSE_UNKNOWN, "the node sent an invalid list of members");
+    codec_release(&call_message_codec, &response);
+    return result;
+}
+
+static lapse_result wait_for_removal(struct cli *cli, uint64_t id, int64_t until_ms, struct lapse_error *error)
+{
+    struct lapse_error why;
+    (void)lapse_fail(&why, LAPSE_DEADLINE_EXCEEDED, "the timeout has expired");
+    for (int64_t left_ms; (left_ms = until_ms - clock_boot_ms()) > 0; (void)usleep(LOOK_MS * 1000)) {
+        struct membership membership;
+        if (!lapse_is_ok(list_members(cli, left_ms, &membership, &why)))
+            break;
+        if (membership_find(&membership, id) == NULL)
+            return lapse_ok();
+    }
+    return lapse_fail(error, why.code,
+                      "cannot confirm that node %" PRIu64 " was removed: %.120s. Run the command again", id,
+                      why.message);
+}
+
 static int cmd_remove_node(struct cli *cli)
 {
+    const int64_t until_ms = clock_boot_ms() + cli->timeout_ms;
     struct lapse_remove_node_args args = {0};
     struct lapse_node_change change;
     struct lapse_error error;
     if (!cli_node_id(cli, 0, &args.node_id))
         return CLI_USAGE;
-    if (!lapse_is_ok(lapse_remove_node(cli->client, &args, cli->timeout_ms, &change, &error)))
+    if (!lapse_is_ok(lapse_remove_node(cli->client, &args, cli->timeout_ms, &change, &error)) ||
+        !lapse_is_ok(wait_for_removal(cli, args.node_id, until_ms, &error)))
         return cli_fail(&error);
-    return print_change(cli, &change, "The node is being removed");
+    if (cli_output(cli) == CLI_JSON)
+        output_json_answer(cli->out, &schema_node_change, &change, cli_request_id());
+    else
+        fprintf(cli->out, "Node %" PRIu64 " was removed.\n", args.node_id);
+    return CLI_OK;
 }
 
 /* --- what the commands take, and what help says ------------------------------------------------------------------- */
@@ -661,5 +704,5 @@ const struct cli_command command_cluster_set_address = {
 EXAMPLES(remove_node_examples) = {
     {"a node whose disk is lost", "lapse cluster remove-node 2", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_remove_node = {
-    "cluster remove-node", "NODE-ID", 1, 1, "remove a node from the cluster for good", "Clients then reject the node, and certificates from its login signer become invalid. Never add a node with the same ID, because that makes the old certificate and signer valid again. Needs the standing role operator.", NULL, remove_node_examples, cmd_remove_node, true};
+    "cluster remove-node", "NODE-ID", 1, 1, "remove a node from the cluster for good", "The command waits until the removal is committed, for at most --timeout. Clients then reject the node, and certificates from its login signer become invalid. Never add a node with the same ID, because that makes the old certificate and signer valid again. Needs the standing role operator.", NULL, remove_node_examples, cmd_remove_node, true};
 /* clang-format on */
