@@ -8,7 +8,8 @@
  *                        nearer, the current one is open:       trial --its node serves for TRIAL_MS--> the link moves
  *
  * The first scouts skip endpoints that have failed recently. If the current connection is still not established after
- * STAGGER_MS, these are tried, too (RFC 8305, section 5), so that an address without a host never costs a timeout.
+ * STAGGER_MS, these are tried, too (RFC 8305, section 5), so that an address without a host does not cost a timeout.
+ * Endpoints that have failed in this round come last, and only if the current address is unlikely to have a host.
  *
  * A link that is open to a far node sends scouts again from time to time, a *survey*: only to nodes that were much
  * nearer, or that it has not reached within the last hour. The pauses are random and grow, so the clients of a node that
@@ -48,15 +49,15 @@ static bool is_scout(const struct link_connection *connection)
     return !connection->retired && !connection->is_poll && connection != connection->link->current;
 }
 
-static void send_scout(struct link *link, struct endpoint *endpoint)
+/* Returns whether a new attempt has started. */
+static bool send_scout(struct link *link, struct endpoint *endpoint)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
         if (connection->endpoint == endpoint && !connection->retired && !connection->is_poll)
-            return;
+            return false;
     /* Its failure is news to nobody: the current connection goes on. */
-    lapse_result result = link_connect(link, endpoint, &connection, NULL);
-    (void)result;
+    return lapse_is_ok(link_connect(link, endpoint, &connection, NULL));
 }
 
 /* Returns false for the second address of a member, and for an address at which a non-member was found. */
@@ -77,16 +78,46 @@ static void scout_for_current(struct link *link)
             send_scout(link, link->endpoints[i]);
 }
 
+static bool is_connecting(const struct link *link)
+{
+    return link->current != NULL && trip_of(link->current) == 0 && link_has_others(link);
+}
+
+/* A member that has failed in this round is more likely to serve than a silent fallback, or than a silent advertised
+ * address that was never reached from here, such as one behind a load balancer. */
+static void retry_failed_members(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    if (!is_connecting(link))
+        return;
+    const struct endpoint *silent = link->current->endpoint;
+    if (!silent->is_fallback && (silent->is_seed || silent->trip_us != 0))
+        return;
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        if (link->endpoints[i]->has_failed && !link->endpoints[i]->is_fallback)
+            send_scout(link, link->endpoints[i]);
+}
+
 static void on_stagger(uv_timer_t *timer)
 {
     struct link *link = timer->data;
-    if (link->current == NULL || trip_of(link->current) != 0 || !link_has_others(link))
+    bool has_started = false;
+    if (!is_connecting(link))
         return;
-    /* A member that has failed in this round is still more likely to serve than a fallback without a host. */
     for (uint32_t i = 0; i < link->n_endpoints; i++)
-        if (!link->endpoints[i]->has_failed ||
-            (link->current->endpoint->is_fallback && !link->endpoints[i]->is_fallback))
-            send_scout(link, link->endpoints[i]);
+        if (!link->endpoints[i]->has_failed && send_scout(link, link->endpoints[i]))
+            has_started = true;
+    CHECK(uv_timer_start(timer, retry_failed_members, has_started ? STAGGER_MS : 0, 0) == 0);
+}
+
+/* Counts the attempts that a retried member has overtaken as failed, so that the round ends. Otherwise the nearest
+ * member would win each retry, and the others would never get their turn. */
+static void fail_silent_endpoints(struct link *link)
+{
+    struct link_connection *connection;
+    TAILQ_FOREACH (connection, &link->connections, entry)
+        if (!connection->retired && !connection->is_poll && trip_of(connection) == 0)
+            connection->endpoint->has_failed = true;
 }
 
 static void on_head_start_over(uv_timer_t *timer)
@@ -145,6 +176,8 @@ bool link_near_connected(void *arg)
         /* One that has not connected yet goes on as a scout, to learn its distance. */
         if (current_us != 0)
             link_retire(current);
+        if (connection->endpoint->has_failed)
+            fail_silent_endpoints(link);
         link->current = connection;
     }
     return true;

@@ -355,6 +355,22 @@ static void on_health(struct grpc_call *call, struct slice message)
         grpc_connection_shutdown(grpc_call_connection(call), 0);
 }
 
+static void on_list_members(struct grpc_call *call, struct slice message)
+{
+    const struct fake_cluster *cluster = node_of(call)->cluster;
+    lapse_v1_Membership membership = {.cluster = "test", .epoch = 1, .index = 1};
+    struct buf bytes;
+    (void)message;
+    for (pb_size_t i = 0; i < ARRAY_LEN(cluster->advertised) && cluster->advertised[i][0] != '\0'; i++) {
+        membership.members[i].id = ++membership.members_count;
+        strcpy(membership.members[i].endpoint, cluster->advertised[i]);
+    }
+    buf_init(&bytes, lapse_v1_Membership_size);
+    CHECK(lapse_is_ok(proto_encode(lapse_v1_Membership_fields, &membership, &bytes)));
+    grpc_call_reply(call, buf_slice(&bytes));
+    buf_free(&bytes);
+}
+
 static void on_call_close(struct grpc_call *call)
 {
     (void)call;
@@ -366,6 +382,7 @@ static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Grants/Get", .on_message = on_get, .on_close = on_call_close},
     {.path = "/lapse.v1.Grants/Request", .on_message = on_request, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/TransferLeadership", .on_message = on_transfer, .on_close = on_call_close},
+    {.path = "/lapse.v1.Cluster/ListMembers", .on_message = on_list_members, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/Backup", .on_message = on_backup, .on_close = on_call_close},
     {.path = "/lapse.v1.Grants/Watch", .on_message = on_watch, .on_close = on_watch_close},
     {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health, .on_close = on_call_close},

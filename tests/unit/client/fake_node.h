@@ -38,6 +38,7 @@ struct fake_cluster {
     uint32_t n_requests;
     uint32_t attempts; /* writes received, repeats included */
     uint32_t snapshot_grants;
+    char advertised[2][32]; /* The endpoints of members 1 and 2. Set them before the first call; "": no membership. */
     struct fake_node *nodes[8];
     uint32_t n_nodes;
 };

@@ -1,7 +1,9 @@
 /* Which node a client takes, and when it moves: client/lib/link_near.c. The test stands in for the kernel's measure of
  * round trips; tests/fault/test_distances.py has the real one. */
 #include <netinet/in.h>
+#include <poll.h>
 
+#include "base/clock.h"
 #include "net/round_trip.h"
 #include "tests/unit/client/fake_node.h"
 #include "tests/unit/client/guard_fixture.h"
@@ -56,6 +58,7 @@ static struct lapse_client *client_of(const struct site *site)
                                                  .certificate = files.certificate,
                                                  .key = files.key,
                                                  .authorities = files.authorities,
+                                                 .connect_timeout_ms = 60000,
                                                  .keepalive_ms = 60000, /* no connection is lost on a busy machine */
                                                  .backoff_min_ms = 5,
                                                  .backoff_max_ms = 10};
@@ -116,6 +119,75 @@ Test(nearest, an_idle_client_that_has_lost_its_connection_tries_the_near_node_ag
     lapse_client_free(client); /* before any survey */
     WAIT_UNTIL(fake_node_connections(site.nodes[0]) > 0);
     fake_cluster_free(site.cluster);
+}
+
+/* An address without a host. The kernel drops each SYN, because the listener's queue is full. */
+struct black_hole {
+    int listener, filler;
+    char endpoint[32];
+};
+
+static struct black_hole black_hole_open(void)
+{
+    struct black_hole hole = {socket(AF_INET, SOCK_STREAM, 0), socket(AF_INET, SOCK_STREAM, 0)};
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof address;
+    expect(bind(hole.listener, (struct sockaddr *)&address, len) == 0 && listen(hole.listener, 0) == 0);
+    expect_eq(getsockname(hole.listener, (struct sockaddr *)&address, &len), 0);
+    expect_eq(connect(hole.filler, (struct sockaddr *)&address, len), 0);
+    expect_eq(poll(&(struct pollfd){.fd = hole.listener, .events = POLLIN}, 1, -1), 1);
+    (void)snprintf(hole.endpoint, sizeof hole.endpoint, "127.0.0.1:%u", ntohs(address.sin_port));
+    return hole;
+}
+
+/* A failed attempt is reported as "ENDPOINT: REASON". At a black hole, it can only be a timeout. */
+static void expect_no_timeout(void *arg, const struct lapse_watch_status *status)
+{
+    const struct black_hole *hole = arg;
+    const char *found = strstr(status->message, hole->endpoint);
+    expect(found == NULL || found[strlen(hole->endpoint)] != ':', "%s", status->message);
+}
+
+/* Makes the first `n` nodes reject a watch, as during an election. The client must keep retrying at each of them, and
+ * must never wait for a timeout at the black hole. Frees the site and the hole. */
+static void expect_retries(struct site *site, int n, struct black_hole *hole)
+{
+    struct lapse_client *client = client_of(site);
+    struct lapse_watch *watch;
+    for (int i = 0; i < n; i++)
+        fake_node_set_mode(site->nodes[i], FAKE_UNAVAILABLE);
+    expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){0},
+                                         &(struct lapse_watch_callbacks){.on_status = expect_no_timeout}, hole, &watch,
+                                         NULL)));
+    const int64_t until_ms = clock_boot_ms() + 120000;
+    for (int i = 0; i < n; i++)
+        for (; fake_node_calls(site->nodes[i]) < 5; usleep(1000))
+            expect(clock_boot_ms() < until_ms, "node %d has received %u calls", i, fake_node_calls(site->nodes[i]));
+    lapse_watch_stop(watch);
+    lapse_client_free(client);
+    fake_cluster_free(site->cluster);
+    expect(close(hole->filler) == 0 && close(hole->listener) == 0);
+}
+
+Test(nearest, a_seed_without_a_host_costs_no_timeout_and_keeps_no_member_from_being_retried)
+{
+    struct site site = site_new(NEAR_US, FAR_US, FAR_US);
+    struct black_hole hole = black_hole_open();
+    char(*advertised)[32] = site.cluster->advertised;
+    for (int i = 0; i < 2; i++)
+        (void)snprintf(advertised[i], sizeof advertised[i], "127.0.0.1:%u", site.ports[i]);
+    (void)snprintf(site.endpoints, sizeof site.endpoints, "%s,%s,%s", advertised[0], advertised[1], hole.endpoint);
+    expect_retries(&site, 2, &hole);
+}
+
+Test(nearest, an_unreachable_advertised_address_does_not_delay_the_retry_at_a_load_balancer)
+{
+    struct site site = site_new(NEAR_US, NEAR_US, NEAR_US);
+    struct black_hole hole = black_hole_open();
+    (void)snprintf(site.endpoints, sizeof site.endpoints, "127.0.0.1:%u", site.ports[0]);
+    strcpy(site.cluster->advertised[0], "127.0.0.1:1");
+    strcpy(site.cluster->advertised[1], hole.endpoint);
+    expect_retries(&site, 1, &hole);
 }
 
 static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
