@@ -9,7 +9,8 @@ add_project_arguments(
   '-D_GNU_SOURCE',
   # Quotes only: with -I our raft/ would shadow libraft's <raft/uv.h>.
   '-iquote', meson.project_source_root(),
-  '-iquote', meson.project_build_root(),
+  # The build directory. With an absolute path, ninja would not recognise a generated header, and would use it one build too late.
+  '-iquote', '.',
   cc.get_supported_arguments('-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wvla', '-Wpointer-arith',
     '-Wundef', '-fno-strict-aliasing', '-fstack-protector-strong', '-Wno-missing-field-initializers'),
   language: 'c')
