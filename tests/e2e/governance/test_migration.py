@@ -16,7 +16,7 @@ import documents
 from harness import LAPSE, Cluster, run
 
 EXPORT = pathlib.Path(__file__).with_name("export-0.4")
-EXPORTED_ON = datetime.date(2026, 12, 26)
+EXPORTED_AT = datetime.datetime(2026, 12, 26, 15, 55, tzinfo=datetime.timezone.utc)
 ROLES = {
     "group:dba": ["requester"],
     "spiffe://example.org/ci/*": ["requester"],
@@ -38,7 +38,8 @@ def read_files(directory):
 
 def copy_export(directory):
     """Copies the export and advances its expiry dates by its age, because `lapse apply` skips expired entries."""
-    age = datetime.datetime.now(datetime.timezone.utc).date() - EXPORTED_ON
+    # Only complete days count. Otherwise the operator's role would outlast the one in the new cluster, and operators cannot extend their own.
+    age = datetime.timedelta(days=(datetime.datetime.now(datetime.timezone.utc) - EXPORTED_AT).days)
     shutil.copytree(EXPORT, directory)
     for name, text in read_files(directory).items():
         (directory / name).write_text(re.sub(r'(?<=until: ")\d{4}-\d\d-\d\d', lambda day: str(datetime.date.fromisoformat(day[0]) + age), text))
