@@ -507,6 +507,7 @@ static void take(struct probe *probe, int flag)
     switch (flag) {
     case OPT_ENDPOINTS:
         options->client.endpoints = optarg;
+        options->client.fixed_endpoints = true; /* Tests choose the nodes that a probe may use. */
         break;
     case OPT_CERTIFICATE:
         options->client.certificate = optarg;
