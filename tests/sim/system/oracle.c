@@ -270,7 +270,8 @@ void oracle_check_leases(void)
         }
         instance->lease_seen_us = sim_now_us();
         const int64_t isolated_us = sim_now_us() - instance->quorum_seen_us;
-        if (history_has_lease_expiry(instance->guard->instance))
+        /* A rollback forgets the expiry, and a point that has seen nothing after the copy cannot detect that. */
+        if (!history_is_frozen() && history_has_lease_expiry(instance->guard->instance))
             oracle_report(NO_DECISION_AFTER_EXPIRY, "%s still decides", point->id);
         else if (instance->guard->state.valid_until_us > host_clock_us(point->host) + point->lease_ms * MILLISECOND)
             oracle_report(FAIL_CLOSED, "%s holds a lease of more than %u ms", point->id, point->lease_ms);
