@@ -388,6 +388,14 @@ static void on_channel_goaway(struct grpc_channel *channel)
     link_leave(grpc_channel_owner(channel));
 }
 
+static bool has_primary(const struct link *link)
+{
+    for (uint32_t i = 0; i < link->n_endpoints; i++)
+        if (!link->endpoints[i]->is_fallback)
+            return true;
+    return false;
+}
+
 static void on_channel_close(struct grpc_channel *channel, const struct lapse_error *why)
 {
     struct link_connection *connection = grpc_channel_owner(channel);
@@ -407,7 +415,9 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         note_failure(link, connection->endpoint, why->code);
         (void)lapse_fail(&error, why->code == LAPSE_OK ? LAPSE_UNAVAILABLE : why->code, "%s: %s",
                          connection->endpoint->text, why->message);
-        link->handler.on_failure(link->arg, &error, link->hopeless >= link->n_endpoints);
+        /* A fallback is tried last, so its error would hide why the members have failed. */
+        if (!connection->endpoint->is_fallback || connection->fault.code != LAPSE_OK || !has_primary(link))
+            link->handler.on_failure(link->arg, &error, link->hopeless >= link->n_endpoints);
     }
     link_endpoint_unref(connection->endpoint);
     free(connection);
