@@ -508,7 +508,7 @@ class Points(unittest.TestCase):
             take = reporter.take
 
             def taking(message):
-                if message.WhichOneof("kind") == "write_result":
+                if message.write_result.request_id.startswith("use-"):  # The exposure report has a result, too.
                     results[message.write_result.request_id] = message.write_result
                 take(message)
 
