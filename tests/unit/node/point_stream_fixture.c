@@ -71,6 +71,12 @@ struct ring *core_ring(struct core *core)
     return f.ring;
 }
 
+/* The membership stays unknown, so streams do not send it. */
+void core_membership_copy(struct core *core, struct core_membership *copy)
+{
+    (void)core, (void)copy;
+}
+
 int64_t core_time_ms(const struct core *core)
 {
     (void)core;
