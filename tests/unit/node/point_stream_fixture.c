@@ -50,6 +50,12 @@ int64_t clock_wall_ms(void)
     return f.now_ms;
 }
 
+/* The streams here have no sockets. The real function would link the resolver, and with it the real clock. */
+void tls_stream_probe_after(struct stream *stream, uint32_t ms)
+{
+    (void)stream, (void)ms;
+}
+
 struct edge_connection *edge_connection_of(const struct grpc_call *call)
 {
     return grpc_connection_owner(grpc_call_connection(call));
