@@ -2,6 +2,7 @@
 #include <signal.h>
 
 #include "net/grpc/grpc_client.h"
+#include "node/core/core_internal.h"
 #include "node/edge/edge_internal.h"
 #include "tests/unit/net/tls_fixture.h"
 
@@ -123,6 +124,7 @@ static enum lapse_code call(struct client *client)
 static void set_up(void)
 {
     static struct config config = {.client.host = "127.0.0.1"};
+    static struct core core; /* It does not run, so its membership never changes. */
     (void)signal(SIGPIPE, SIG_IGN);
     expect_eq(uv_loop_init(&loop), 0);
     dir = fixture_authority("example.org");
@@ -136,7 +138,7 @@ static void set_up(void)
     expect(lapse_is_ok(tls_identity_load(&files, &denying, NULL)));
     admission = admission_new(&(struct admission_limits){.calls_per_principal = 9, .requests_per_second = 99});
     struct edge_options options = {
-        .config = &config, .identity = fixture_identity(dir, "node"), .admission = admission};
+        .config = &config, .core = &core, .identity = fixture_identity(dir, "node"), .admission = admission};
     expect(lapse_is_ok(edge_open(&loop, &options, &edge, NULL)));
     tls_identity_unref(options.identity);
     expect_eq(uv_timer_stop(&edge->tick), 0);
