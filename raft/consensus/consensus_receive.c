@@ -29,6 +29,15 @@ static bool goes_first(const struct consensus *core, int64_t now_ms, uint64_t fr
     return now_ms - core->early.asked_ms < core->early.spread_ms / 2;
 }
 
+/* Returns this node's entry in libraft's configuration, or NULL if the node is not a member. */
+static struct raft_server *find_own_server(struct consensus *core)
+{
+    for (unsigned i = 0; i < core->raft.configuration.n; i++)
+        if (core->raft.configuration.servers[i].id == core->options.node_id)
+            return &core->raft.configuration.servers[i];
+    return NULL;
+}
+
 static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms, uint64_t from,
                                          const struct message *message, struct lapse_error *error)
 {
@@ -52,7 +61,17 @@ static lapse_result receive_vote_request(struct consensus *core, int64_t now_ms,
                          .last_log_term = message->vote_request.index_term,
                          .disrupt_leader = message->vote_request.disrupt_leader && may_disrupt,
                          .pre_vote = message->vote_request.pre_vote}};
-    return consensus_deliver(core, now_ms, &request, &update, "a vote request", error);
+    /* libraft: grants no vote unless its own configuration lists it as a voter. A new member whose promotion has not
+     * reached it may be needed for a majority, for example the second node of a cluster. A server must therefore vote
+     * without consulting its configuration (Ongaro's dissertation, section 4.1). */
+    struct raft_server *self = find_own_server(core);
+    if (self == NULL)
+        return consensus_deliver(core, now_ms, &request, &update, "a vote request", error);
+    const int role = self->role;
+    self->role = RAFT_VOTER;
+    lapse_result result = consensus_deliver(core, now_ms, &request, &update, "a vote request", error);
+    self->role = role;
+    return result;
 }
 
 static lapse_result receive_vote(struct consensus *core, int64_t now_ms, uint64_t from, const struct message *message,

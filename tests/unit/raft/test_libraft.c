@@ -463,6 +463,16 @@ Test(libraft, fault_who_refuses_a_pre_vote_does_not_tell_its_term)
     end();
 }
 
+Test(libraft, fault_a_spare_grants_no_vote)
+{
+    start(3, 2);
+    raft.configuration.servers[0].role = RAFT_SPARE;
+    expect(!grants_a_vote(2, false));
+    raft.configuration.servers[0].role = RAFT_VOTER;
+    expect(grants_a_vote(2, false));
+    end();
+}
+
 Test(libraft, fault_a_late_pre_vote_deposes_a_leader)
 {
     start(3, 1);

@@ -770,6 +770,31 @@ Test(replica, a_newcomer_is_added_catches_up_and_votes)
     fixture_free(fixture);
 }
 
+Test(replica, a_second_node_that_has_missed_its_promotion_still_elects_the_first)
+{
+    struct fixture *fixture = fixture_new(2, 1);
+    struct fixture_node *first = &fixture->nodes[0], *second = &fixture->nodes[1];
+    struct lapse_error error;
+    fixture->way_us = 2000;
+    fixture_start_all(fixture);
+    fixture_run(fixture, 1000);
+    expect(lapse_is_ok(replica_add(first->replica, 2, "n2:1", &error)), "%s", error.message);
+    fixture_run(fixture, 50);
+    expect(lapse_is_ok(replica_promote(first->replica, 2, &error)), "%s", error.message);
+    while (first->n_voters == 1)
+        fixture_run(fixture, 1);
+    second->cut_off = true;
+    fixture_run(fixture, 3000);
+    expect_neq(fixture_status(first).state, REPLICA_LEADER);
+    expect_eq(second->n_voters, 1);
+
+    second->cut_off = false;
+    fixture_run(fixture, 3000);
+    expect_eq(fixture_status(first).state, REPLICA_LEADER);
+    expect_eq(second->n_voters, 2);
+    fixture_free(fixture);
+}
+
 Test(replica, a_leader_that_is_removed_steps_down_and_the_others_go_on)
 {
     struct fixture *fixture = three();
