@@ -162,17 +162,29 @@ audit_lib = static_library('lapse-audit',
   implicit_include_directories: false, dependencies: audit_deps)
 audit_dep = declare_dependency(link_with: audit_lib, dependencies: audit_deps)
 
+login_deps = [audit_dep, http_client_dep, http1_dep]
+login_dep = declare_dependency(dependencies: login_deps, link_with: static_library('lapse-login',
+  files('login/browser.c', 'login/login.c', 'login/login_browser.c', 'login/login_call.c', 'login/login_targets.c'),
+  implicit_include_directories: false, dependencies: login_deps))
+
 subdir('cli')
 subdir('plan')
 subdir('console/pages')
 console_page_table = custom_target('console pages',
   input: ['console/embed_pages.py', openapi, console_pages], output: 'console_pages.c',
   depend_files: files('../proto/embed.py'), command: [python, '@INPUT0@', '@OUTPUT@', openapi, console_pages])
+console_deps = [agent_dep, audit_dep, http_client_dep, http1_dep, notify_dep, program_dep, login_dep]
+console_dep = declare_dependency(dependencies: console_deps, link_with: static_library('lapse-console',
+  files('console/calls.c', 'console/company.c', 'console/console.c', 'console/documents.c', 'console/entry.c', 'console/exchange.c',
+  'console/feed.c', 'console/http.c', 'console/info.c', 'console/methods.c', 'console/nodes.c', 'console/person.c', 'console/routes.c', 'console/sessions.c', 'console/watches.c'),
+  console_page_table,
+  implicit_include_directories: false, dependencies: console_deps))
+
 cli_sources = [
   files(
   'cli/access.c', 'cli/after_backup.c', 'cli/cluster.c', 'cli/commands.c', 'cli/completion.c', 'cli/ended_calls.c', 'cli/exit.c', 'cli/exposures.c', 'cli/flags.c', 'cli/help.c', 'cli/lists.c', 'cli/man.c', 'cli/offers.c',
   'cli/nobody.c', 'cli/outcome.c', 'cli/output.c', 'cli/parse.c', 'cli/policies.c',
-  'cli/profile.c', 'cli/run.c'),
+  'cli/executable.c', 'cli/executables/point_check.c', 'cli/global_flags.c', 'cli/profile.c', 'cli/run.c'),
   files(
   'cli/commands/cmd_mcp.c', 'cli/commands/cmd_scim.c',
   'cli/commands/cmd_account.c', 'cli/commands/cmd_archive.c', 'cli/commands/cmd_audit.c', 'cli/commands/cmd_backup.c', 'cli/commands/cmd_break_glass.c',
@@ -183,23 +195,28 @@ cli_sources = [
   'cli/commands/cmd_policy_check.c', 'cli/commands/cmd_probe.c', 'cli/commands/cmd_profile.c', 'cli/commands/cmd_read.c', 'cli/commands/cmd_report.c',
   'cli/commands/cmd_review.c', 'cli/commands/cmd_run.c', 'cli/commands/cmd_sessions.c', 'cli/commands/cmd_token.c', 'cli/commands/cmd_undo.c', 'cli/commands/cmd_upgrade.c', 'cli/commands/cmd_watch.c', 'cli/commands/cmd_who.c',
   'cli/commands/cmd_why.c'),
-  files('console/calls.c', 'console/company.c', 'console/console.c', 'console/documents.c', 'console/entry.c', 'console/exchange.c',
-  'console/feed.c', 'console/http.c', 'console/info.c', 'console/methods.c', 'console/nodes.c', 'console/person.c', 'console/routes.c', 'console/sessions.c', 'console/watches.c'),
-  console_page_table,
   files('cli/checkup.c', 'cli/checkup_nodes.c', 'cli/checkup_ports.c', 'cli/commands/cmd_cluster_check.c'),
   plan_sources, files('cli/passphrase.c', 'cli/commands/cmd_plan.c'),
   files('connect/relay.c', 'connect/relay_connection.c'),
-  files('login/browser.c', 'login/login.c', 'login/login_call.c', 'login/login_targets.c'),
   files('records/audit_export.c', 'records/audit_source.c', 'records/record_search.c', 'records/record_source.c', 'records/review_analysis.c', 'records/signed_records.c',
     'records/use_source.c'),
   files(
   'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_take.c',
   'policy/yaml_tree.c', 'policy/folder.c')]
-cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories: false,
-  dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
-cli_dep = declare_dependency(link_with: cli_lib,
-  dependencies: [agent_dep, http_client_dep, audit_dep, client_dep, jansson_dep, mcp_dep, postgres_dep, probe_dep, provisioner_dep, proxy_dep, yaml_dep])
-lapse_exe = executable('lapse', 'cli/main.c', implicit_include_directories: false, dependencies: cli_dep, install: true)
+cli_deps = [audit_dep, client_dep, jansson_dep, login_dep, postgres_dep, program_dep, yaml_dep]
+cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories: false, dependencies: cli_deps)
+cli_dep = declare_dependency(link_with: cli_lib, dependencies: cli_deps)
+
+# The commands that have their own executables (cli/executable.h). With --as-needed, each loads only the libraries that it calls.
+command_executables = []
+foreach name, command_dep : {'agent': agent_dep, 'console': console_dep, 'login': login_dep, 'mcp': mcp_dep, 'probe': probe_dep,
+    'provisioner': provisioner_dep, 'proxy': proxy_dep}
+  command_executables += executable('lapse-' + name, 'cli/executables' / name + '.c', implicit_include_directories: false,
+    dependencies: [cli_dep, command_dep], install: true)
+endforeach
+# `link_depends` makes the target client/lapse build them, too.
+lapse_exe = executable('lapse', 'cli/main.c', 'cli/curl_loader.c', implicit_include_directories: false,
+  dependencies: [cli_dep, dependency('dl')], link_depends: command_executables, install: true)
 
 install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5')
 if features['systemd']

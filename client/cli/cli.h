@@ -77,11 +77,11 @@ struct cli_command {
     const char *details; /* paragraphs separated by an empty line; may be NULL */
     const struct cli_flag *flags;
     const struct cli_example *examples;
-    int (*run)(struct cli *cli);
-    bool remote;         /* connects to the cluster */
-    const char *offline; /* with this flag it runs offline; NULL: never */
-    bool reads;          /* takes --stale */
-    bool program;        /* takes the arguments of another program behind "--": cli->program */
+    int (*run)(struct cli *cli); /* NULL if the command has its own executable (executable.h). */
+    bool remote;                 /* connects to the cluster */
+    const char *offline;         /* with this flag it runs offline; NULL: never */
+    bool reads;                  /* takes --stale */
+    bool program;                /* takes the arguments of another program behind "--": cli->program */
 };
 
 extern const struct cli_command *const cli_commands[]; /* ends with NULL */
@@ -165,6 +165,8 @@ void cli_load_membership(struct cli *cli, struct membership *membership);
 bool cli_is_seed(const struct cli *cli, const char *endpoint);
 /* Call before a fork and at the end, also when not connected. */
 void cli_disconnect(struct cli *cli);
+/* Calls `run`, with a connection if the command needs the cluster. Returns an exit code. */
+int cli_connect_and_run(struct cli *cli, int (*run)(struct cli *cli));
 
 /* The caller's name, as the cluster knows it. */
 lapse_result cli_own_name(const struct cli *cli, char name[LIMIT_PRINCIPAL + 1],
@@ -196,6 +198,8 @@ int cli_fail_outcome(const struct lapse_error *error, enum lapse_outcome outcome
 /* The same for commands that verify records: CLI_DENIED for DATA_LOSS. */
 int cli_fail_records(const struct lapse_error *error);
 int cli_usage_error(const struct cli *cli, const char *format, ...) LAPSE_PRINTF(2, 3);
+/* Flushes `out`, and returns `code` or, if the output was not written, an error code. A closed pipe raises SIGPIPE. */
+int cli_flush(FILE *out, int code);
 /* Parses an operand, 0 being the first, as a node's id. Returns false after a usage error. */
 bool cli_node_id(const struct cli *cli, int operand, uint64_t *id);
 

@@ -10,6 +10,7 @@
 #include "client/lib/membership.h"
 #include "client/login/login.h"
 #include "client/text/value.h"
+#include "net/resolver.h"
 
 /* Prints how old the answering node's state is. The client stays with that node. */
 static int begin_stale(struct cli *cli)
@@ -124,6 +125,27 @@ void cli_disconnect(struct cli *cli)
     login_keeper_stop(cli->keeper);
     cli->client = NULL;
     cli->keeper = NULL;
+}
+
+/* A failure to save the cache is not reported, because a read-only home directory is no reason for a warning. */
+static void load_dns_cache(void)
+{
+    char directory[CLI_CACHE_PATH_SIZE];
+    struct lapse_error error;
+    if (cli_cache_directory(directory) && !lapse_is_ok(resolver_use_directory(directory, NULL, &error)))
+        fprintf(stderr, "lapse: warning: ignoring the DNS cache: %s\n", error.message);
+}
+
+int cli_connect_and_run(struct cli *cli, int (*run)(struct cli *cli))
+{
+    if (!cli_is_remote(cli))
+        return run(cli);
+    load_dns_cache();
+    int code = cli_connect(cli);
+    if (code == CLI_OK)
+        code = run(cli);
+    cli_disconnect(cli);
+    return code;
 }
 
 lapse_result cli_own_name(const struct cli *cli, char name[LIMIT_PRINCIPAL + 1], struct lapse_error *error)

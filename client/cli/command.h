@@ -9,6 +9,8 @@
 /* clang-format off */
 #define END {.name = NULL}
 #define NO_EXAMPLES {.what = NULL}
+/* In place of the function of a command that runs in its own executable (executable.h). */
+#define OWN_EXECUTABLE NULL
 
 #define GRANT_ID "GRANT-ID"
 #define STATES "PENDING APPROVED ACTIVE EXPIRED REVOKED COMPLETED EXHAUSTED DENIED CANCELLED LAPSED"

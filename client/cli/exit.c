@@ -1,6 +1,8 @@
 /* Exit codes, and errors on standard error. */
 #include "client/cli/cli.h"
 
+#include <poll.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -164,4 +166,23 @@ bool cli_node_id(const struct cli *cli, int operand, uint64_t *id)
     }
     *id = number;
     return true;
+}
+
+/* The reader has closed the pipe, as in `lapse list | head`. */
+static bool is_closed_pipe(FILE *out)
+{
+    struct pollfd end = {.fd = fileno(out), .events = POLLOUT};
+    return poll(&end, 1, 0) == 1 && (end.revents & POLLERR) != 0;
+}
+
+int cli_flush(FILE *out, int code)
+{
+    if (fflush(out) == 0 && !ferror(out))
+        return code;
+    if (is_closed_pipe(out)) {
+        signal(SIGPIPE, SIG_DFL);
+        (void)raise(SIGPIPE);
+    }
+    fprintf(stderr, "lapse: can't write the output\n");
+    return code == CLI_OK ? CLI_ERROR : code;
 }

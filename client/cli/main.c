@@ -1,51 +1,12 @@
 /* lapse: the command line client. See cli.h for how it hangs together. */
 #include "client/cli/cli.h"
-#include "client/mcp/server_keeper.h"
+#include "client/cli/executable.h"
 #include "client/program/init.h"
-#include "net/resolver.h"
 
-#include <poll.h>
 #include <signal.h>
 #include <string.h>
 
-/* A failure to save the cache is not reported, because a read-only home directory is no reason for a warning. */
-static void load_dns_cache(void)
-{
-    char directory[CLI_CACHE_PATH_SIZE];
-    struct lapse_error error;
-    if (cli_cache_directory(directory) && !lapse_is_ok(resolver_use_directory(directory, NULL, &error)))
-        fprintf(stderr, "lapse: warning: ignoring the DNS cache: %s\n", error.message);
-}
-
-static int connect_and_run(struct cli *cli)
-{
-    load_dns_cache();
-    int code = cli_connect(cli);
-    if (code == CLI_OK)
-        code = cli->command->run(cli);
-    cli_disconnect(cli);
-    return code;
-}
-
-/* The reader has closed the pipe, as in `lapse list | head`. */
-static bool is_closed_pipe(FILE *out)
-{
-    struct pollfd end = {.fd = fileno(out), .events = POLLOUT};
-    return poll(&end, 1, 0) == 1 && (end.revents & POLLERR) != 0;
-}
-
-/* A full disk is an error. A closed pipe ends the command by SIGPIPE, as usual. */
-static int flush(FILE *out, int code)
-{
-    if (fflush(out) == 0 && !ferror(out))
-        return code;
-    if (is_closed_pipe(out)) {
-        signal(SIGPIPE, SIG_DFL);
-        (void)raise(SIGPIPE);
-    }
-    fprintf(stderr, "lapse: can't write the output\n");
-    return code == CLI_OK ? CLI_ERROR : code;
-}
+#include <openssl/crypto.h>
 
 int main(int argc, char **argv)
 {
@@ -54,8 +15,8 @@ int main(int argc, char **argv)
     struct lapse_error error;
     init_stand_in_front();
     signal(SIGPIPE, SIG_IGN);
-    if (argc > 0 && strcmp(argv[0], SERVER_KEEPER_NAME) == 0)
-        return server_keeper_main(argv + 1);
+    /* Freeing the tables of OpenSSL at exit would only delay the exit. */
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
     if (argc == 2 && strcmp(argv[1], "--version") == 0)
         argv[1] = version;
     lapse_result result = cli_parse(&cli, argc, argv, &error);
@@ -68,7 +29,9 @@ int main(int argc, char **argv)
         (void)cli_print_group(stdout, cli.operands, cli.n_operands);
     else if (cli.help)
         cli_print_command(stdout, cli.command);
+    else if (cli.command->run == NULL)
+        return cli_execute_command(cli.command, argv);
     else
-        return flush(stdout, cli_is_remote(&cli) ? connect_and_run(&cli) : cli.command->run(&cli));
-    return flush(stdout, CLI_OK);
+        return cli_flush(stdout, cli_connect_and_run(&cli, cli.command->run));
+    return cli_flush(stdout, CLI_OK);
 }

@@ -128,6 +128,13 @@ void cli_print_man(FILE *out)
         if (flag->environment != NULL)
             fprintf(out, ".It Ev %s\nAs\n.Fl \\-%s .\n", flag->environment, flag->name);
     fputs(".El\n", out);
+    fputs(".Sh FILES\nThese executables must be in the directory of\n.Nm ,\nwhich executes them for the commands of "
+          "the same name.\nThey can also be run directly.\n.Bl -item -offset indent -compact\n",
+          out);
+    for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
+        if ((*each)->run == NULL)
+            fprintf(out, ".It\n.Pa lapse-%s\n", (*each)->name);
+    fputs(".El\n", out);
     fputs(".Sh EXIT STATUS\n.Bl -tag -width Ds\n", out);
     for (const struct cli_exit_text *exit = cli_exit_texts; exit->text != NULL; exit++) {
         fprintf(out, ".It %d\n", exit->code);

@@ -189,7 +189,7 @@ static lapse_result begin(struct console *console, int fd, struct lapse_error *e
         return result;
     }
     console->calls = calls_new();
-    console->documents = documents_new();
+    console->documents = documents_new(console->options->lapse_path);
     return console_http_start(console, fd, &console->http, error);
 }
 

@@ -40,9 +40,10 @@ struct console_options {
     const char *address;                    /* "127.0.0.1:7405"; port 0: any */
     struct console_credentials credentials; /* on a laptop */
     struct console_company company;
-    uint32_t timeout_ms;   /* default for calls */
-    const char *directory; /* for files that only this user may read */
-    bool no_browser;       /* the link is printed only */
+    uint32_t timeout_ms;    /* default for calls */
+    const char *directory;  /* for files that only this user may read */
+    const char *lapse_path; /* The `lapse` executable, which generates reports and evidence. */
+    bool no_browser;        /* the link is printed only */
 };
 
 /* Runs until SIGINT, SIGTERM or SIGHUP. If the same console is running already, opens the browser with it.

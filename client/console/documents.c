@@ -38,6 +38,7 @@ struct document {
 };
 
 struct documents {
+    const char *lapse_path;
     struct worker_pool *pool;
     pthread_mutex_t lock; /* the rest */
     TAILQ_HEAD(, document) running;
@@ -60,7 +61,7 @@ static int spawn(struct document *document)
     CHECK(posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0) == 0);
     CHECK(posix_spawn_file_actions_adddup2(&files, document->out, STDOUT_FILENO) == 0);
     CHECK(posix_spawn_file_actions_adddup2(&files, document->err, STDERR_FILENO) == 0);
-    int failed = posix_spawn(&document->pid, "/proc/self/exe", &files, &attributes,
+    int failed = posix_spawn(&document->pid, document->documents->lapse_path, &files, &attributes,
                              (char *const *)(uintptr_t)document->arguments, document->documents->environment);
     CHECK(posix_spawn_file_actions_destroy(&files) == 0 && posix_spawnattr_destroy(&attributes) == 0);
     return failed;
@@ -242,9 +243,10 @@ void documents_serve_who(struct exchange *exchange)
 
 /* ---- Life */
 
-struct documents *documents_new(void)
+struct documents *documents_new(const char *lapse_path)
 {
     struct documents *documents = mem_calloc(1, sizeof *documents);
+    documents->lapse_path = lapse_path;
     documents->environment = program_environment((const char *const[]){"LAPSE_ERRORS=json", NULL});
     TAILQ_INIT(&documents->running);
     CHECK(pthread_mutex_init(&documents->lock, NULL) == 0);

@@ -12,7 +12,8 @@
 
 struct documents;
 
-struct documents *documents_new(void);
+/* `lapse_path` is the executable that generates the documents. It is borrowed. */
+struct documents *documents_new(const char *lapse_path);
 /* Ends running processes, and waits for them; their requests get an error. Accepts NULL. */
 void documents_free(struct documents *documents);
 

@@ -1,7 +1,7 @@
 /* Logging in, and staying logged in.
  *
  *   prepare: which issuers has the cluster? which one is meant? a key
- *      --> by_browser, by_token or by_device: the issuer says who it is, the cluster signs a certificate for the key
+ *      --> finish_browser, by_token or by_device: the issuer says who it is, the cluster signs a certificate for the key
  *      --> finish: all of it into the login's directory (login.h)
  *
  * login_keep renews the certificate when half of its time is over. While a command goes on, the keeper's thread does
@@ -29,12 +29,10 @@
 #include "base/sha256.h"
 #include "base/thread.h"
 #include "client/lib/membership.h"
-#include "client/login/browser.h"
 #include "client/login/login_call.h"
 #include "net/pki/pki_file.h"
 #include "net/tls/certificate.h"
 
-#define BROWSER_TIMEOUT_MS (5u * 60 * 1000)
 #define URL_MAX 8192
 #define SLOWER_MS 5000 /* RFC 8628, section 3.5 */
 #define SECRET_SIZE 44 /* 32 bytes in base64url, without padding, and a NUL */
@@ -371,22 +369,6 @@ static lapse_result finish_browser(struct login_attempt *attempt, const char *co
     return send_code(attempt, request, error);
 }
 
-static lapse_result by_browser(struct login_attempt *attempt, struct lapse_error *error)
-{
-    struct browser *browser = NULL;
-    char *code = NULL;
-    lapse_result result = browser_listen(attempt->options.port, &browser, &attempt->redirect_uri, error);
-    if (lapse_is_ok(result))
-        result = begin_browser(attempt, error);
-    if (lapse_is_ok(result))
-        result = browser_ask(browser, attempt->state, login_url(attempt), BROWSER_TIMEOUT_MS, &code, error);
-    if (lapse_is_ok(result))
-        result = finish_browser(attempt, code, error);
-    browser_close(browser);
-    free(code);
-    return result;
-}
-
 /* Who was logged out needs a new key. The cluster says whether the token is good for that. */
 static lapse_result by_token(struct login_attempt *attempt, struct lapse_error *error)
 {
@@ -498,14 +480,13 @@ static lapse_result finish(const struct login_attempt *attempt, struct login_don
 
 /* --- all of it, or in two steps ----------------------------------------------------------------------------------- */
 
-lapse_result login_begin(const struct login_options *options, struct login_done *done, struct lapse_error *error)
+lapse_result login_without_browser(const struct login_options *options, struct login_done *done,
+                                   struct lapse_error *error)
 {
     struct login_attempt *attempt = attempt_new(options, NULL);
     lapse_result result = prepare(attempt, error);
     if (lapse_is_ok(result))
-        result = options->token != NULL ? by_token(attempt, error)
-                 : options->device      ? by_device(attempt, error)
-                                        : by_browser(attempt, error);
+        result = options->token != NULL ? by_token(attempt, error) : by_device(attempt, error);
     if (lapse_is_ok(result))
         result = finish(attempt, done, error);
     login_close(attempt);
@@ -534,6 +515,11 @@ const char *login_url(const struct login_attempt *attempt)
 json_t *login_copy_nodes(const struct login_attempt *attempt)
 {
     return json_deep_copy(attempt->port.nodes);
+}
+
+const char *login_state(const struct login_attempt *attempt)
+{
+    return attempt->state;
 }
 
 bool login_has_state(const struct login_attempt *attempt, const char *state)

@@ -55,9 +55,12 @@ struct login_done {
 
 /* DIRECTORY/NAME. */
 const char *login_file(const char *directory, const char *name, char path[LOGIN_PATH_SIZE]);
-/* Talks to the person on standard error. */
-lapse_result login_begin(const struct login_options *options, struct login_done *done,
-                         struct lapse_error *error) LAPSE_MUST_USE;
+/* Logs in with `options->token`, or else with a device code, for which it prints instructions on standard error. */
+lapse_result login_without_browser(const struct login_options *options, struct login_done *done,
+                                   struct lapse_error *error) LAPSE_MUST_USE;
+/* Logs in through the browser of this machine, and prints instructions on standard error. */
+lapse_result login_with_browser(const struct login_options *options, struct login_done *done,
+                                struct lapse_error *error) LAPSE_MUST_USE;
 
 /* ---- The same in two steps, for a program with a page of its own: the issuer sends the browser back to
  * REDIRECT-URI?code=...&state=... */
@@ -69,6 +72,8 @@ lapse_result login_open(const struct login_options *options, const char *redirec
                         struct lapse_error *error) LAPSE_MUST_USE;
 /* Where the browser has to go. */
 const char *login_url(const struct login_attempt *attempt);
+/* Returns the `state` parameter of that URL. */
+const char *login_state(const struct login_attempt *attempt);
 /* Returns what the attempt has learned about the nodes, for login_options.nodes. The caller releases it. */
 json_t *login_copy_nodes(const struct login_attempt *attempt);
 /* Whether the issuer's answer belongs to this attempt, and not to one that somebody else began. */

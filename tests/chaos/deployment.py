@@ -57,11 +57,11 @@ class Member:
         return self.program.kill(number) if self.kind == "node" else self.program.stop(number)
 
     def helper_pids(self):
-        """Returns the descendants that run the `lapse` program: the proxy's watchdog, the gateway's supervisors, the agent's privileged helper."""
+        """Returns the descendants that run `lapse` or one of its executables: the proxy's watchdog, the gateway's supervisors, the agent's privileged helper."""
         def descendants(pid):
             for children in pathlib.Path(f"/proc/{pid}/task").glob("*/children"):
                 for child in map(int, children.read_text().split()):
-                    if LAPSE.samefile(f"/proc/{child}/exe"):
+                    if any(executable.samefile(f"/proc/{child}/exe") for executable in LAPSE.parent.glob("lapse*")):
                         yield child
                         yield from descendants(child)
         pids = []

@@ -31,7 +31,7 @@ class MinimalBuildTest(unittest.TestCase):
         self.assertIn(option, result.stdout)
 
     def test_the_programs_link_no_optional_library(self):
-        libraries = run("readelf", "--dynamic", self.lapse, self.lapsed).stdout
+        libraries = run("readelf", "--dynamic", self.lapse, self.lapsed, *filter(pathlib.Path.is_file, self.lapse.parent.glob("lapse-*"))).stdout
         self.assertIn("libuv", libraries)
         self.assertNotRegex(libraries, "libsystemd|libmariadb|libpam")
 

@@ -28,7 +28,7 @@ if [ "$only" != --repository ]; then
   cp "$dir"/lapse_*.deb "$work/again"
   "$root/scripts/image" "$work/again"
   cmp "$work/again/lapse-image.tar" "$dir/lapse-image.tar" || die "the same files gave another image; if libraries were upgraded since, run scripts/image"
-  dpkg-deb --fsys-tarfile "$dir"/lapse_*.deb | tar -C "$work/build/client" --strip-components 3 -x ./usr/bin/lapse
+  dpkg-deb --fsys-tarfile "$dir"/lapse_*.deb | tar -C "$work/build/client" --strip-components 3 -x ./usr/bin
   dpkg-deb --fsys-tarfile "$dir"/lapse-server_*.deb | tar -C "$work/build/node" --strip-components 3 -x ./usr/sbin/lapsed
   LAPSE_BUILD=$work/build LAPSE_IMAGE=$dir/lapse-image.tar /usr/bin/python3 "$root/tests/e2e/test_image.py"
   [ -z "$only" ] || exit 0

@@ -1,59 +1,5 @@
-/* lapse mcp: an enforcement point between agents and a server of the Model Context Protocol. See client/mcp/gateway.h. */
-#include <stdlib.h>
-
-#include "base/check.h"
+/* The flags and help of lapse mcp. Its code is in client/cli/executables/mcp.c. */
 #include "client/cli/command.h"
-#include "client/mcp/gateway.h"
-#include "client/program/program.h"
-
-static int cmd_mcp(struct cli *cli)
-{
-    struct mcp_flag flags[] = {{"to", "server", "url", NULL},
-                               {"name", "server", "name", NULL},
-                               {"secret-file", "server", "secret-file", NULL},
-                               {"listen", "agents", "listen", NULL},
-                               {"id", "point", "id", NULL},
-                               {"endpoints", "cluster", "endpoints", NULL},
-                               {"cert", "cluster", "certificate", NULL},
-                               {"key", "cluster", "key", NULL},
-                               {"ca", "cluster", "authorities", NULL}};
-    const struct mcp_source source = {.file = cli->n_operands > 0 ? cli->operands[0] : NULL,
-                                      .flags = flags,
-                                      .n_flags = ARRAY_LEN(flags),
-                                      .command = cli->program};
-    struct lapse_error error;
-    struct buf secret = {0};
-    if (cli_given(cli, "example")) {
-        fputs(mcp_config_example, cli->out);
-        return CLI_OK;
-    }
-    if (cli->program != NULL && cli->program[0] == NULL)
-        return cli_usage_error(cli, "the server's command is missing behind --");
-    if (cli->program != NULL && !program_exists(cli->program[0]))
-        return cli_usage_error(cli, "there is no program \"%s\": give its whole path", cli->program[0]);
-    /* A person's LAPSE_CERTIFICATE must not take the place of the file's. */
-    for (size_t i = 0; i < ARRAY_LEN(flags); i++)
-        if (source.file == NULL || strcmp(flags[i].section, "cluster") != 0)
-            flags[i].value = cli_text(cli, flags[i].name);
-    struct mcp_config *config = mem_calloc(1, sizeof *config);
-    lapse_result result = mcp_config_load(&source, config, &error);
-    bool misused = result.code == LAPSE_INVALID_ARGUMENT;
-    if (lapse_is_ok(result))
-        result = point_config_check(&config->point, &error);
-    if (lapse_is_ok(result))
-        result = mcp_config_read_secret(config, &secret, &error);
-    buf_wipe(&secret);
-    if (lapse_is_ok(result) && cli_given(cli, "check-config")) {
-        fputs("the settings are right\n", cli->out);
-    } else if (lapse_is_ok(result)) {
-        result = mcp_gateway_run(&source, config, cli_given(cli, "accept-new-history"), &error);
-        misused = result.code == LAPSE_INVALID_ARGUMENT;
-    }
-    free(config);
-    return lapse_is_ok(result) ? CLI_OK : misused ? cli_usage_error(cli, "%s", error.message) : cli_fail(&error);
-}
-
-/* --- what the command takes, and what help says ------------------------------------------------------------------- */
 
 /* clang-format off */
 static const struct cli_flag mcp_flags[] = {
@@ -80,5 +26,5 @@ EXAMPLES(mcp_examples) = {
 const struct cli_command command_mcp = {
     "mcp", "[FILE] [-- COMMAND...]", 0, 1, "run a gateway to an MCP server that stops agents' calls when access ends",
     "An enforcement point for the Model Context Protocol. Agents connect to the path /mcp, and show a client certificate or a grant's token (Authorization: Bearer). Each call of a tool needs a grant on mcp/NAME/TOOL. When access ends, running calls are cancelled and their results are dropped.\n\nWith COMMAND the gateway starts the server itself, once for each session, and kills all its processes when a running call loses its access. Without --listen it then serves one agent on its own standard input and output, who shows its token in LAPSE_TOKEN.\n\nSettings come from FILE, see lapse-mcp(5), and from flags, which go first. Runs until SIGTERM (lets calls finish) or SIGINT (stops them); SIGHUP reads the settings, the secret and the certificates again. Logs to standard error.",
-    mcp_flags, mcp_examples, cmd_mcp, false, .program = true};
+    mcp_flags, mcp_examples, OWN_EXECUTABLE, false, .program = true};
 /* clang-format on */

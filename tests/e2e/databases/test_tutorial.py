@@ -63,7 +63,8 @@ class TutorialTest(unittest.TestCase):
             first = first.replace(there, here)
         reader.commands = [*documents.commands(first), *reader.commands]
         (reader.work / "pki").symlink_to(reader.dir / "cluster" / "pki")
-        shutil.copy(BUILD / "client/lapse", "/usr/local/bin")  # where lapse-proxy may run it
+        for name in "lapse", "lapse-proxy":
+            shutil.copy(BUILD / "client" / name, "/usr/local/bin")  # The user lapse-proxy can execute them there.
         for name in ("operator", "dev1"):
             reader.shell(name, f"lapse profile add {name} --endpoints localhost:7400 --ca pki/ca.pem --cert pki/{name}.pem --key pki/{name}.key")
         reader.shell("operator", "lapse cluster roles set user:operator operator approver")

@@ -3,7 +3,7 @@ unit_programs += {
   'client': [files(
     'fake_enforcement.c', 'fake_node.c', 'test_cli_parse.c', 'test_cli_words.c', 'test_client.c', 'test_client_watch.c', 'test_console_methods.c', 'test_guard.c',
     'test_guard_batches.c', 'test_guard_cache.c', 'test_guard_exposures.c', 'test_guard_fork.c', 'test_guard_history.c', 'test_guard_locks.c', 'test_guard_moves.c', 'test_guard_refusals.c',
-    'test_guard_sessions.c', 'test_guard_state.c', 'test_guard_tally.c', 'test_issuer_yaml.c', 'test_membership.c', 'test_policy_yaml.c', 'test_profile.c', 'test_review_analysis.c'), [client_dep, cli_dep]],
+    'test_guard_sessions.c', 'test_guard_state.c', 'test_guard_tally.c', 'test_issuer_yaml.c', 'test_membership.c', 'test_policy_yaml.c', 'test_profile.c', 'test_review_analysis.c'), [client_dep, cli_dep, console_dep]],
   # The test says how far each node is.
   'nearest': [files('fake_enforcement.c', 'fake_node.c', 'test_nearest.c'), [client_dep]],
   # What agents and servers say to the MCP gateway.

@@ -1,0 +1,26 @@
+#include "client/cli/executables/point_check.h"
+
+void check_print_fault(void *arg, const char *where, const char *fault)
+{
+    const struct cli *cli = arg;
+    (void)fprintf(cli->out, "%s: %s\n", where, fault);
+}
+
+int check_finish(const struct cli *cli, uint32_t n_faults, const char *success)
+{
+    if (n_faults == 0)
+        fprintf(cli->out, "%s\n", success);
+    return n_faults == 0 ? CLI_OK : CLI_ERROR;
+}
+
+bool check_has_file(const struct cli *cli, const char *example, int *code)
+{
+    if (cli_given(cli, "example")) {
+        fputs(example, cli->out);
+        *code = CLI_OK;
+        return false;
+    }
+    if (cli->n_operands == 0)
+        *code = cli_usage_error(cli, "FILE is needed; --example prints one");
+    return cli->n_operands > 0;
+}
