@@ -250,6 +250,13 @@ void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier)
     restore_last_call(outcome);
 }
 
+bool outcome_is_check_only(const struct outcome *outcome)
+{
+    const struct lapse_barrier *barrier = &outcome->view.barrier;
+    /* A point that has sessions is counted as `received` only if it has an exposure. */
+    return barrier->points > 0 && barrier->received == barrier->points && barrier->exposures == 0;
+}
+
 int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier)
 {
     const bool has_no_outcome = barrier->id == 0 && outcome->failure.code == LAPSE_OK;

@@ -28,6 +28,8 @@ int outcome_begin(struct outcome *outcome, struct cli *cli, const char **request
 bool outcome_retries(struct outcome *outcome, lapse_result result, struct lapse_error *error, enum lapse_wait *wait);
 /* Waits for exposures to be resolved, with --wait or if a restarted point is about to resolve them. Updates `barrier`. */
 void outcome_await(struct outcome *outcome, struct lapse_barrier *barrier);
+/* Returns whether all points of the awaited barrier only answer checks. Such points have no sessions or tool calls to report. */
+bool outcome_is_check_only(const struct outcome *outcome);
 /* Prints the exposures and the error of a failed command, or the attestations on which its success depends. Releases
  * `outcome`, and returns the exit code. */
 int outcome_finish(struct outcome *outcome, const struct lapse_barrier *barrier);

@@ -257,8 +257,9 @@ static int cmd_revoke(struct cli *cli)
     output_mutation(cli, &done, outcome.request_id);
     if (cli_output(cli) == CLI_TABLE && (done.barrier.points > 0 || output_has_exposures(&done.barrier)))
         output_barrier(cli->out, &done.barrier);
+    const bool may_have_calls = !outcome_is_check_only(&outcome);
     code = outcome_finish(&outcome, &done.barrier);
-    if (code == CLI_NOT_ENDED && cli_output(cli) == CLI_TABLE)
+    if (code == CLI_NOT_ENDED && may_have_calls && cli_output(cli) == CLI_TABLE)
         (void)cli_print_ended_calls(cli, &(struct lapse_get_barrier_args){.grant_id = args.grant_id}, false);
     lapse_mutation_free(&done);
     return code;
