@@ -68,6 +68,7 @@ struct message_envelope {
     uint64_t time_era;              /* the era of that time (raft/time/cluster_clock.h) */
     int64_t wall_ms;                /* the sender's wall clock */
     int64_t upper_us;               /* cluster time has not passed this, as far as the sender knows; 0: it does not */
+    uint32_t silent_members;        /* From a leader: see replica_silence.c. */
 };
 
 /* Each type's fields beyond the envelope are in a member of their own, and peer.proto explains them;

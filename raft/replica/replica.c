@@ -498,6 +498,7 @@ void replica_flush(struct replica *replica)
         replica_disk_look(replica);
         replica_space_look(replica);
         replica_prefer_look(replica);
+        replica_silence_update(replica);
         replica_apply(replica);
         replica_lease_flush(replica);
         replica_reads_flush(replica);

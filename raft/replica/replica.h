@@ -225,6 +225,9 @@ bool replica_is_ready(const struct replica *replica);
 /* The boot time such that a majority is known to have been in our term at or after it; now for a sole voter; INT64_MIN
  * when not leading or not known. */
 int64_t replica_evidence_us(const struct replica *replica);
+/* Stores the IDs of the other members that do not respond to the current leader, and returns their number. The result
+ * is a hint that may be wrong or out of date. It is empty until the leader of the current term has reported. */
+uint32_t replica_silent_members(const struct replica *replica, uint64_t ids[LIMIT_PEERS]);
 /* When this node won the present term: every vote for it was cast before. INT64_MIN when not leading. */
 int64_t replica_leading_since_us(const struct replica *replica);
 /* Gets the clock state from which the next process within this boot continues. Returns false if cluster time is not

@@ -43,6 +43,7 @@ struct peer {
     uint64_t id;
     uint64_t life, stamp; /* the newest heard from it */
     int64_t heard_us;
+    int64_t unanswered_us;      /* When the first frame since `heard_us` that expects a response was sent; 0: none. */
     int64_t warned_us;          /* about its wall clock; INT64_MIN: never */
     int64_t trips_us[2];        /* the shortest round trip of this window, and of the one before; 0: none */
     int64_t window_us;          /* when this one began */
@@ -219,6 +220,10 @@ struct replica {
     int64_t round_trip_us;      /* to the furthest voter; 0: not known */
     bool election_is_estimated; /* from the disk's time, the round trips and the voters as they are now */
     struct disk_watch disk;
+    struct {
+        uint32_t members; /* Bit i is set if the member at position i does not respond to the leader. */
+        uint64_t term;    /* The term of that leader. */
+    } silent;
     int64_t space_retry_us; /* no attempt to hand over for a full disk before */
     struct prefer prefer;
 
@@ -289,6 +294,10 @@ void replica_announce_commit(struct replica *replica);
 int64_t replica_round_trip_us(const struct replica *replica, uint64_t id);
 /* Measures the round trip to all members from time to time. */
 void replica_measure(struct replica *replica);
+
+/* --- replica_silence.c --- */
+/* On the leader, determines the silent members and announces a change. */
+void replica_silence_update(struct replica *replica);
 
 /* --- replica_log.c; what takes a `void *replica` is called by consensus, which knows no `struct replica` --- */
 void replica_persist_vote(void *replica, uint64_t term, uint64_t voted_for);

@@ -69,7 +69,12 @@ void replica_send(struct replica *replica, uint64_t to, struct message *message)
         .wall_ms = replica_wall_ms(replica),
         /* Without an upper bound nobody takes the time over as known: so is one in doubt. */
         .upper_us = replica->clock.in_doubt ? 0 : cluster_clock_upper_estimate(&replica->clock, replica->now.boot_us),
+        .silent_members = leads && replica->silent.term == consensus_term(replica->core) ? replica->silent.members : 0,
     };
+    /* A follower expects the leader's next heartbeat. If it is elected, it then knows at once that the old leader is
+     * silent. */
+    if (peer->unanswered_us == 0 && (leads || to == consensus_leader(replica->core)))
+        peer->unanswered_us = replica->now.boot_us;
     if (peer->asked == 0 && is_answered_at_once(message))
         peer->asked = message->envelope.stamp;
     struct buf frame;
@@ -139,6 +144,11 @@ void replica_observe(struct replica *replica, uint64_t from, const struct messag
     struct peer *peer = peer_of(replica, from);
     uint64_t term = consensus_term(replica->core);
     peer->heard_us = replica->now.boot_us;
+    peer->unanswered_us = 0;
+    if (envelope->leading && envelope->term >= term) {
+        replica->silent.members = envelope->silent_members;
+        replica->silent.term = envelope->term;
+    }
     if (peer->life != envelope->life || peer->stamp < envelope->stamp) {
         peer->life = envelope->life;
         peer->stamp = envelope->stamp;
