@@ -11,7 +11,7 @@ schema_tables = custom_target('schema tables',
 client_lib = static_library('lapse-client',
   files(
   'lib/api.c', 'lib/audit_api.c', 'lib/call.c', 'lib/client.c', 'lib/client_thread.c', 'lib/codec.c',
-  'lib/link.c', 'lib/link_members.c', 'lib/link_near.c', 'lib/membership.c', 'lib/watch.c'),
+  'lib/link.c', 'lib/link_members.c', 'lib/link_near.c', 'lib/link_standby.c', 'lib/membership.c', 'lib/watch.c'),
   files(
   'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_exposures.c', 'guard/guard_find.c',
   'guard/guard_history.c', 'guard/guard_locks.c', 'guard/guard_reaper.c', 'guard/guard_refusals.c', 'guard/guard_reports.c', 'guard/guard_send.c',

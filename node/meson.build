@@ -43,14 +43,14 @@ node_lib = static_library('lapse-node', lease_sources, audit_codecs,
     'webhooks/hook_event.c', 'webhooks/hook_note.c'),
   files(
     'core/core.c', 'core/core_audit.c', 'core/core_backup.c', 'core/core_barrier.c', 'core/core_barrier_answer.c', 'core/core_call.c', 'core/core_certificates.c', 'core/core_clock.c',
-    'core/core_cluster.c', 'core/core_directory.c', 'core/core_disk.c', 'core/core_find.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_locks.c', 'core/core_logins.c', 'core/core_membership.c', 'core/core_memory.c', 'core/core_objects.c', 'core/core_offers.c',
+    'core/core_cluster.c', 'core/core_directory.c', 'core/core_disk.c', 'core/core_failover.c', 'core/core_find.c', 'core/core_hooks.c', 'core/core_lease.c', 'core/core_locks.c', 'core/core_logins.c', 'core/core_membership.c', 'core/core_memory.c', 'core/core_objects.c', 'core/core_offers.c',
     'core/core_point.c', 'core/core_points.c', 'core/core_question.c', 'core/core_refusals.c', 'core/core_removal.c', 'core/core_sessions.c', 'core/core_upgrade.c', 'core/core_uses.c', 'core/housekeeping.c', 'core/run_queue.c',
     'core/visibility.c'),
   files('scim/scim_body.c', 'scim/scim_filter.c', 'scim/scim_patch.c', 'scim/scim_schema.c'),
   files('scim_port/scim_asking.c', 'scim_port/scim_port.c', 'scim_port/scim_reading.c', 'scim_port/scim_writing.c'),
   files('login_port/login_files.c', 'login_port/login_port.c', 'login_port/login_steps.c'),
   files(
-    'edge/admission.c', 'edge/edge.c', 'edge/edge_places.c', 'edge/subscription.c',
+    'edge/admission.c', 'edge/edge.c', 'edge/edge_places.c', 'edge/standby.c', 'edge/subscription.c',
     'edge/subscription_scheduler.c'),
   files(
     'api/point_heads.c', 'api/point_messages.c', 'api/point_writes.c', 'api/service_audit.c', 'api/service_cluster.c',

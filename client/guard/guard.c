@@ -484,8 +484,8 @@ static void run_start(struct client_task *task)
     struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
     CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
     guard->timer.data = guard;
-    guard->client->on_nearer = guard_stream_on_nearer;
-    guard->client->on_nearer_arg = guard;
+    guard->client->on_move = guard_stream_on_move;
+    guard->client->on_move_arg = guard;
     /* Where there are many points their leases are long, and a node that returns needs longer to take them back. */
     link_survey_after(guard->client->link, 3 * guard->settings.lease_ms);
     client_wait(guard->client, &guard->pending);

@@ -124,7 +124,7 @@ struct guard_stream {
     bool full;        /* nothing but what must be said, until it is writable */
     bool has_batch;   /* of use: sent here, and not answered */
     int64_t opened_us, heard_us, promised_us; /* promised: the newest ping that brought a promise, or its admission */
-    int64_t promise_by_us; /* after a move to a nearer node: its first promise is due; 0: it has come, or no move */
+    int64_t promise_by_us; /* after a move to another node: its first promise is due; 0: it has come, or no move */
     int64_t pinged_us, ping_due_us;
     int64_t event_us; /* when the newest event came */
     int64_t late_us;  /* since the last promise the guard itself was late by so much: that is not the node's fault */
@@ -310,8 +310,8 @@ extern const struct pending_ops guard_pending_ops;
 void guard_stream_leave(struct lapse_guard *guard, const char *why);
 /* When a stream that brings nothing is to be left; leaves it if that is now. INT64_MAX without one. */
 int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us);
-/* lapse_client.on_nearer: leaves the stream, if enough of the lease is left to begin another. */
-bool guard_stream_on_nearer(void *guard, int64_t trip_us);
+/* lapse_client.on_move: leaves the stream, if enough of the lease is left to begin another. */
+bool guard_stream_on_move(void *guard, int64_t trip_us, const char *why);
 
 /* ---- guard_send.c: the guard's thread */
 

@@ -267,6 +267,7 @@ static void take_pong(struct lapse_guard *guard, const struct guard_message *mes
     int64_t unseen_us = pong->time_us == 0 ? 0 : guard->settings.pause_ms * 1000ll;
     guard_state_pong(&guard->state, pong->sequence, pong->ttl_ms, pong->time_us + unseen_us);
     stream->return_ms = pong->return_ms;
+    link_set_standby(guard->client->link, pong->standby_window_ms, guard->instance);
     if (pong->ttl_ms > 0) {
         if (stream->promised_us < guard->state.heard_us)
             stream->promised_us = guard->state.heard_us;
@@ -532,9 +533,9 @@ static void give_up(struct pending *pending, const struct lapse_error *why)
 
 const struct pending_ops guard_pending_ops = {start, give_up, on_failure};
 
-/* ---- Moving to a nearer node */
+/* ---- Moving to another node */
 
-bool guard_stream_on_nearer(void *arg, int64_t trip_us)
+bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
 {
     struct lapse_guard *guard = arg;
     int64_t now_us = guard_now_us(guard), left_us = 1000 * guard_state_valid_for_ms(&guard->state, now_us);
@@ -543,7 +544,10 @@ bool guard_stream_on_nearer(void *arg, int64_t trip_us)
         (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
         return false;
     guard->move_until_us = left_us > 0 ? now_us + left_us / 2 : 0;
-    guard_stream_leave(guard, "a nearer node serves");
+    guard_stream_leave(guard, why);
+    /* A guard that has lost its stream need not wait for its turn, because a move requires no handshake. */
+    if (guard->pending.waiting && guard->pending.is_idle)
+        guard->pending.not_before_ms = 0;
     return true;
 }
 
@@ -554,7 +558,7 @@ static int64_t doubt_at(const struct lapse_guard *guard, const char **why)
     const struct guard_stream *stream = &guard->stream;
     /* The other half is for the way back. */
     if (stream->promise_by_us != 0) {
-        *why = "it is nearer, but made no promise in time";
+        *why = "it did not renew the lease in time after a move";
         return stream->promise_by_us;
     }
     if (!stream->admitted) {

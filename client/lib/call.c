@@ -160,6 +160,20 @@ static void finish_attempt(struct lapse_call *call, enum lapse_code code, const 
         finish_with(call, code, message);
 }
 
+static bool is_partial_stream(const struct lapse_call *call)
+{
+    return call->method->tells_once && call->result != NULL;
+}
+
+bool call_has_partial_stream(const struct lapse_client *client)
+{
+    const struct lapse_call *call;
+    TAILQ_FOREACH (call, &client->running, entry)
+        if (is_partial_stream(call))
+            return true;
+    return false;
+}
+
 static void on_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
 {
     struct lapse_call *call = grpc_request_owner(request);
@@ -177,8 +191,7 @@ static void on_end(struct grpc_request *request, enum lapse_code code, const cha
     call->perhaps_sent = call->perhaps_sent || (sent && code != LAPSE_OK);
     /* Every call can be repeated: reads, writes with their request_id, and changes of the cluster, which say what the
      * result has to be. */
-    bool has_told = call->method->tells_once && call->result != NULL;
-    if (!call->cancelled && !call->client->ending && !has_told && client_is_transient(code)) {
+    if (!call->cancelled && !call->client->ending && !is_partial_stream(call) && client_is_transient(code)) {
         (void)lapse_fail(&call->trouble, code, "%s: %s", link_connection_endpoint(call->connection), message);
         client_wait_again(client, &call->pending);
     } else {

@@ -210,12 +210,13 @@ static void on_link_failure(void *arg, const struct lapse_error *why, bool hopel
     }
 }
 
-static bool on_link_nearer(void *arg, int64_t trip_us)
+static bool on_link_move(void *arg, int64_t trip_us, const char *why)
 {
     struct lapse_client *client = arg;
-    if (watch_has_snapshot(client) || (client->on_nearer != NULL && !client->on_nearer(client->on_nearer_arg, trip_us)))
+    if (watch_has_snapshot(client) || call_has_partial_stream(client) ||
+        (client->on_move != NULL && !client->on_move(client->on_move_arg, trip_us, why)))
         return false;
-    watch_leave_all(client, "a nearer node serves");
+    watch_leave_all(client, why);
     return true;
 }
 
@@ -249,8 +250,8 @@ static void on_link_closed(void *arg)
     uv_close((uv_handle_t *)&client->timer, on_timer_closed);
 }
 
-static const struct link_handler link_handler = {on_link_ready,  on_link_failure,    on_link_asks,
-                                                 on_link_nearer, on_link_membership, on_link_closed};
+static const struct link_handler link_handler = {on_link_ready, on_link_failure,    on_link_asks,
+                                                 on_link_move,  on_link_membership, on_link_closed};
 
 /* ---- Life */
 

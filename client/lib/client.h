@@ -71,8 +71,9 @@ struct lapse_client {
 
     lapse_call_end_cb on_call_end; /* NULL: nobody wants to know */
     void *on_call_end_arg;
-    bool (*on_nearer)(void *arg, int64_t trip_us); /* as in link_handler, for a guard's stream; NULL: there is none */
-    void *on_nearer_arg;
+    /* As in link_handler, for a guard's stream; NULL: there is none. */
+    bool (*on_move)(void *arg, int64_t trip_us, const char *why);
+    void *on_move_arg;
     void (*on_membership)(void *arg); /* As in link_handler; may be NULL. Set it before the first call. */
     void *on_membership_arg;
     _Atomic uint32_t calls_open;
@@ -104,6 +105,8 @@ void client_look(struct lapse_client *client);
 /* call.c and watch.c: the client ends. They end what runs; what waits is given up by the client. */
 void call_end_all(struct lapse_client *client);
 void watch_end_all(struct lapse_client *client);
+/* call.c: returns whether a running call has delivered messages and could not be retried at another node. */
+bool call_has_partial_stream(const struct lapse_client *client);
 /* watch.c: whether a watch is in the middle of a snapshot, which another node would begin anew. */
 bool watch_has_snapshot(const struct lapse_client *client);
 /* All watches end their streams, and resume on the link's current connection. */

@@ -197,8 +197,9 @@ void link_start(struct link *link, uv_loop_t *loop)
     CHECK(uv_timer_init(loop, &link->pause) == 0);
     CHECK(uv_timer_init(loop, &link->near) == 0);
     CHECK(uv_timer_init(loop, &link->refresh) == 0);
-    link->pause.data = link->near.data = link->refresh.data = link;
-    link->timers_open = 3;
+    CHECK(uv_timer_init(loop, &link->standby.timer) == 0);
+    link->pause.data = link->near.data = link->refresh.data = link->standby.timer.data = link;
+    link->timers_open = 4;
 }
 
 void link_confirm_nodes(struct link *link)
@@ -233,13 +234,14 @@ void link_close(struct link *link)
 {
     CHECK(!link->closing);
     link->closing = true;
-    link->current = NULL;
+    link->current = link->standby.connection = NULL;
     struct link_connection *connection;
     for (connection = TAILQ_FIRST(&link->connections); connection != NULL; connection = TAILQ_NEXT(connection, entry))
         connection_close(connection);
     uv_close((uv_handle_t *)&link->pause, on_timer_closed);
     uv_close((uv_handle_t *)&link->near, on_timer_closed);
     uv_close((uv_handle_t *)&link->refresh, on_timer_closed);
+    uv_close((uv_handle_t *)&link->standby.timer, on_timer_closed);
 }
 
 /* ---- Failing and trying again */
@@ -331,6 +333,8 @@ void link_retire(struct link_connection *connection)
     struct link *link = connection->link;
     if (link->current == connection)
         link->current = NULL;
+    if (link->standby.connection == connection)
+        link_standby_lost(link);
     connection->retired = true;
     if (connection->calls == 0)
         connection_close(connection);
@@ -338,8 +342,10 @@ void link_retire(struct link_connection *connection)
 
 void link_renew(struct link *link)
 {
-    if (!link->closing && link->current != NULL)
+    if (link->current != NULL)
         link_retire(link->current);
+    if (link->standby.connection != NULL)
+        link_retire(link->standby.connection);
 }
 
 static void leave_current(struct link *link)
@@ -372,10 +378,13 @@ void link_reject(struct link_connection *connection, const char *format, ...)
 
 void link_verified(struct link_connection *connection)
 {
+    struct link *link = connection->link;
     connection->is_verified = true;
     link_near_opened(connection);
-    if (connection == connection->link->current)
-        connection->link->handler.on_ready(connection->link->arg);
+    if (connection == link->current || connection == link->standby.connection)
+        link_standby_update(link);
+    if (connection == link->current)
+        link->handler.on_ready(link->arg);
 }
 
 static void on_channel_open(struct grpc_channel *channel, const struct stream_peer *peer)
@@ -408,6 +417,8 @@ static void on_channel_close(struct grpc_channel *channel, const struct lapse_er
         why = &connection->fault;
     if (connection->is_poll)
         link_poll_closed(connection, why);
+    if (connection == link->standby.connection)
+        link_standby_lost(link);
     if (was_current) {
         struct lapse_error error;
         link_near_failed(connection);
@@ -493,11 +504,16 @@ static void dial(struct link *link)
     }
     if (next_endpoint(link) == NULL) /* The membership has changed in this round. */
         begin_round(link);
+    if (link_standby_promote(link)) {
+        link->handler.on_ready(link->arg);
+        return;
+    }
     struct endpoint *endpoint = link->only != NULL ? link->only : next_endpoint(link);
 
     link_refresh(link);
     if (lapse_is_ok(link_connect(link, endpoint, &link->current, &error))) {
         link_near_dialled(link);
+        link_standby_schedule(link);
         return;
     }
     note_failure(link, endpoint, error.code);
@@ -529,7 +545,8 @@ static lapse_result call_on(struct link *link, const char *path, const char *tra
     lapse_result result =
         grpc_channel_call(link->current->channel, path, trace, message, more, timeout_ms, handler, owner, request);
     if (lapse_is_ok(result)) {
-        link->current->calls++;
+        if (link->current->calls++ == 0)
+            link_standby_schedule(link);
         *connection = link->current;
     }
     return result;

@@ -10,6 +10,9 @@
  * pause shrinks back only when a node has answered a call, so a node that accepts and hangs up can't make the link
  * spin. Certificate files are read again for each connection: renewed ones are picked up without a restart.
  *
+ * A second connection may be on standby. The link moves to it when its node reports that the current node is silent, or
+ * when the current connection fails (link_standby.c).
+ *
  * A node that is frozen, or cut off from this client, accepts connections and is silent. So where there are others, a
  * connection has half of the time of whoever waits for it to open, and later to show that it lives.
  *
@@ -35,9 +38,10 @@ struct link_handler {
     void (*on_failure)(void *arg, const struct lapse_error *why, bool hopeless);
     /* How long those who wait for a connection have left, the most urgent of them; 0: nobody waits. */
     int64_t (*wanted_ms)(void *arg);
-    /* A node is ready that is much nearer than the current one, which is `trip_us` away. True: calls without an end
-     * have been cancelled, and new ones go to that node. False: not now; the link asks again later. */
-    bool (*on_nearer)(void *arg, int64_t trip_us);
+    /* The link proposes to move to another node, for the reason `why`. The further of the two nodes is `trip_us` away.
+     * True: calls without an end have been cancelled, and new ones go to that node. False: not now; the link proposes
+     * the move again later. */
+    bool (*on_move)(void *arg, int64_t trip_us, const char *why);
     /* A node has reported the membership, which may be unchanged: see link_membership. */
     void (*on_membership)(void *arg);
     /* After link_close: the last callback. The link is freed when this returns. */
@@ -71,6 +75,10 @@ const struct membership *link_membership(const struct link *link);
 
 /* Lengthens the first pause before the link looks for a nearer node: at least `ms`. */
 void link_survey_after(struct link *link, uint32_t ms);
+
+/* For a guard's link, which keeps a standby connection only if its node requests one. The link opens the connection at a
+ * random time within `window_ms`; 0 closes it. `instance` identifies the enforcement point, and is copied. */
+void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t instance[16]);
 
 bool link_is_ready(const struct link *link);
 /* Whether there is another endpoint to go on to. */

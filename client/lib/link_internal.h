@@ -1,5 +1,5 @@
-/* The inside of a link, shared by link.c (connections, failures, calls), link_members.c (the endpoints) and link_near.c
- * (the choice among them). */
+/* The inside of a link, shared by link.c (connections, failures, calls), link_members.c (the endpoints), link_near.c
+ * (the choice among them) and link_standby.c (the standby connection). */
 #ifndef LAPSE_CLIENT_LIB_LINK_INTERNAL_H
 #define LAPSE_CLIENT_LIB_LINK_INTERNAL_H
 
@@ -20,6 +20,7 @@ struct endpoint {
     int64_t trip_us, measured_ms; /* the last round trip, and when it was measured; 0: never */
     int64_t barred_until_ms;      /* the link doesn't move to it before */
     uint32_t bars;                /* moves to it in a row that ended badly */
+    int64_t failed_ms;            /* Boot time at which a connection to it last failed; 0: never. */
 };
 
 struct link_connection {
@@ -28,7 +29,7 @@ struct link_connection {
     struct endpoint *endpoint;
     struct grpc_channel *channel;
     uint32_t calls;
-    bool retired; /* no new calls; closes with its last. Neither retired nor current: a scout */
+    bool retired; /* no new calls; closes with its last. Neither retired, current nor standby: a scout */
     bool closing;
     bool is_poll;             /* It only requests the membership, and is never current or a scout. */
     bool is_verified;         /* It is open, and its node may receive calls. */
@@ -53,6 +54,16 @@ struct link_poll {
     uint32_t n_votes, most_votes;
     struct lapse_error error; /* The last failure of an endpoint. */
     int64_t finished_ms;      /* Boot time at which the previous poll finished. */
+};
+
+struct link_standby {
+    struct link_connection *connection; /* NULL if there is none. */
+    struct grpc_request *call;          /* Its Cluster.Standby call; NULL until both connections are open. */
+    uv_timer_t timer;                   /* Until the next attempt to open it. */
+    uint32_t failures;                  /* Consecutive attempts that have failed. */
+    int64_t not_before_ms;              /* Boot time at which the backoff after a failure expires. */
+    uint32_t window_ms;                 /* For a guard: see link_set_standby. */
+    uint8_t instance[16];
 };
 
 struct link {
@@ -91,6 +102,8 @@ struct link {
     bool resolves;               /* the current connection had no socket at the last look */
     bool has_scouted;            /* for the current connection */
     uint32_t survey_ms, surveys; /* the first pause before a survey; how often it was doubled */
+
+    struct link_standby standby;
 };
 
 /* --- link.c --- */
@@ -129,7 +142,20 @@ bool link_needs_poll(const struct link *link);
 void link_poll(struct link *link);
 void link_poll_closed(struct link_connection *connection, const struct lapse_error *why);
 
+/* --- link_standby.c --- */
+/* Schedules the standby connection. Call it when the endpoints change, and when the current connection is dialled or
+ * receives its first open call. */
+void link_standby_schedule(struct link *link);
+/* The standby connection has opened, or another connection has become the current one or has opened. */
+void link_standby_update(struct link *link);
+/* Makes an open standby connection the current one, if its node has not failed in this round. Returns whether it did. */
+bool link_standby_promote(struct link *link);
+/* The standby connection has failed or was retired. */
+void link_standby_lost(struct link *link);
+
 /* --- link_near.c --- */
+/* Returns the connection's round trip in microseconds; 0 if TCP is not connected. */
+int64_t link_round_trip_us(const struct link_connection *connection);
 /* The current connection was just begun. */
 void link_near_dialled(struct link *link);
 /* tls_options.on_connected of every connection. */

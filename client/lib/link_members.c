@@ -91,6 +91,7 @@ static void update_endpoints(struct link *link)
 static void on_membership_changed(struct link *link)
 {
     update_endpoints(link);
+    link_standby_schedule(link);
     if (link->membership_file != NULL)
         membership_save(link->membership_file, &link->membership);
 }

@@ -31,8 +31,7 @@
 #define BARS_MAX 6
 #define HEALTH_PATH "/grpc.health.v1.Health/Watch"
 
-/* 0: it is not connected. */
-static int64_t trip_of(const struct link_connection *connection)
+int64_t link_round_trip_us(const struct link_connection *connection)
 {
     const struct stream *stream = grpc_channel_stream(connection->channel);
     return stream == NULL ? 0 : round_trip_us(tls_stream_socket(stream));
@@ -44,9 +43,15 @@ static bool is_much_nearer(int64_t trip_us, int64_t than_us)
     return trip_us + NEAR_US < than_us && 4 * trip_us < 3 * than_us;
 }
 
+/* Returns whether this is the current connection or a scout. */
+static bool is_contender(const struct link_connection *connection)
+{
+    return !connection->retired && !connection->is_poll && connection != connection->link->standby.connection;
+}
+
 static bool is_scout(const struct link_connection *connection)
 {
-    return !connection->retired && !connection->is_poll && connection != connection->link->current;
+    return is_contender(connection) && connection != connection->link->current;
 }
 
 /* Returns whether a new attempt has started. */
@@ -54,7 +59,7 @@ static bool send_scout(struct link *link, struct endpoint *endpoint)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
-        if (connection->endpoint == endpoint && !connection->retired && !connection->is_poll)
+        if (connection->endpoint == endpoint && is_contender(connection))
             return false;
     /* Its failure is news to nobody: the current connection goes on. */
     return lapse_is_ok(link_connect(link, endpoint, &connection, NULL));
@@ -80,7 +85,7 @@ static void scout_for_current(struct link *link)
 
 static bool is_connecting(const struct link *link)
 {
-    return link->current != NULL && trip_of(link->current) == 0 && link_has_others(link);
+    return link->current != NULL && link_round_trip_us(link->current) == 0 && link_has_others(link);
 }
 
 /* A member that has failed in this round is more likely to serve than a silent fallback, or than a silent advertised
@@ -116,7 +121,7 @@ static void fail_silent_endpoints(struct link *link)
 {
     struct link_connection *connection;
     TAILQ_FOREACH (connection, &link->connections, entry)
-        if (!connection->retired && !connection->is_poll && trip_of(connection) == 0)
+        if (is_contender(connection) && link_round_trip_us(connection) == 0)
             connection->endpoint->has_failed = true;
 }
 
@@ -124,7 +129,7 @@ static void on_head_start_over(uv_timer_t *timer)
 {
     struct link *link = timer->data;
     const struct stream *stream = link->current == NULL ? NULL : grpc_channel_stream(link->current->channel);
-    if (stream == NULL || trip_of(link->current) != 0) /* this loop was busy: link_near_connected follows */
+    if (stream == NULL || link_round_trip_us(link->current) != 0) /* this loop was busy: link_near_connected follows */
         return;
     /* A slow name server says nothing about the node. */
     bool resolved_lately = link->resolves;
@@ -155,12 +160,12 @@ bool link_near_connected(void *arg)
     struct link_connection *connection = arg;
     struct link *link = connection->link;
     struct link_connection *current = link->current;
-    int64_t trip_us = trip_of(connection);
+    int64_t trip_us = link_round_trip_us(connection);
     if (trip_us != 0) {
         connection->endpoint->trip_us = trip_us;
         connection->endpoint->measured_ms = clock_boot_ms();
     }
-    if (connection->is_poll)
+    if (connection->is_poll || connection == link->standby.connection)
         return true;
     if (connection == current) {
         if (trip_us > NEAR_US)
@@ -169,7 +174,7 @@ bool link_near_connected(void *arg)
     }
     if (current == NULL || connection->retired || trip_us == 0)
         return false;
-    int64_t current_us = trip_of(current);
+    int64_t current_us = link_round_trip_us(current);
     if (current_us != 0 && !is_much_nearer(trip_us, current_us))
         return false;
     if (current->since_ms == 0) {
@@ -195,7 +200,7 @@ static void on_survey(uv_timer_t *timer);
 static void plan_survey(struct link *link)
 {
     uint32_t pause_ms = link->survey_ms << link->surveys;
-    if (link_has_others(link) && trip_of(link->current) > NEAR_US)
+    if (link_has_others(link) && link_round_trip_us(link->current) > NEAR_US)
         CHECK(uv_timer_start(&link->near, on_survey, pause_ms / 2 + link_random_below(pause_ms), 0) == 0);
     else
         CHECK(uv_timer_stop(&link->near) == 0);
@@ -206,7 +211,7 @@ static void on_survey(uv_timer_t *timer)
     struct link *link = timer->data;
     if (link->current == NULL)
         return;
-    int64_t current_us = trip_of(link->current), now_ms = clock_boot_ms();
+    int64_t current_us = link_round_trip_us(link->current), now_ms = clock_boot_ms();
     for (uint32_t i = 0; i < link->n_endpoints && current_us > NEAR_US && link_has_others(link); i++) {
         struct endpoint *endpoint = link->endpoints[i];
         bool is_known = endpoint->trip_us != 0 && now_ms - endpoint->measured_ms < MEASURE_AGAIN_MS;
@@ -238,8 +243,9 @@ static void on_trial_over(struct grpc_request *request, enum lapse_code code, co
     (void)message, (void)sent;
     bool has_passed =
         code == LAPSE_DEADLINE_EXCEEDED && scout->serves && !scout->retired && grpc_channel_is_ready(scout->channel);
-    int64_t current_us = current != NULL && link_has_others(link) ? trip_of(current) : 0;
-    if (!has_passed || !is_much_nearer(trip_of(scout), current_us) || !link->handler.on_nearer(link->arg, current_us)) {
+    int64_t current_us = current != NULL && link_has_others(link) ? link_round_trip_us(current) : 0;
+    if (!has_passed || !is_much_nearer(link_round_trip_us(scout), current_us) ||
+        !link->handler.on_move(link->arg, current_us, "a nearer node serves")) {
         link_retire(scout);
         return;
     }
@@ -248,6 +254,7 @@ static void on_trial_over(struct grpc_request *request, enum lapse_code code, co
     scout->since_ms = clock_boot_ms();
     scout->was_moved_to = true;
     plan_survey(link);
+    link_standby_update(link);
     link->handler.on_ready(link->arg);
 }
 
@@ -257,7 +264,7 @@ void link_near_opened(struct link_connection *connection)
     connection->since_ms = clock_boot_ms();
     if (connection == connection->link->current)
         plan_survey(connection->link);
-    else if (!connection->retired &&
+    else if (is_scout(connection) &&
              !lapse_is_ok(grpc_channel_call(connection->channel, HEALTH_PATH, NULL, slice_of(NULL, 0), false, TRIAL_MS,
                                             &trial_handler, connection, NULL)))
         link_retire(connection);
@@ -283,4 +290,5 @@ void link_near_failed(struct link_connection *connection)
     }
     /* Each answer begins a new round. Two near nodes that answer and then fail would take turns for ever. */
     endpoint->was_left = true;
+    endpoint->failed_ms = now_ms;
 }

@@ -35,6 +35,11 @@ struct backup_place {
     uint64_t backup_id, offset;
 };
 
+struct standby_request {
+    uint64_t primary_node;
+    struct lapse_bytes instance;
+};
+
 struct membership_member {
     uint64_t id;
     const char *endpoint;
@@ -64,6 +69,7 @@ struct guard_pong {
     int64_t time_us;
     uint64_t revision;
     uint32_t return_ms;
+    uint32_t standby_window_ms;
 };
 
 struct guard_write_result {

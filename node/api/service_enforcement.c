@@ -29,6 +29,9 @@
 #define COMPLAINT_MS 1000
 /* The rate at which this node's points come to the others when it fails (decision 0078). */
 #define RETURNS_PER_SECOND 400
+/* Standby connections are not urgent, so the points open them at a fraction of that rate. */
+#define STANDBY_WINDOW_FACTOR 4
+#define STANDBY_WINDOW_MS_MIN 200
 
 static struct point_stream *stream_of(struct subscription *subscription)
 {
@@ -223,6 +226,8 @@ static void send_pong(struct point_stream *stream)
         return;
     stream->owes_pong = false;
     pong.return_ms = (uint32_t)(metric_get(METRIC_POINT_STREAMS) * 1000 / RETURNS_PER_SECOND);
+    if (2 * metric_get(METRIC_POINT_STREAMS) <= subscription->edge->config->standby_connections)
+        pong.standby_window_ms = STANDBY_WINDOW_MS_MIN + STANDBY_WINDOW_FACTOR * pong.return_ms;
     if (stream->marks_in_pongs && subscription->stage == SUBSCRIPTION_STREAMING && !stream->owes_mark) {
         subscription->sent_ms = clock_boot_ms();
         if (subscription->revision > subscription->told)

@@ -87,6 +87,8 @@ const struct setting settings[] = {
     {"limits", "lease-ms-max", .fallback = "15000", NUMBER(LIMIT_LEASE_MS_MIN, LIMIT_LEASE_MS_MAX, lease_ms_max),
      .help = "Longest lease of an enforcement point, and so how long a silent one delays a revocation; one that asks "
              "for more gets this"},
+    {"limits", "standby-connections", .fallback = "2000", NUMBER(0, 1000000, standby_connections),
+     .help = "Standby connections that clients of other nodes may keep at this node; 0 disables them"},
     {"limits", "ring-events", .fallback = "65536", NUMBER(64, 16777216, ring_events),
      .help = "Events kept for subscribers that lag; one that falls further behind takes a snapshot"},
     {"limits", "ring-bytes", .fallback = "64MiB", SIZE(1 * MIB, 16 * GIB, ring_bytes),

@@ -46,10 +46,11 @@ struct config {
     uint32_t calls_per_principal;       /* in flight: 4096 */
     uint32_t requests_per_second;       /* per principal: 20000 */
     uint32_t writes_per_second;         /* per principal: 1000 */
-    uint32_t lease_ms_max;              /* of enforcement points: 15000 */
-    uint32_t ring_events;               /* 65536 */
-    uint64_t ring_bytes;                /* "64MiB" */
-    uint64_t memory_bytes;              /* 0: what the machine and its cgroups allow */
+    uint32_t standby_connections;
+    uint32_t lease_ms_max; /* of enforcement points: 15000 */
+    uint32_t ring_events;  /* 65536 */
+    uint64_t ring_bytes;   /* "64MiB" */
+    uint64_t memory_bytes; /* 0: what the machine and its cgroups allow */
     /* [webhooks] */
     char webhooks[CONFIG_PATH_SIZE]; /* file: node/webhooks/hook_config.h; may be empty */
     /* [login] PEM files; certificate and key may be empty: tls.certificate and tls.key */

@@ -388,6 +388,7 @@ static void flush(struct core *core)
         core->leases_gave = core_lease_flush(core);
     }
     core_membership_publish(core);
+    core->events_waiting |= core_failover_publish(core);
     core_barriers_flush(core);
     core_sessions_flush(core);
     core_audit_flush(core);

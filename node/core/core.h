@@ -17,7 +17,7 @@ struct audit;
 struct core;
 
 struct core_handler {
-    /* New events are in the ring. On the core loop, at most once per iteration. */
+    /* New events are in the ring, or the silent nodes have changed. On the core loop, at most once per iteration. */
     void (*on_events)(void *arg);
     /* The replica has stopped for good; the process must end. On the core loop. */
     void (*on_fatal)(void *arg, const struct lapse_error *error);
@@ -54,6 +54,11 @@ static inline struct slice core_membership_bytes(const struct core_membership *m
 }
 /* Brings `copy`, which starts zeroed, up to date. Any thread. It takes no lock unless the membership has changed. */
 void core_membership_copy(struct core *core, struct core_membership *copy);
+/* Returns whether clients of node `id` should move to this node: that node does not respond to the leader, and this one
+ * holds a lease. Any thread. */
+bool core_is_node_silent(const struct core *core, uint64_t id);
+/* Returns a number that changes whenever a result of core_is_node_silent does. Any thread. */
+uint64_t core_silence_version(const struct core *core);
 struct mailbox *core_mailbox(struct core *core);
 /* Any thread: the audit, until core_close. */
 struct audit *core_audit(struct core *core);

@@ -313,6 +313,7 @@ static const struct {
     [CORE_CALLER] = {core_call_answer},
     [CORE_MEMBERS] = {core_membership_list, .unasked = true},
     [CORE_MEMBERS_LINEARIZABLE] = {core_membership_list, .quorum = true, .unasked = true},
+    [CORE_AWAITED_POINTS] = {core_failover_list_awaited, .unasked = true},
     [CORE_STATUS] = {core_cluster_status},
     [CORE_ROLES] = {core_cluster_roles, .quorum = true, .stale = true},
     [CORE_FIND] = {core_find, .quorum = true, .stale = true, .is_long = true},

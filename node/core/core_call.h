@@ -26,6 +26,8 @@ enum core_op {
     CORE_CALLER,     /* -> `roles`; without a quorum, unless there are none */
     CORE_MEMBERS,    /* -> Membership; answered without a quorum */
     CORE_MEMBERS_LINEARIZABLE,
+    /* Returns an array of `struct random_id`, sorted: instances that open barriers wait for. */
+    CORE_AWAITED_POINTS,
     CORE_STATUS,       /* -> StatusResponse; answered without a quorum */
     CORE_ROLES,        /* -> ListRolesResponse */
     CORE_FIND,         /* `find` -> FindResponse */

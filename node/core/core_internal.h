@@ -73,6 +73,10 @@ struct core {
         _Atomic(uint64_t) version;
         struct core_membership published;
     } membership;
+    struct {
+        _Atomic(uint64_t) ids[LIMIT_PEERS]; /* Unused elements are 0. */
+        _Atomic(uint64_t) version;
+    } silent; /* core_failover.c */
 
     uv_prepare_t prepare;    /* last before the poll: flushes what timers did, arms the timer, ends the iteration */
     uv_check_t check;        /* after the poll: flushes what it brought */
@@ -257,6 +261,11 @@ struct slice core_list_login_addresses(struct core_call *call);
 /* Publishes the membership for the edges, if it has changed. */
 void core_membership_publish(struct core *core);
 void core_membership_list(struct core_call *call);
+
+/* --- core_failover.c --- */
+/* Publishes the silent nodes for other threads. Returns whether they have changed. */
+bool core_failover_publish(struct core *core);
+void core_failover_list_awaited(struct core_call *call);
 void core_find(struct core_call *call);
 void core_find_leavers(struct core_call *call);
 

@@ -266,6 +266,14 @@ static const char *const lacks[] = {
     [LEASE_LACK_ANSWER] = "the leader doesn't answer this node",
     [LEASE_LACK_DISTANCE] = "the leader's answers take too long: it is too far away, or overloaded"};
 
+bool core_lease_is_held(const struct core *core)
+{
+    struct lease_node_status node = {0};
+    if (core->lease->node != NULL)
+        lease_node_get_status(core->lease->node, clock_boot_us(), &node);
+    return node.holds_lease;
+}
+
 const char *core_lease_lack(const struct core *core)
 {
     struct lease_node_status node;

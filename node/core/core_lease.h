@@ -34,6 +34,8 @@ void core_lease_tick(struct core *core);
 int64_t core_lease_next_due_us(const struct core *core);
 /* Every 100 ms or so; also tells the log when this node has had no lease for a while. */
 void core_lease_set_gauges(struct core *core);
+/* Returns whether this node holds a lease of the current leader. */
+bool core_lease_is_held(const struct core *core);
 /* Why enforcement points at this node deny everybody; NULL: they don't, or have only just begun to. */
 const char *core_lease_lack(const struct core *core);
 

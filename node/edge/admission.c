@@ -180,6 +180,18 @@ lapse_result admission_take_place(struct admission *admission, struct admission_
     return result;
 }
 
+bool admission_has_spare_connections(struct admission *admission, const struct admission_entry *entry)
+{
+    uint32_t taken = 0;
+    lock(admission);
+    for (enum place place = PLACE_OPERATOR; place < PLACES; place++)
+        taken += admission->places.taken[place];
+    const bool has_spare =
+        taken <= admission->places.max / 2 && entry->connections <= admission->limits.connections_per_principal / 2;
+    unlock(admission);
+    return has_spare;
+}
+
 static void free_if_unused(struct admission *admission, struct admission_entry *entry)
 {
     if (entry->connections > 0 || entry->held > 0)

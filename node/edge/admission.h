@@ -39,6 +39,9 @@ void admission_leave(struct admission *admission, struct admission_entry *entry)
 lapse_result admission_take_place(struct admission *admission, struct admission_entry *entry, enum place *place,
                                   enum place wanted, struct lapse_error *error) LAPSE_MUST_USE;
 
+/* Returns whether the node and this principal each use at most half of the connections that they may have. */
+bool admission_has_spare_connections(struct admission *admission, const struct admission_entry *entry);
+
 /* Counts one request at `now_ms` (any monotonic clock). RESOURCE_EXHAUSTED: too many in this second. */
 lapse_result admission_request(struct admission *admission, struct admission_entry *entry, int64_t now_ms,
                                struct lapse_error *error) LAPSE_MUST_USE;

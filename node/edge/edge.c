@@ -287,7 +287,9 @@ static bool on_accept(void *arg, struct stream *stream, const char *address)
 
 static void on_ring_wake(struct async_notify *notify)
 {
-    subscription_scheduler_ring_grew(CONTAINER_OF(notify, struct edge, ring_wake));
+    struct edge *edge = CONTAINER_OF(notify, struct edge, ring_wake);
+    subscription_scheduler_ring_grew(edge);
+    standby_wake(edge);
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -295,6 +297,7 @@ static void on_tick(uv_timer_t *timer)
     struct edge *edge = timer->data;
     subscription_scheduler_tick(&edge->scheduler, clock_boot_ms());
     edge_places_look(edge);
+    standby_tick(edge);
     close_logins_of_removed_signers(edge);
     verify_some(edge);
 }
@@ -317,6 +320,7 @@ static void collect_methods(struct edge *edge, const edge_service *services, siz
     edge->health = health_new(edge->loop);
     health_methods(edge->health, health);
     add_methods(edge, health, HEALTH_METHODS);
+    add_methods(edge, &standby_method, 1);
     add_methods(edge, reflection_methods, REFLECTION_METHODS);
     add_methods(edge, &openapi_method, 1);
     call_metrics_name(edge->methods, edge->n_methods);
@@ -344,6 +348,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
     collect_methods(edge, options->services, options->n_services);
     mailbox_init(&edge->mailbox, edge->loop, EDGE_MAILBOX_MAX, METRIC_EDGE_MAIL);
     subscription_scheduler_open(edge);
+    standby_open(edge);
     CHECK(async_notify_init(&edge->ring_wake, edge->loop, on_ring_wake));
     CHECK(uv_timer_init(edge->loop, &edge->tick) == 0);
     edge->tick.data = edge;
@@ -391,6 +396,7 @@ void edge_drain(struct edge *edge, uint32_t grace_ms, void (*drained)(void *arg)
     edge->drained = drained;
     edge->drained_arg = arg;
     subscription_end_all(edge);
+    standby_end_all(edge);
     for (struct edge_connection *connection = edge->connections; connection != NULL; connection = connection->next)
         grpc_connection_shutdown(connection->grpc, grace_ms);
     tls_listener_close(edge->listener, on_listener_closed, edge);
@@ -400,6 +406,7 @@ void edge_close(struct edge *edge)
 {
     mailbox_close(&edge->mailbox);
     subscription_scheduler_close(edge);
+    standby_close(edge);
     health_free(edge->health);
     async_notify_close(&edge->ring_wake, NULL);
     uv_close((uv_handle_t *)&edge->tick, NULL);

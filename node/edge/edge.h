@@ -25,7 +25,7 @@ struct edge_options {
     struct admission *admission;
     uint16_t port; /* 0: any */
     enum tls_port use;
-    const edge_service *services; /* besides health and reflection */
+    const edge_service *services; /* besides health, standby and reflection */
     size_t n_services;
 };
 
@@ -34,7 +34,7 @@ lapse_result edge_open(uv_loop_t *loop, const struct edge_options *options, stru
                        struct lapse_error *error) LAPSE_MUST_USE;
 uint16_t edge_port(const struct edge *edge);
 
-/* Any thread: there are new events in the ring. */
+/* Any thread: there are new events in the ring, or the silent nodes have changed. */
 void edge_wake(struct edge *edge);
 /* Any thread: mail to the edge's loop. */
 struct mailbox *edge_mailbox(struct edge *edge);

@@ -5,6 +5,7 @@
 #include "base/fair_queue.h"
 #include "net/http2/h2_budget.h"
 #include "node/edge/edge.h"
+#include "node/edge/standby.h"
 #include "node/edge/subscription_scheduler.h"
 #include "proto/api/health.h"
 
@@ -34,6 +35,7 @@ struct edge_connection {
     struct admission_entry *entry; /* NULL until the handshake is done */
     uint32_t verified;             /* by which of the edge's `identities` its certificate was judged last */
     uint32_t watches;              /* Open calls that count against LIMIT_WATCHES_PER_CONNECTION. */
+    bool has_standby;              /* A Cluster.Standby call is open. */
     /* edge_places.c */
     enum place place;
     struct core_call *asked; /* the pending question about its principal's roles; NULL: none */
@@ -67,6 +69,7 @@ struct edge {
     int64_t complains_ms;                    /* no refused connection is logged before then */
     struct edge_connections placed;          /* the one whose roles were checked longest ago comes first */
     struct subscription_scheduler scheduler; /* watches and enforcement points */
+    struct standby_table standbys;
     struct point_reports reports;
     struct h2_budget refusals; /* budget for the refusals that all points report */
     struct refusals_logged refusals_logged[REFUSALS_LOGGED_ROWS];

@@ -265,7 +265,7 @@ static int by_barrier(const void *a, const void *b)
         return x->barrier < y->barrier ? -1 : 1;
     if (x->time_ms != y->time_ms)
         return x->time_ms < y->time_ms ? -1 : 1;
-    return memcmp(&x->instance, &y->instance, sizeof x->instance);
+    return random_id_compare(&x->instance, &y->instance);
 }
 
 /* A point confirms several barriers at once. This brings receipts that are alike together; none passes one of another

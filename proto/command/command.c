@@ -25,6 +25,11 @@ bool random_id_equal(const struct random_id *a, const struct random_id *b)
     return memcmp(a->bytes, b->bytes, sizeof a->bytes) == 0;
 }
 
+int random_id_compare(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(struct random_id));
+}
+
 static uint64_t hash_points(uint64_t hash, const struct command *command)
 {
     hash = hash_chain(hash, command->instance.bytes, sizeof command->instance.bytes);

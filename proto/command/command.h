@@ -92,6 +92,8 @@ enum role {
 
 bool random_id_is_zero(const struct random_id *id);
 bool random_id_equal(const struct random_id *a, const struct random_id *b);
+/* Compares two `struct random_id`, for qsort and bsearch. */
+int random_id_compare(const void *a, const void *b);
 
 /* An idempotency key: SHA-256 of (principal, request_id), cut to 16 bytes; all zero: none. */
 struct request_key {

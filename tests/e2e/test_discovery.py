@@ -20,7 +20,7 @@ LOGIN_END_OID = "2.25.276240262015322445480800813079893595891.2"
 
 
 class Agent(Process):
-    def __init__(self, cluster, name, seeds, stores_state=False, settings=""):
+    def __init__(self, cluster, name, seeds, stores_state=False, settings="", point="", scope="db/*"):
         self.port, = free_ports(1)
         certificate, key, ca = cluster.pki.files("proxy1")
         self.state = cluster.dir / f"{name}-state"
@@ -33,7 +33,8 @@ authorities = {ca}
 {settings}
 [point]
 id = {name}
-scope = db/*
+scope = {scope}
+{point}
 {f"state-directory = {self.state}" if stores_state else ""}
 [http]
 listen = 127.0.0.1:{self.port}

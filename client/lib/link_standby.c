@@ -1,0 +1,247 @@
+/* The standby connection, with which the link leaves a frozen or partitioned node quickly (docs/failover.md).
+ *
+ * A guard keeps one if its node requests it. Any other client opens one when a handshake or a call is slow; a watch is
+ * such a call. The standby connection becomes the current one in three cases:
+ *
+ *   - Its node sends a hint that the current node is silent. The open calls are retried with their request IDs.
+ *   - It opens while the handshake of the current connection is still incomplete.
+ *   - The current connection fails.
+ *
+ * A node that is only slow causes no hint, so an overloaded cluster does not receive each call twice. */
+#include "client/lib/link_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "client/lib/codec.h"
+#include "client/lib/schema.h"
+
+#define STANDBY_PATH "/lapse.v1.Cluster/Standby"
+/* A handshake or a call is slow after this time plus SLOW_ROUND_TRIPS. */
+#define SLOW_MS 50
+#define SLOW_ROUND_TRIPS 4
+/* The backoff starts at the link's shortest, and doubles up to this multiple of its longest. */
+#define BACKOFF_FACTOR_MAX 8
+#define BACKOFF_DOUBLINGS_MAX 20
+/* Backoff after a node has rejected the call for lack of capacity. */
+#define REJECTED_BACKOFF_MS (10 * 60 * 1000)
+
+static bool is_wanted(const struct link *link)
+{
+    const struct link_connection *current = link->current;
+    if (current == NULL || !link_has_others(link))
+        return false;
+    if (link->confirms_nodes)
+        return link->standby.window_ms != 0 && current->is_verified;
+    return !current->is_verified || current->calls > 0;
+}
+
+/* Closes the standby connection without counting a failure. */
+static void drop_standby(struct link *link)
+{
+    struct link_connection *connection = link->standby.connection;
+    link->standby.connection = NULL;
+    link->standby.call = NULL;
+    if (connection != NULL)
+        link_retire(connection);
+}
+
+/* --- Opening --- */
+
+static bool is_better(const struct endpoint *endpoint, const struct endpoint *than)
+{
+    if (endpoint->failed_ms != than->failed_ms)
+        return endpoint->failed_ms < than->failed_ms;
+    return endpoint->trip_us != 0 && (than->trip_us == 0 || 2 * endpoint->trip_us < than->trip_us);
+}
+
+/* Returns the endpoint of another node whose last failure is oldest, preferring a near one, or NULL. */
+static struct endpoint *choose_endpoint(const struct link *link)
+{
+    const struct endpoint *current = link->current->endpoint;
+    struct endpoint *best = NULL;
+    for (uint32_t i = 0; i < link->n_endpoints; i++) {
+        struct endpoint *endpoint = link->endpoints[i];
+        const bool is_current = endpoint == current || (endpoint->node != 0 && endpoint->node == current->node);
+        if (!is_current && (!endpoint->is_fallback || endpoint->node == 0) &&
+            (best == NULL || is_better(endpoint, best)))
+            best = endpoint;
+    }
+    return best;
+}
+
+static void back_off(struct link *link, struct endpoint *endpoint, int64_t least_ms)
+{
+    struct link_standby *standby = &link->standby;
+    const int64_t most_ms = (int64_t)BACKOFF_FACTOR_MAX * link->backoff_max_ms;
+    const int64_t backoff_ms = max_i64(min_i64((int64_t)link->backoff_min_ms << standby->failures, most_ms), least_ms);
+    standby->failures += standby->failures < BACKOFF_DOUBLINGS_MAX;
+    endpoint->failed_ms = clock_boot_ms();
+    standby->not_before_ms = endpoint->failed_ms + backoff_ms / 2 + link_random_below((uint32_t)(backoff_ms / 2) + 1);
+    link_standby_schedule(link);
+}
+
+static void open_standby(uv_timer_t *timer)
+{
+    struct link *link = timer->data;
+    if (link->standby.connection != NULL || !is_wanted(link))
+        return;
+    /* Until TCP has connected, the scouts of link_near.c try the other endpoints. */
+    if (link_round_trip_us(link->current) == 0 && !link->current->is_verified) {
+        link_standby_schedule(link);
+        return;
+    }
+    struct endpoint *endpoint = choose_endpoint(link);
+    if (endpoint == NULL)
+        return;
+    link_refresh(link);
+    if (!lapse_is_ok(link_connect(link, endpoint, &link->standby.connection, NULL)))
+        back_off(link, endpoint, 0);
+}
+
+void link_standby_schedule(struct link *link)
+{
+    struct link_standby *standby = &link->standby;
+    if (standby->connection != NULL || !is_wanted(link))
+        return;
+    const int64_t delay_ms = link->confirms_nodes
+                                 ? link_random_below(standby->window_ms)
+                                 : SLOW_MS + SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
+    const int64_t backoff_ms = max_i64(standby->not_before_ms - clock_boot_ms(), 0);
+    CHECK(uv_timer_start(&standby->timer, open_standby, (uint64_t)(delay_ms + backoff_ms), 0) == 0);
+}
+
+void link_set_standby(struct link *link, uint32_t window_ms, const uint8_t instance[16])
+{
+    struct link_standby *standby = &link->standby;
+    const bool has_changed = (window_ms == 0) != (standby->window_ms == 0) ||
+                             memcmp(standby->instance, instance, sizeof standby->instance) != 0;
+    standby->window_ms = window_ms;
+    if (!has_changed)
+        return;
+    memcpy(standby->instance, instance, sizeof standby->instance);
+    drop_standby(link);
+    link_standby_schedule(link);
+}
+
+static void fail_standby(struct link *link, int64_t least_backoff_ms)
+{
+    struct link_connection *connection = link->standby.connection;
+    /* A connection that has lasted is no reason to wait longer. */
+    if (connection->since_ms != 0 && clock_boot_ms() - connection->since_ms > link->backoff_max_ms)
+        link->standby.failures = 0;
+    link->standby.connection = NULL;
+    link->standby.call = NULL;
+    back_off(link, connection->endpoint, least_backoff_ms);
+}
+
+void link_standby_lost(struct link *link)
+{
+    fail_standby(link, 0);
+}
+
+/* --- Moving --- */
+
+static bool is_usable(struct link *link, const struct link_connection *standby)
+{
+    return standby != NULL && standby->is_verified && grpc_channel_is_ready(standby->channel) &&
+           link_has_others(link) && !membership_is_removed(&link->membership, standby->node) &&
+           (!link->confirms_nodes || membership_find(&link->membership, standby->node) != NULL);
+}
+
+/* Makes the standby connection the current one. The previous one, if any, is closed, so its calls are retried. */
+static void move_to_standby(struct link *link)
+{
+    struct link_connection *previous = link->current;
+    struct grpc_request *call = link->standby.call;
+    link->current = link->standby.connection;
+    link->standby.connection = NULL;
+    link->standby.call = NULL;
+    link->standby.failures = 0;
+    if (call != NULL)
+        grpc_request_cancel(call);
+    if (previous != NULL) {
+        link_near_failed(previous);
+        previous->endpoint->has_failed = true;
+        link->failures += link->failures < UINT32_MAX;
+        link_reject(previous, "the node does not respond");
+        link_retire(previous);
+    }
+    link_near_opened(link->current);
+    link_standby_schedule(link);
+}
+
+bool link_standby_promote(struct link *link)
+{
+    const struct link_connection *standby = link->standby.connection;
+    if (!is_usable(link, standby) || standby->endpoint->has_failed) {
+        drop_standby(link);
+        return false;
+    }
+    move_to_standby(link);
+    return true;
+}
+
+static void on_hint(struct grpc_request *request, struct slice message)
+{
+    struct link_connection *standby = grpc_request_owner(request);
+    struct link *link = standby->link;
+    char why[96];
+    (void)message;
+    if (request != link->standby.call || link->closing || !is_usable(link, standby))
+        return;
+    const int64_t current_us = link->current != NULL ? link_round_trip_us(link->current) : 0;
+    (void)snprintf(why, sizeof why, "node %" PRIu64 " reports that it does not respond to the leader", standby->node);
+    if (!link->handler.on_move(link->arg, max_i64(link_round_trip_us(standby), current_us), why))
+        return;
+    move_to_standby(link);
+    link->handler.on_ready(link->arg);
+}
+
+static void on_call_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
+{
+    struct link_connection *standby = grpc_request_owner(request);
+    struct link *link = standby->link;
+    (void)message, (void)sent;
+    if (request != link->standby.call || link->closing)
+        return;
+    fail_standby(link, code == LAPSE_RESOURCE_EXHAUSTED || code == LAPSE_UNIMPLEMENTED ? REJECTED_BACKOFF_MS : 0);
+    link_retire(standby);
+}
+
+/* The call is not counted in the connection's `calls`, so a retired standby connection closes at once. */
+static void start_call(struct link *link)
+{
+    static const struct grpc_request_handler handler = {on_hint, on_call_end, NULL};
+    struct link_standby *standby = &link->standby;
+    const struct standby_request request = {
+        .primary_node = link->current->node,
+        .instance = {standby->instance, link->confirms_nodes ? sizeof standby->instance : 0}};
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_IN);
+    CHECK(lapse_is_ok(codec_encode(&schema_standby_request, &request, &bytes)));
+    if (!lapse_is_ok(grpc_channel_call(standby->connection->channel, STANDBY_PATH, NULL, buf_slice(&bytes), false, -1,
+                                       &handler, standby->connection, &standby->call)))
+        link_retire(standby->connection);
+    buf_free(&bytes);
+}
+
+void link_standby_update(struct link *link)
+{
+    struct link_connection *standby = link->standby.connection, *current = link->current;
+    if (link->standby.call != NULL) /* The call names the previous node. */
+        drop_standby(link);
+    if (link->standby.connection == NULL)
+        link_standby_schedule(link);
+    else if (current == NULL || !is_usable(link, standby))
+        return;
+    else if (!current->is_verified)
+        move_to_standby(link);
+    else if (standby->node == current->node) /* For example, both endpoints lead to one load balancer. */
+        link_retire(standby);
+    else
+        start_call(link);
+}

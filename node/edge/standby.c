@@ -1,0 +1,241 @@
+/* Hints are sent in rounds, which limit the rate at which clients move. A round first serves the enforcement points that
+ * a revocation waits for, and then the clients that are not enforcement points. Other points receive no hint: their
+ * leases outlast a short silence, and they leave the node by themselves after a long one. */
+#include "node/edge/standby.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "node/edge/edge_internal.h"
+#include "node/shared/metrics.h"
+#include "proto/api/codec.h"
+#include "proto/api/convert.h"
+
+#define ROUND_MS 5
+#define HINTS_PER_ROUND 20u
+/* A client may ignore a hint, for example during a snapshot. It receives another one after this time. */
+#define HINT_REPEAT_MS 250
+#define QUERY_TIMEOUT_MS 1000
+#define CAPACITY_CHECKS_PER_TICK 64u
+
+struct standby {
+    TAILQ_ENTRY(standby) entry;
+    struct grpc_call *call;
+    uint64_t primary_node;
+    bool is_point;
+    struct random_id instance; /* Valid if `is_point`. */
+    int64_t next_hint_ms;      /* Boot time before which no hint is sent. */
+};
+
+static void remove_standby(struct edge *edge, struct standby *standby)
+{
+    TAILQ_REMOVE(&edge->standbys.streams, standby, entry);
+    edge->standbys.n_streams--;
+    edge_connection_of(standby->call)->has_standby = false;
+    metric_add(METRIC_STANDBY_CONNECTIONS, -1);
+    grpc_call_set_data(standby->call, NULL);
+    free(standby);
+}
+
+static void end_standby(struct edge *edge, struct standby *standby, enum lapse_code code, const char *message)
+{
+    struct grpc_call *call = standby->call;
+    remove_standby(edge, standby);
+    grpc_call_finish(call, code, message);
+}
+
+/* --- Hints --- */
+
+static void start_round(uv_timer_t *timer);
+
+static void schedule_round(struct edge *edge, uint64_t delay_ms)
+{
+    struct standby_table *table = &edge->standbys;
+    if (table->n_streams > 0 && !table->is_querying && !uv_is_active((uv_handle_t *)&table->round))
+        CHECK(uv_timer_start(&table->round, start_round, delay_ms, 0) == 0);
+}
+
+static bool is_awaited(const struct standby *standby, struct slice awaited)
+{
+    return awaited.len > 0 && bsearch(&standby->instance, awaited.data, awaited.len / sizeof standby->instance,
+                                      sizeof standby->instance, random_id_compare) != NULL;
+}
+
+/* Sends at most `budget` hints, either to awaited points or to other clients. Returns the unused budget. */
+static uint32_t send_hints(struct edge *edge, bool to_points, struct slice awaited, uint32_t budget)
+{
+    const int64_t now_ms = clock_boot_ms();
+    struct standby *next;
+    for (struct standby *standby = TAILQ_FIRST(&edge->standbys.streams); standby != NULL && budget > 0;
+         standby = next) {
+        next = TAILQ_NEXT(standby, entry);
+        if (standby->is_point != to_points || now_ms < standby->next_hint_ms ||
+            !core_is_node_silent(edge->core, standby->primary_node) || (to_points && !is_awaited(standby, awaited)))
+            continue;
+        budget--;
+        standby->next_hint_ms = now_ms + HINT_REPEAT_MS;
+        metric_add(METRIC_FAILOVER_HINTS, 1);
+        struct blob *hint = blob_new(slice_of(NULL, 0));
+        if (!grpc_call_send(standby->call, hint))
+            end_standby(edge, standby, LAPSE_RESOURCE_EXHAUSTED, "the client does not read its hints");
+        blob_unref(hint);
+    }
+    return budget;
+}
+
+static void finish_round(struct edge *edge, struct slice awaited)
+{
+    (void)send_hints(edge, false, awaited, send_hints(edge, true, awaited, HINTS_PER_ROUND));
+    schedule_round(edge, ROUND_MS);
+}
+
+static void on_awaited_mail(struct mail *mail)
+{
+    struct core_call *query = CONTAINER_OF(mail, struct core_call, mail);
+    struct edge *edge = query->owner;
+    edge->standbys.is_querying = false;
+    finish_round(edge, query->error.code == LAPSE_OK ? buf_slice(&query->response) : slice_of(NULL, 0));
+    core_call_free(query);
+}
+
+static void on_awaited_answered(struct core_call *query)
+{
+    query->mail.run = on_awaited_mail;
+    mailbox_answer(query->reply_to, &query->mail);
+}
+
+/* Requests the awaited points from the core. Returns false if the core's mailbox is full. */
+static bool query_awaited(struct edge *edge, const struct standby *point)
+{
+    struct core_call *query = edge_ask(CORE_AWAITED_POINTS, edge_connection_of(point->call), QUERY_TIMEOUT_MS);
+    query->owner = edge;
+    query->reply_to = &edge->mailbox;
+    query->answered = on_awaited_answered;
+    edge->standbys.is_querying = core_ask(edge->core, query);
+    if (!edge->standbys.is_querying)
+        core_call_free(query);
+    return edge->standbys.is_querying;
+}
+
+static void start_round(uv_timer_t *timer)
+{
+    struct edge *edge = timer->data;
+    const struct standby *standby, *affected = NULL;
+    TAILQ_FOREACH (standby, &edge->standbys.streams, entry)
+        if ((affected == NULL || !affected->is_point) && core_is_node_silent(edge->core, standby->primary_node))
+            affected = standby;
+    if (affected != NULL && !(affected->is_point && query_awaited(edge, affected)))
+        finish_round(edge, slice_of(NULL, 0));
+}
+
+void standby_wake(struct edge *edge)
+{
+    const uint64_t version = core_silence_version(edge->core);
+    if (version != edge->standbys.silence_version)
+        schedule_round(edge, 0);
+    edge->standbys.silence_version = version;
+}
+
+/* --- Streams --- */
+
+/* A standby connection uses only spare capacity, so that it never keeps another client out. */
+static lapse_result check_availability(struct edge_connection *connection, struct lapse_error *error)
+{
+    const struct edge *edge = connection->edge;
+    if (edge->draining || !health_is_serving())
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "this node cannot serve at present; use another node as standby");
+    if (!admission_has_spare_connections(edge->admission, connection->entry))
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot keep a standby connection: more than half of limits.connections-max or "
+                          "limits.connections-per-principal is in use");
+    return lapse_ok();
+}
+
+static lapse_result validate_request(const struct edge *edge, const lapse_v1_StandbyRequest *request,
+                                     struct lapse_error *error)
+{
+    if (request->primary_node == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "primary_node is missing: set it to the ID of the node in use");
+    if (request->instance.size != 0 && request->instance.size != sizeof(struct random_id))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "instance has %u bytes, and must have 16 or none",
+                          (unsigned)request->instance.size);
+    if (metric_get(METRIC_STANDBY_CONNECTIONS) >= edge->config->standby_connections)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot keep a standby connection: this node has reached limits.standby-connections (%u)",
+                          edge->config->standby_connections);
+    return lapse_ok();
+}
+
+static void on_request(struct grpc_call *call, struct slice bytes)
+{
+    struct edge_connection *connection = edge_connection_of(call);
+    struct edge *edge = connection->edge;
+    lapse_v1_StandbyRequest request;
+    struct lapse_error error;
+    if (!lapse_is_ok(proto_decode(lapse_v1_StandbyRequest_fields, bytes, &request, &error)) ||
+        !lapse_is_ok(validate_request(edge, &request, &error)) ||
+        !lapse_is_ok(check_availability(connection, &error))) {
+        grpc_call_finish(call, error.code, error.message);
+        return;
+    }
+    /* Otherwise one connection could use up the node's limit. */
+    if (connection->has_standby) {
+        grpc_call_finish(call, LAPSE_ALREADY_EXISTS, "this connection is already on standby; cancel that call first");
+        return;
+    }
+    struct standby *standby = mem_calloc(1, sizeof *standby);
+    standby->call = call;
+    standby->primary_node = request.primary_node;
+    standby->is_point = request.instance.size != 0;
+    memcpy(&standby->instance, request.instance.bytes, request.instance.size);
+    grpc_call_set_data(call, standby);
+    connection->has_standby = true;
+    TAILQ_INSERT_TAIL(&edge->standbys.streams, standby, entry);
+    edge->standbys.n_streams++;
+    metric_add(METRIC_STANDBY_CONNECTIONS, 1);
+    if (core_is_node_silent(edge->core, standby->primary_node))
+        schedule_round(edge, 0);
+}
+
+static void on_call_close(struct grpc_call *call)
+{
+    if (grpc_call_data(call) != NULL)
+        remove_standby(edge_connection_of(call)->edge, grpc_call_data(call));
+}
+
+const struct grpc_method standby_method = {
+    .path = "/lapse.v1.Cluster/Standby", .server_streams = true, .on_message = on_request, .on_close = on_call_close};
+
+void standby_tick(struct edge *edge)
+{
+    struct standby_table *table = &edge->standbys;
+    struct lapse_error error;
+    const uint32_t n = table->n_streams < CAPACITY_CHECKS_PER_TICK ? table->n_streams : CAPACITY_CHECKS_PER_TICK;
+    for (uint32_t i = 0; i < n; i++) {
+        struct standby *standby = TAILQ_FIRST(&table->streams);
+        TAILQ_REMOVE(&table->streams, standby, entry);
+        TAILQ_INSERT_TAIL(&table->streams, standby, entry);
+        if (!lapse_is_ok(check_availability(edge_connection_of(standby->call), &error)))
+            end_standby(edge, standby, error.code, error.message);
+    }
+}
+
+void standby_open(struct edge *edge)
+{
+    TAILQ_INIT(&edge->standbys.streams);
+    CHECK(uv_timer_init(edge->loop, &edge->standbys.round) == 0);
+    edge->standbys.round.data = edge;
+}
+
+void standby_end_all(struct edge *edge)
+{
+    while (!TAILQ_EMPTY(&edge->standbys.streams))
+        end_standby(edge, TAILQ_FIRST(&edge->standbys.streams), LAPSE_UNAVAILABLE, "this node is shutting down");
+}
+
+void standby_close(struct edge *edge)
+{
+    uv_close((uv_handle_t *)&edge->standbys.round, NULL);
+}

@@ -1,0 +1,34 @@
+/* Serves Cluster.Standby: sends failover hints to clients whose primary node is silent (docs/failover.md).
+ *
+ * All functions run on the edge's loop. */
+#ifndef LAPSE_NODE_EDGE_STANDBY_H
+#define LAPSE_NODE_EDGE_STANDBY_H
+
+#include <sys/queue.h>
+#include <uv.h>
+
+#include "net/grpc/grpc_server.h"
+
+struct edge;
+
+struct standby_table {
+    TAILQ_HEAD(, standby) streams; /* The stream whose capacity was checked longest ago comes first. */
+    uint32_t n_streams;
+    uint64_t silence_version; /* The last value of core_silence_version that was handled. */
+    uv_timer_t round;         /* Runs while the primary node of any stream is silent. */
+    bool is_querying;         /* A CORE_AWAITED_POINTS request is in flight; its response continues the round. */
+};
+
+extern const struct grpc_method standby_method;
+
+void standby_open(struct edge *edge);
+/* Starts a round of hints if the silent nodes have changed. */
+void standby_wake(struct edge *edge);
+/* Closes streams if the node cannot serve, or needs their connections for other clients. Call it periodically. */
+void standby_tick(struct edge *edge);
+/* Closes all streams with UNAVAILABLE. */
+void standby_end_all(struct edge *edge);
+/* Closes the timer. The edge no longer has connections. */
+void standby_close(struct edge *edge);
+
+#endif
