@@ -1,15 +1,18 @@
 /* Most defects are planted by wrapping a function of the product. The rest are in points.c and cluster.c.
- * The feature low-limits is implemented here, too, because it wraps the same functions. */
+ * The features low-limits, false-hints and lost-hints are implemented here, too, because they wrap functions. */
 #include "tests/sim/system/breaks.h"
 
 #include "client/guard/guard_internal.h"
 #include "net/grpc/grpc_server.h"
 #include "node/leases/lease_leader.h"
 #include "node/shared/promise_gate.h"
+#include "raft/replica/replica.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
+#include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/features.h"
+#include "tests/sim/system/oracle.h"
 #include "tests/sim/system/runtime/scheduler.h"
 #include "tests/sim/system/runtime/wrap.h"
 
@@ -31,7 +34,36 @@ WRAP(bool, grpc_call_send, (struct grpc_call * call, struct blob *message))
 {
     if (is_broken(BREAK_RING) && strcmp(grpc_call_method(call)->path, "/lapse.v1.Grants/Watch") == 0 && sim_chance(1))
         return true;
+    if (feature_is_enabled(WITH_LOST_HINTS) && strcmp(grpc_call_method(call)->path, "/lapse.v1.Cluster/Standby") == 0 &&
+        sim_chance(30))
+        return true;
     return __real_grpc_call_send(call, message);
+}
+
+/* Of three consecutive periods, one reports healthy nodes as silent (false-hints), and one delays all hints until its
+ * end (lost-hints). */
+#define HINT_PERIOD_US (700 * MILLISECOND)
+
+WRAP(uint32_t, replica_silent_members, (const struct replica *replica, uint64_t ids[LIMIT_PEERS]))
+{
+    const int64_t period = sim_now_us() / HINT_PERIOD_US;
+    if (feature_is_enabled(WITH_LOST_HINTS) && period % 3 == 1)
+        return 0;
+    if (!feature_is_enabled(WITH_FALSE_HINTS) || period % 3 != 0 || sim_now_us() > world.active_until_us)
+        return __real_replica_silent_members(replica, ids);
+    for (uint32_t i = 0; i < cluster.n_nodes; i++)
+        ids[i] = cluster.nodes[i].id;
+    return cluster.n_nodes;
+}
+
+WRAP(bool, guard_stream_on_move, (void *guard, int64_t trip_us, const char *why))
+{
+    const bool is_moving = __real_guard_stream_on_move(guard, trip_us, why);
+    if (is_moving)
+        oracle_count(COUNT_MOVES);
+    if (is_moving && is_broken(BREAK_MOVE))
+        guard_begin_anew(guard, false);
+    return is_moving;
 }
 
 static const struct lease_leader_io *real_leader_io;

@@ -14,6 +14,7 @@
     X(BREAK_FAR, "far", "the leader never lengthens the node leases for distant regions")                              \
     X(BREAK_GATE, "gate", "an edge renews a lease from a copy of the gate, which the core never sees")                 \
     X(BREAK_ACK, "ack", "a guard confirms the end of a grant that stays in its cache")                                 \
+    X(BREAK_MOVE, "move", "a guard discards its lease when it follows a failover hint")                                \
     X(BREAK_CACHE_BACK, "cache-back", "a guard's cache returns to an earlier state of a grant")                        \
     X(BREAK_LOCK, "lock", "a guard's checks ignore locks")                                                             \
     X(BREAK_KEY, "key", "a guard's checks ignore the key of a login")                                                  \

@@ -74,6 +74,8 @@
     X(WITH_PREEMPTION, "preemption", 40)                                                                               \
     X(WITH_RESTORE, "restore", 4)                                                                                      \
     X(WITH_ROLLBACK, "rollback", 5)                                                                                    \
+    X(WITH_FALSE_HINTS, "false-hints", 20)                                                                             \
+    X(WITH_LOST_HINTS, "lost-hints", 20)                                                                               \
     X(WITH_DELAYED_REPORTS, "delayed-reports", 0)
 
 #define FEATURE_IDENTIFIER(identifier, name, percent) identifier,

@@ -258,6 +258,16 @@ static void check_kept_sessions(const struct instance *instance)
     }
 }
 
+static void check_needless_denial(const struct instance *instance)
+{
+    const uint64_t causes = ALL_FAULTS | FEATURE_BIT(WITH_RESTORE);
+    /* Between distant regions, the first leases are too short until the cluster has measured the distance. */
+    if (instance_has_guard(instance) && !instance->is_stopping && instance->lease_seen_us != 0 &&
+        !feature_is_enabled(WITH_FAR_REGIONS) && !history_is_frozen() &&
+        !faults_occurred(causes, instance->point, 0, sim_now_us()))
+        oracle_report(NO_NEEDLESS_DENIAL, "%s has stopped deciding", instance->point->id);
+}
+
 void oracle_check_leases(void)
 {
     for (const struct enforcement_point *point = world.points; point < world.points + world.n_points; point++) {
@@ -266,6 +276,7 @@ void oracle_check_leases(void)
             instance->quorum_seen_us = sim_now_us();
         if (!instance_is_deciding(instance)) {
             check_kept_sessions(instance);
+            check_needless_denial(instance);
             continue;
         }
         instance->lease_seen_us = sim_now_us();
