@@ -21,6 +21,8 @@ static void name_process(const struct databases *databases, struct process *proc
 
 /* ---- PgBouncer */
 
+/* With `server_lifetime = 0`, each session gets a new backend, as it does directly and through the proxy. A new backend has a page
+ * fault for each part of the shared buffers that it first reads, which a backend of an earlier round would not have. */
 static lapse_result bouncer_start(struct databases *databases, struct lapse_error *error)
 {
     char program[PROCESS_PATH_SIZE];
@@ -29,13 +31,14 @@ static lapse_result bouncer_start(struct databases *databases, struct lapse_erro
         return lapse_fail(error, LAPSE_NOT_FOUND, "database needs PgBouncer: install the package pgbouncer");
     char *const args[] = {program, (char *)"pgbouncer.ini", NULL};
     buf_init(&text, CONFIG_MAX);
-    CHECK(lapse_is_ok(buf_printf(
-        &text,
-        "[databases]\nbench = host=%s port=%u dbname=postgres user=bench_read\n"
-        "[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %u\nunix_socket_dir =\nauth_type = any\n"
-        "pool_mode = session\ndefault_pool_size = 64\nclient_tls_sslmode = verify-ca\nclient_tls_ca_file = ca.pem\n"
-        "client_tls_cert_file = server.pem\nclient_tls_key_file = server.key\n",
-        databases->dir, databases->ports[DATABASE_DIRECT], databases->ports[DATABASE_PGBOUNCER])));
+    CHECK(lapse_is_ok(
+        buf_printf(&text,
+                   "[databases]\nbench = host=%s port=%u dbname=postgres user=bench_read\n"
+                   "[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %u\nunix_socket_dir =\nauth_type = any\n"
+                   "pool_mode = session\ndefault_pool_size = 64\nserver_lifetime = 0\n"
+                   "client_tls_sslmode = verify-ca\nclient_tls_ca_file = ca.pem\n"
+                   "client_tls_cert_file = server.pem\nclient_tls_key_file = server.key\n",
+                   databases->dir, databases->ports[DATABASE_DIRECT], databases->ports[DATABASE_PGBOUNCER])));
     lapse_result result = file_write(databases->dir, "pgbouncer.ini", buf_slice(&text), error);
     buf_free(&text);
     return lapse_is_ok(result) ? postgres_run_as(databases, &databases->bouncer, args, error) : result;
