@@ -20,8 +20,8 @@
 #include "client/lib/schema.h"
 
 #define STANDBY_PATH "/lapse.v1.Cluster/Standby"
-/* A handshake or a call is slow after this time plus SLOW_ROUND_TRIPS. */
-#define SLOW_MS 50
+/* A handshake or a call is slow after this fraction of the connect timeout (50 ms by default) plus SLOW_ROUND_TRIPS. */
+#define SLOW_TIMEOUT_DIVISOR 20
 #define SLOW_ROUND_TRIPS 4
 /* The backoff starts at the link's shortest, and doubles up to this multiple of its longest. */
 #define BACKOFF_FACTOR_MAX 8
@@ -107,9 +107,9 @@ void link_standby_schedule(struct link *link)
     struct link_standby *standby = &link->standby;
     if (standby->connection != NULL || !is_wanted(link))
         return;
-    const int64_t delay_ms = link->confirms_nodes
-                                 ? link_random_below(standby->window_ms)
-                                 : SLOW_MS + SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
+    const int64_t delay_ms = link->confirms_nodes ? link_random_below(standby->window_ms)
+                                                  : link->connect_timeout_ms / SLOW_TIMEOUT_DIVISOR +
+                                                        SLOW_ROUND_TRIPS * link->current->endpoint->trip_us / 1000;
     const int64_t backoff_ms = max_i64(standby->not_before_ms - clock_boot_ms(), 0);
     CHECK(uv_timer_start(&standby->timer, open_standby, (uint64_t)(delay_ms + backoff_ms), 0) == 0);
 }
