@@ -139,6 +139,13 @@ void standby_wake(struct edge *edge)
 
 /* --- Streams --- */
 
+/* Returns whether the connection may use the reserved half of the limit. If its roles are not known yet, standby_tick
+ * checks it later. */
+static bool may_use_reserve(const struct edge_connection *connection)
+{
+    return connection->place == PLACE_NONE ? connection->asked != NULL : connection->place != PLACE_OTHER;
+}
+
 /* A standby connection uses only spare capacity, so that it never keeps another client out. */
 static lapse_result check_availability(struct edge_connection *connection, struct lapse_error *error)
 {
@@ -149,6 +156,12 @@ static lapse_result check_availability(struct edge_connection *connection, struc
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "cannot keep a standby connection: more than half of limits.connections-max or "
                           "limits.connections-per-principal is in use");
+    const int64_t total = metric_get(METRIC_STANDBY_CONNECTIONS) + !connection->has_standby;
+    if (2 * total > edge->config->standby_connections && !may_use_reserve(connection))
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot keep a standby connection: half of limits.standby-connections (%u) is in use, and "
+                          "the rest is reserved for enforcers and operators",
+                          edge->config->standby_connections);
     return lapse_ok();
 }
 

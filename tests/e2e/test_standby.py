@@ -156,6 +156,17 @@ class Limits(unittest.TestCase):
         first.cancel()
         self.wait_for_count(cluster, 1)
 
+    def test_a_requester_cannot_use_up_the_standby_connections_of_enforcement_points(self):
+        cluster = self.enterContext(Cluster(nodes=1, settings={"limits-standby-connections": 2}))
+        _, call = self.open_standby(cluster, "dev1", instance=bytes(16))
+        self.wait_for_count(cluster, 1)
+        self.open_standby(cluster)
+        eventually("the requester's call completes", call.done)
+        with refused(self, grpc.StatusCode.RESOURCE_EXHAUSTED, "reserved"):
+            next(call)
+        self.open_standby(cluster)
+        self.wait_for_count(cluster, 2)
+
     def test_a_standby_connection_yields_to_other_connections_of_its_principal(self):
         cluster = self.enterContext(Cluster(nodes=1, settings={"limits-connections-per-principal": 3}))
         _, call = self.open_standby(cluster)
