@@ -391,6 +391,7 @@ lapse_result lapse_backup(struct lapse_client *client, uint32_t timeout_ms, laps
     struct backup_place place = {0};
     lapse_result result = lapse_ok();
     int beginnings = 1;
+    atomic_fetch_add(&client->backups, 1);
     for (bool whole = false; !whole && lapse_is_ok(result);) {
         result = take_piece(client, timeout_ms, &place, &whole, on_chunk, arg, error);
         if (result.code == LAPSE_NOT_FOUND && place.backup_id != 0 && beginnings++ < BEGINNINGS_MAX) {
@@ -398,5 +399,6 @@ lapse_result lapse_backup(struct lapse_client *client, uint32_t timeout_ms, laps
             result = lapse_ok();
         }
     }
+    atomic_fetch_sub(&client->backups, 1);
     return result;
 }

@@ -213,7 +213,7 @@ static void on_link_failure(void *arg, const struct lapse_error *why, bool hopel
 static bool on_link_move(void *arg, int64_t trip_us, const char *why)
 {
     struct lapse_client *client = arg;
-    if (watch_has_snapshot(client) || call_has_partial_stream(client) ||
+    if (atomic_load(&client->backups) > 0 || watch_has_snapshot(client) || call_has_partial_stream(client) ||
         (client->on_move != NULL && !client->on_move(client->on_move_arg, trip_us, why)))
         return false;
     watch_leave_all(client, why);

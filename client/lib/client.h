@@ -78,6 +78,7 @@ struct lapse_client {
     void *on_membership_arg;
     _Atomic uint32_t calls_open;
     uint32_t calls_max;
+    _Atomic uint32_t backups; /* In progress. The link does not move meanwhile, because a backup would restart. */
 };
 
 /* As lapse_client_new, on a thread that may have other clients; NULL: on one of its own. */

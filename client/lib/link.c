@@ -250,8 +250,12 @@ static void on_pause_over(uv_timer_t *timer)
 {
     struct link *link = timer->data;
     link->pausing = false;
-    if (link->current == NULL && link->handler.wanted_ms(link->arg) > 0)
+    if (link->current != NULL)
+        return;
+    if (link->handler.wanted_ms(link->arg) > 0)
         dial(link);
+    else
+        link_standby_release(link);
 }
 
 static void begin_round(struct link *link)

@@ -150,6 +150,9 @@ void link_standby_schedule(struct link *link);
 void link_standby_update(struct link *link);
 /* Makes an open standby connection the current one, if its node has not failed in this round. Returns whether it did. */
 bool link_standby_promote(struct link *link);
+/* The link has no connection and needs none. Closes the standby connection, so that the next call goes to the nearest
+ * node. A guard keeps its standby connection, because it only waits for its turn to reconnect. */
+void link_standby_release(struct link *link);
 /* The standby connection has failed or was retired. */
 void link_standby_lost(struct link *link);
 

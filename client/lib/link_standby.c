@@ -49,6 +49,12 @@ static void drop_standby(struct link *link)
         link_retire(connection);
 }
 
+void link_standby_release(struct link *link)
+{
+    if (!link->confirms_nodes)
+        drop_standby(link);
+}
+
 /* --- Opening --- */
 
 static bool is_better(const struct endpoint *endpoint, const struct endpoint *than)

@@ -36,7 +36,7 @@ struct fake_node {
     _Atomic int mode;
     _Atomic bool stop;
     bool stopping;
-    _Atomic uint32_t calls, accepted, handshakes, open_watches;
+    _Atomic uint32_t calls, accepted, handshakes, open_watches, open_standbys;
     TAILQ_HEAD(, connection) connections;
     TAILQ_HEAD(, watch) watches;
 };
@@ -371,6 +371,20 @@ static void on_list_members(struct grpc_call *call, struct slice message)
     buf_free(&bytes);
 }
 
+/* Keeps the call open, and sends no hint. */
+static void on_standby(struct grpc_call *call, struct slice message)
+{
+    (void)message;
+    grpc_call_set_data(call, node_of(call));
+    atomic_fetch_add(&node_of(call)->open_standbys, 1);
+}
+
+static void on_standby_close(struct grpc_call *call)
+{
+    if (grpc_call_data(call) != NULL)
+        atomic_fetch_sub(&node_of(call)->open_standbys, 1);
+}
+
 static void on_call_close(struct grpc_call *call)
 {
     (void)call;
@@ -384,6 +398,7 @@ static const struct grpc_method methods[] = {
     {.path = "/lapse.v1.Cluster/TransferLeadership", .on_message = on_transfer, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/ListMembers", .on_message = on_list_members, .on_close = on_call_close},
     {.path = "/lapse.v1.Cluster/Backup", .on_message = on_backup, .on_close = on_call_close},
+    {.path = "/lapse.v1.Cluster/Standby", .on_message = on_standby, .on_close = on_standby_close},
     {.path = "/lapse.v1.Grants/Watch", .on_message = on_watch, .on_close = on_watch_close},
     {.path = "/grpc.health.v1.Health/Watch", .on_message = on_health, .on_close = on_call_close},
 };
@@ -471,10 +486,10 @@ static void *node_main(void *arg)
     return NULL;
 }
 
-struct fake_node *fake_node_start(struct fake_cluster *cluster, uint16_t port)
+static struct fake_node *start_node(struct fake_cluster *cluster, uint16_t port, const char *certificate)
 {
     struct fake_node *node = mem_calloc(1, sizeof *node);
-    struct tls_files files = fixture_files(cluster->pki, "node");
+    struct tls_files files = fixture_files(cluster->pki, certificate);
     struct lapse_error error = {0};
     struct tls_options options = {.alpn = "h2"};
     node->cluster = cluster;
@@ -494,6 +509,17 @@ struct fake_node *fake_node_start(struct fake_cluster *cluster, uint16_t port)
     pthread_mutex_unlock(&cluster->lock);
     CHECK(pthread_create(&node->thread, NULL, node_main, node) == 0);
     return node;
+}
+
+struct fake_node *fake_node_start(struct fake_cluster *cluster, uint16_t port)
+{
+    return start_node(cluster, port, "node");
+}
+
+struct fake_node *fake_node_start_second(struct fake_cluster *cluster)
+{
+    fixture_issue(cluster->pki, "lapse/node/2", "node2");
+    return start_node(cluster, 0, "node2");
 }
 
 void fake_node_stop(struct fake_node *node)
@@ -540,6 +566,11 @@ uint32_t fake_node_handshakes(struct fake_node *node)
 uint32_t fake_node_watches(struct fake_node *node)
 {
     return atomic_load(&node->open_watches);
+}
+
+uint32_t fake_node_standbys(struct fake_node *node)
+{
+    return atomic_load(&node->open_standbys);
 }
 
 /* ---- The cluster */

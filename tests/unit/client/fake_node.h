@@ -54,6 +54,8 @@ void fake_cluster_set(struct fake_cluster *cluster, uint64_t epoch, uint64_t rev
 struct fake_node;
 /* Port 0: any. */
 struct fake_node *fake_node_start(struct fake_cluster *cluster, uint16_t port);
+/* Starts a node with the ID 2. All other nodes have the ID 1. */
+struct fake_node *fake_node_start_second(struct fake_cluster *cluster);
 uint16_t fake_node_port(const struct fake_node *node);
 void fake_node_set_mode(struct fake_node *node, enum fake_mode mode);
 /* Like kill -9: every connection breaks, nobody listens. */
@@ -62,6 +64,7 @@ uint32_t fake_node_calls(struct fake_node *node);       /* received so far */
 uint32_t fake_node_connections(struct fake_node *node); /* accepted so far */
 uint32_t fake_node_handshakes(struct fake_node *node);  /* of these, those that TLS has opened */
 uint32_t fake_node_watches(struct fake_node *node);     /* open now */
+uint32_t fake_node_standbys(struct fake_node *node);    /* Open calls of Cluster.Standby. */
 
 /* "127.0.0.1:A,127.0.0.1:B". */
 const char *fake_endpoints(struct fake_cluster *cluster);

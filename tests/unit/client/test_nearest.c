@@ -121,6 +121,51 @@ Test(nearest, an_idle_client_that_has_lost_its_connection_tries_the_near_node_ag
     fake_cluster_free(site.cluster);
 }
 
+/* Otherwise its next call would go to the far node. */
+Test(nearest, an_idle_client_that_has_lost_its_connection_closes_its_standby_connection)
+{
+    struct site site = {.cluster = fake_cluster_new()};
+    struct fake_node *near = fake_node_start(site.cluster, 0), *far = fake_node_start_second(site.cluster);
+    struct lapse_watch *watch;
+    trips_us[fake_node_port(near)] = NEAR_US;
+    trips_us[fake_node_port(far)] = FAR_US;
+    (void)snprintf(site.endpoints, sizeof site.endpoints, "%s", fake_endpoints(site.cluster));
+    struct lapse_client *client = client_of(&site);
+    expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){.progress_ms = 60000},
+                                         &(struct lapse_watch_callbacks){0}, NULL, &watch, NULL)));
+    WAIT_UNTIL(fake_node_watches(near) == 1 && fake_node_standbys(far) == 1);
+    lapse_watch_stop(watch);
+    WAIT_UNTIL(fake_node_watches(near) == 0);
+    fake_node_stop(near);
+    WAIT_UNTIL(fake_node_standbys(far) == 0);
+    lapse_client_free(client);
+    fake_cluster_free(site.cluster);
+}
+
+/* Starts the near node at the first chunk, and waits until the client has completed a trial of that node. */
+static bool start_near_node(void *arg, const struct lapse_backup_chunk *chunk)
+{
+    struct site *site = arg;
+    if (chunk->offset == 0) {
+        site->nodes[0] = fake_node_start(site->cluster, site->ports[0]);
+        WAIT_UNTIL(fake_node_handshakes(site->nodes[0]) >= 2);
+    }
+    return true;
+}
+
+Test(nearest, a_client_does_not_move_during_a_backup)
+{
+    struct site site = site_new(NEAR_US, FAR_US, FAR_US);
+    fake_node_stop(site.nodes[0]);
+    struct lapse_client *client = client_of(&site);
+    expect(lapse_is_ok(lapse_backup(client, 60000, start_near_node, &site, NULL)));
+    expect_eq(fake_node_calls(site.nodes[0]), 0);
+    for (; fake_node_calls(site.nodes[0]) == 0; usleep(20000))
+        call(client);
+    lapse_client_free(client);
+    fake_cluster_free(site.cluster);
+}
+
 /* An address without a host. The kernel drops each SYN, because the listener's queue is full. */
 struct black_hole {
     int listener, filler;
