@@ -15,7 +15,9 @@
 
 static const struct {
     const char *asked, *name;
-} names[] = {{"elections", "lapse_raft_term"}, {"accounted_bytes", "lapse_store_bytes"}};
+} names[] = {{"elections", "lapse_raft_term"},
+             {"accounted_bytes", "lapse_store_bytes"},
+             {"hints", "lapse_failover_hints_total"}};
 
 /* EINPROGRESS and EAGAIN: PATIENCE_S is over. */
 static lapse_result unavailable(struct lapse_error *error)

@@ -211,6 +211,18 @@ static void await_settled(const struct failover *f)
     }
 }
 
+/* Without a fault, every hint that the nodes have sent was needless. */
+static lapse_result count_needless_moves(struct bench *bench, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    for (uint32_t node = 1; node <= bench->system->n_nodes && lapse_is_ok(result); node++) {
+        double hints = 0;
+        result = bench->system->kind->metric(bench->system, node, "hints", &hints, error);
+        report_count(bench->report, "needless_moves", "failover hints without a fault", (uint64_t)hints);
+    }
+    return result;
+}
+
 static lapse_result run_rounds(struct bench *bench, struct lapse_error *error)
 {
     const struct bench_settings *settings = &bench->settings;
@@ -236,6 +248,8 @@ static lapse_result run_rounds(struct bench *bench, struct lapse_error *error)
         if (done > 0 && bench->deadline_ns != 0 && now_ns + (now_ns - began_ns) / done > bench->deadline_ns)
             break;
     }
+    if (lapse_is_ok(result) && f.fault == FAULT_NONE && bench->kind == &kind_lapse)
+        result = count_needless_moves(bench, error);
     return result;
 }
 
