@@ -1,32 +1,41 @@
 #!/usr/bin/python3
-"""Usage: bench/hostile.py [--rounds N] [--without-attack]
+"""Usage: bench/hostile.py [--rounds N] [--attack writes|list|none] [--rate N]
 
 How much longer do others' revocations take while a requester does their worst?
 
-Two clusters run on this machine, side by side. An operator revokes grants in the first one, 200 a second. A requester
-keeps 1,500 calls in flight, as fast as they are answered: requests, which a program approves, and their ends. In half of
-the measurements the attack is on the first cluster, in the other half on the second. Both take the same from the
-machine, so that what differs is what the cluster lets one principal do to another.
+Two clusters run on this machine, side by side. An operator revokes grants in the first one, --rate a second (default
+200). A requester keeps calls in flight on all nodes, and sends the next one as soon as a call returns:
 
-Prints the 99th percentile of each measurement, and the median over the rounds of what the attack adds. Exit code 1: a
-half or more. --without-attack says how far two equal measurements differ here.
+  writes   1,500 requests, which a program approves, and their revocations (default)
+  list     16 List calls on each node, for pages of 1,000 grants
+  none     no attack: shows how much two equal measurements differ on this machine
+
+In half of the measurements the attack is on the first cluster, in the other half on the second. Both take the same from
+the machine, so that what differs is what the cluster lets one principal do to another.
+
+Prints the median and the 99th percentile of each measurement, and how much the attack adds to the 99th percentile
+(the median over the rounds). The exit code is 1 if it adds 50 % or more.
 """
 
 import argparse
+import concurrent.futures
+import contextlib
 import json
 import pathlib
 import shutil
 import statistics
 import subprocess
 import sys
+import threading
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "tests" / "e2e"))
-from harness import BUILD, Cluster  # noqa: E402
+from harness import BUILD, Cluster, generated, messages, principal  # noqa: E402
 
 BENCH = BUILD / "bench" / "lapse-bench"
 ATTACKERS, IN_FLIGHT = 3, 500  # 512 is what the four connections of one take
-RATE, WRITES = 200, 1000
+LISTS_IN_FLIGHT, PAGE = 16, 1000
+SECONDS = 5
 
 
 def bench(cluster, credentials, *args, **kwargs):
@@ -45,21 +54,22 @@ def hostile_credentials(cluster):
     return directory
 
 
-def revocations(cluster):
-    """Their 99th percentile, in milliseconds."""
-    process = bench(cluster, cluster.pki.dir, "revocation", "--rate", RATE, "--writes", WRITES, "--json", "-")
+def revocations(cluster, rate):
+    """Returns the percentiles of the time until a revocation is acknowledged, in milliseconds."""
+    process = bench(cluster, cluster.pki.dir, "revocation", "--rate", rate, "--writes", rate * SECONDS, "--warmup", rate // 2,
+                    "--json", "-")
     report = json.loads(process.communicate()[0])
     assert process.returncode == 0 and report["partial"] is None, report["partial"]
-    return report["samples"]["ack"]["p99"]
+    return report["samples"]["ack"]
 
 
-def under_attack(measured, attacked):
+@contextlib.contextmanager
+def flood_writes(cluster):
     attackers = [
-        bench(attacked, attacked.dir / "hostile", "throughput", "--in-flight", IN_FLIGHT, "--seconds", 600)
-        for _ in range(ATTACKERS if attacked else 0)
+        bench(cluster, cluster.dir / "hostile", "throughput", "--in-flight", IN_FLIGHT, "--seconds", 600) for _ in range(ATTACKERS)
     ]
     try:
-        return revocations(measured)
+        yield
     finally:
         for process in attackers:
             ended = process.poll() is not None
@@ -68,22 +78,54 @@ def under_attack(measured, attacked):
             assert not ended, f"the attack has ended early: {said[-500:]}"
 
 
+def list_until(stop, channel):
+    """Lists grants until `stop` is set. The responses are not decoded, so that the attacker needs little CPU time."""
+    call = channel.unary_unary("/lapse.v1.Grants/List")
+    request = messages("grants").ListRequest(page_size=PAGE).SerializeToString()
+    while not stop.is_set():
+        assert len(call(request, timeout=60)) > 100 * PAGE, "the page is not full"
+
+
+@contextlib.contextmanager
+def flood_lists(cluster):
+    stop = threading.Event()
+    channels = [cluster.channel("dev2", node) for node in cluster.nodes] * LISTS_IN_FLIGHT
+    with concurrent.futures.ThreadPoolExecutor(len(channels)) as pool:
+        attackers = [pool.submit(list_until, stop, channel) for channel in channels]
+        try:
+            yield
+        finally:
+            stop.set()
+        for attacker in attackers:
+            attacker.result()
+
+
+ATTACKS = {"writes": flood_writes, "list": flood_lists, "none": contextlib.nullcontext}
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--without-attack", action="store_true")
+    parser.add_argument("--attack", choices=ATTACKS, default="writes")
+    parser.add_argument("--rate", type=int, default=200)
     args = parser.parse_args()
+    generated()
     added = []
     with Cluster(name="first") as first, Cluster(name="second") as second:
         for cluster in first, second:
             hostile_credentials(cluster)
-        revocations(first)  # caches, connections
+            for i in range(PAGE if args.attack == "list" else 0):
+                cluster.grants("dev2", "Request", request_id=f"page-{i}", subject=principal("dev2"), resource=f"db/page/{i}",
+                               actions=["read"], duration_ms=3_600_000, justification="fills a page")
+        revocations(first, args.rate)  # caches, connections
         for i in range(args.rounds):
-            p99 = {}
+            acks = {}
             for cluster in (first, second) if i % 2 == 0 else (second, first):
-                p99[cluster.name] = under_attack(first, None if args.without_attack else cluster)
-            added.append(p99["first"] / p99["second"] - 1)
-            print(f"p99 of a revocation, ms: {p99['first']:.2f} in the cluster that is attacked, {p99['second']:.2f} beside it", flush=True)
+                with ATTACKS[args.attack](cluster):
+                    acks[cluster.name] = revocations(first, args.rate)
+            added.append(acks["first"]["p99"] / acks["second"]["p99"] - 1)
+            attacked, other = (f"{acks[name]['p50']:.2f}; {acks[name]['p99']:.2f}" for name in ("first", "second"))
+            print(f"p50; p99 of a revocation, ms: {attacked} if its cluster is attacked, {other} if the other one is", flush=True)
     print(f"the attack adds {100 * statistics.median(added):+.0f} % [{100 * min(added):+.0f} .. {100 * max(added):+.0f}]")
     return statistics.median(added) >= 0.5
 
