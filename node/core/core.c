@@ -374,6 +374,7 @@ static void on_due(uv_timer_t *timer)
     struct core *core = timer->data;
     replica_tick(core->replica);
     core_lease_tick(core);
+    core_run_queue_tick(core);
 }
 
 static void flush(struct core *core)
@@ -413,7 +414,7 @@ static void on_prepare(uv_prepare_t *prepare)
     flush(core);
     submit_jobs(core);
     const int64_t due_us[] = {replica_next_due_us(core->replica), core_lease_next_due_us(core),
-                              core_barriers_next_due_us(core), core->endings.due_us};
+                              core_barriers_next_due_us(core), core->endings.due_us, core_run_queue_next_due_us(core)};
     int64_t first_us = core->leases_gave ? 0 : INT64_MAX;
     for (size_t i = 0; i < ARRAY_LEN(due_us); i++)
         first_us = due_us[i] < first_us ? due_us[i] : first_us;
@@ -544,10 +545,8 @@ static void open_handles(struct core *core)
     CHECK(uv_timer_init(core->loop, &core->housekeeping) == 0);
     CHECK(uv_timer_init(core->loop, &core->step_down) == 0);
     core->prepare.data = core->check.data = core->due.data = core->housekeeping.data = core->step_down.data = core;
-    CHECK(uv_idle_init(core->loop, &core->run_queue) == 0);
-    core->run_queue.data = core;
-    core->run_queue_tail = &core->run_queue_head;
-    core->handles = 6;
+    core->handles = 5;
+    core_run_queue_open(core);
     core->last_job = &core->jobs;
     core->watchdog_us = (int64_t)notify_watchdog_interval_us();
     mailbox_init(&core->mailbox, core->loop, CORE_MAILBOX_MAX, METRIC_CORE_MAIL);
@@ -740,7 +739,6 @@ static void on_disk_closed(void *arg)
     uv_close((uv_handle_t *)&core->due, on_handle_closed);
     uv_close((uv_handle_t *)&core->housekeeping, on_handle_closed);
     uv_close((uv_handle_t *)&core->step_down, on_handle_closed);
-    uv_close((uv_handle_t *)&core->run_queue, on_handle_closed);
 }
 
 static void on_peers_closed(void *arg)

@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "node/shared/mailbox.h"
+#include "node/shared/paced_queue.h"
 #include "raft/replica/replica.h"
 
 enum core_op {
@@ -199,6 +200,7 @@ struct core_call {
     struct replica_write write;
     int64_t write_begun_us;
     struct replica_read read;
+    struct paced_entry queued;
     bool repeated;           /* the outcome of an earlier call */
     struct tracked *tracked; /* the barrier that it waits for; NULL: it doesn't */
     struct core_call *next_wait, *prev_wait;

@@ -84,9 +84,11 @@ struct core {
     uv_timer_t housekeeping; /* gauges, readiness, disk space */
     struct loop_meter meter;
 
-    struct mail *run_queue_head, **run_queue_tail; /* calls whose answers are long, in the order in which they came */
-    uint32_t run_queue_length;
-    uv_idle_t run_queue; /* runs while calls are queued */
+    struct {
+        struct paced_queue calls;
+        uint64_t applied_index;   /* The applied index at the last check for writes. */
+        int64_t limited_until_us; /* Until this time, a principal's reads get only their share of the loop. */
+    } run_queue;                  /* run_queue.c: expensive reads */
 
     struct core_audit *audit;       /* core_audit.c */
     struct core_lease *lease;       /* core_lease.c */
@@ -159,9 +161,12 @@ void core_disk_look(struct core *core);
 /* Likewise, whether it is full (`low`), and whether most are. */
 void core_space_look(struct core *core, bool low);
 
-/* run_queue.c: calls that are answered when it is their turn. core_run_queue_end refuses the queued calls; after that
- * none is added, and the handle may be closed. */
+/* run_queue.c: expensive reads. core_run_queue_tick runs those that are due. core_run_queue_end refuses the queued
+ * calls, and no call may be added after it. */
+void core_run_queue_open(struct core *core);
 void core_run_queue_add(struct core_call *call);
+int64_t core_run_queue_next_due_us(struct core *core);
+void core_run_queue_tick(struct core *core);
 void core_run_queue_end(struct core *core);
 
 /* core_directory.c: FAILED_PRECONDITION when the data directory is a copy. Before anything in it is changed. */

@@ -1,55 +1,92 @@
-/* Long answers take turns. A page of grants costs milliseconds, and hundreds may be asked for at once; a node that
- * computed them all in one iteration of the core's loop would be silent for longer than an election timeout, and lose
- * its leadership to a reader. So they wait in a queue, and each iteration spends only a little on it. */
+/* Schedules expensive reads: lists, searches and snapshots. A page of grants costs about a millisecond of the core's
+ * loop, and hundreds of pages can be requested at once. A revocation needs several iterations of that loop on each
+ * node, and would wait for the reads in every one of them.
+ *
+ * The reads therefore wait in a paced queue, and an iteration runs only a few of them. Each principal's reads get a
+ * fixed share of the loop's time. A principal that sends one read at a time may exceed it while there are no writes. */
 #include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
 #include "node/core/core_internal.h"
 #include "node/shared/metrics.h"
 
-/* At most this much of an iteration; a heartbeat goes out every 10 ms. */
-#define TURN_NS (2ull * 1000 * 1000)
-/* More than a full house of watchers that all fell off the ring. */
-#define WAITING_MAX 16384u
+/* An iteration of the loop starts no further read after this time. */
+#define TURN_US 200
+/* Reads stay limited for this long after a write, which covers the time in which enforcement points confirm it. */
+#define AFTER_WRITE_US (10 * 1000ll)
+/* One principal can use half of this, which is enough for a snapshot for each of its watches. */
+#define WAITING_MAX 32768u
 
-static struct core_call *take_first(struct core *core)
+void core_run_queue_open(struct core *core)
 {
-    struct mail *mail = core->run_queue_head;
-    core->run_queue_head = mail->next;
-    if (core->run_queue_head == NULL)
-        core->run_queue_tail = &core->run_queue_head;
-    core->run_queue_length--;
-    metric_set(METRIC_LONG_ANSWERS, core->run_queue_length);
-    return CONTAINER_OF(mail, struct core_call, mail);
-}
-
-static void on_turn(uv_idle_t *run_queue)
-{
-    struct core *core = run_queue->data;
-    uint64_t until_ns = uv_hrtime() + TURN_NS;
-    while (core->run_queue_head != NULL && uv_hrtime() < until_ns)
-        core_call_run_now(take_first(core));
-    if (core->run_queue_head == NULL)
-        CHECK(uv_idle_stop(run_queue) == 0);
+    paced_queue_init(&core->run_queue.calls, WAITING_MAX);
 }
 
 void core_run_queue_add(struct core_call *call)
 {
-    struct core *core = call->core;
-    if (core->run_queue_length == WAITING_MAX) {
+    struct paced_queue *calls = &call->core->run_queue.calls;
+    if (paced_queue_push(calls, fair_queue_owner(slice_str(call->principal)), &call->queued))
+        metric_set(METRIC_LONG_ANSWERS, calls->length);
+    else
         core_call_refuse(call, LAPSE_RESOURCE_EXHAUSTED,
-                         "this node has too many long answers to give: try again, or ask another one");
+                         "too many reads are waiting on this node: retry later, or use another node");
+}
+
+/* Returns whether a write is in progress on this node, or was within AFTER_WRITE_US. */
+static bool is_writing(struct core *core, int64_t now_us)
+{
+    struct replica_status status;
+    replica_get_status(core->replica, &status);
+    if (status.writes_waiting > 0 || status.last_index != core->run_queue.applied_index)
+        core->run_queue.limited_until_us = now_us + AFTER_WRITE_US;
+    core->run_queue.applied_index = status.applied_index;
+    return now_us < core->run_queue.limited_until_us;
+}
+
+int64_t core_run_queue_next_due_us(struct core *core)
+{
+    if (core->run_queue.calls.length == 0)
+        return INT64_MAX;
+    const int64_t now_us = clock_boot_us();
+    const bool is_busy = is_writing(core, now_us);
+    const int64_t ready_us = paced_queue_ready_us(&core->run_queue.calls, now_us, is_busy);
+    return is_busy ? min_i64(ready_us, core->run_queue.limited_until_us) : ready_us;
+}
+
+/* Snapshots for enforcers are not charged, because a revocation may be waiting for the enforcement point that loads one. */
+static int64_t run_call(struct paced_entry *entry)
+{
+    struct core_call *call = CONTAINER_OF(entry, struct core_call, queued);
+    const int64_t start_us = clock_boot_us();
+    const bool is_free =
+        (call->op == CORE_SCAN || call->op == CORE_SCAN_LOCKS) && (core_call_roles(call) & ROLE_ENFORCER) != 0;
+    core_call_run_now(call);
+    return is_free ? 0 : clock_boot_us() - start_us;
+}
+
+void core_run_queue_tick(struct core *core)
+{
+    struct paced_queue *calls = &core->run_queue.calls;
+    if (calls->length == 0)
         return;
-    }
-    call->mail.next = NULL;
-    *core->run_queue_tail = &call->mail;
-    core->run_queue_tail = &call->mail.next;
-    core->run_queue_length++;
-    metric_set(METRIC_LONG_ANSWERS, core->run_queue_length);
-    CHECK(uv_idle_start(&core->run_queue, on_turn) == 0);
+    int64_t now_us = clock_boot_us();
+    const int64_t until_us = now_us + TURN_US;
+    const bool is_busy = is_writing(core, now_us);
+    while (now_us < until_us && paced_queue_run_next(calls, now_us, is_busy, run_call))
+        now_us = clock_boot_us();
+    metric_set(METRIC_LONG_ANSWERS, calls->length);
+}
+
+static int64_t refuse_call(struct paced_entry *entry)
+{
+    core_call_refuse(CONTAINER_OF(entry, struct core_call, queued), LAPSE_UNAVAILABLE,
+                     "this node is stopping: ask another one");
+    return 0;
 }
 
 void core_run_queue_end(struct core *core)
 {
-    while (core->run_queue_head != NULL)
-        core_call_refuse(take_first(core), LAPSE_UNAVAILABLE, "this node is stopping: ask another one");
-    CHECK(uv_idle_stop(&core->run_queue) == 0);
+    const int64_t after_delays_us = clock_boot_us() + PACED_QUEUE_DELAY_US_MAX;
+    while (core->run_queue.calls.length > 0)
+        CHECK(paced_queue_run_next(&core->run_queue.calls, after_delays_us, false, refuse_call));
 }
