@@ -4,7 +4,7 @@
 
 #define VARINT_BYTES_MAX 10
 
-static size_t varint_encode(uint64_t value, uint8_t out[VARINT_BYTES_MAX])
+static inline size_t varint_encode(uint64_t value, uint8_t out[VARINT_BYTES_MAX])
 {
     size_t n = 0;
     while (value >= 0x80) {
@@ -15,7 +15,7 @@ static size_t varint_encode(uint64_t value, uint8_t out[VARINT_BYTES_MAX])
     return n;
 }
 
-static void put(struct wire_writer *writer, const void *data, size_t len)
+static inline void put(struct wire_writer *writer, const void *data, size_t len)
 {
     if (!writer->failed && !lapse_is_ok(buf_append(writer->out, data, len)))
         writer->failed = true;
@@ -26,19 +26,28 @@ static size_t tag_encode(uint32_t field, enum wire_type type, uint8_t out[VARINT
     return varint_encode((uint64_t)field << 3 | (uint64_t)type, out);
 }
 
+static inline size_t head_encode(uint32_t field, enum wire_type type, uint64_t value, uint8_t out[2 * VARINT_BYTES_MAX])
+{
+    size_t n = tag_encode(field, type, out);
+    return n + varint_encode(value, out + n);
+}
+
+/* This is a separate function so that its array does not cost the fast path a stack protector. */
+__attribute__((noinline)) static void put_head_growing(struct wire_writer *writer, uint32_t field, enum wire_type type,
+                                                       uint64_t value)
+{
+    uint8_t bytes[2 * VARINT_BYTES_MAX];
+    put(writer, bytes, head_encode(field, type, value, bytes));
+}
+
 /* Writes a tag and a varint in one piece, straight into the buffer when there is room for the longest. */
-static void put_head(struct wire_writer *writer, uint32_t field, enum wire_type type, uint64_t value)
+static inline void put_head(struct wire_writer *writer, uint32_t field, enum wire_type type, uint64_t value)
 {
     struct buf *out = writer->out;
-    if (!writer->failed && out->capacity - out->len >= 2 * VARINT_BYTES_MAX) {
-        out->len += tag_encode(field, type, out->data + out->len);
-        out->len += varint_encode(value, out->data + out->len);
-        return;
-    }
-    uint8_t bytes[2 * VARINT_BYTES_MAX];
-    size_t n = tag_encode(field, type, bytes);
-    n += varint_encode(value, bytes + n);
-    put(writer, bytes, n);
+    if (!writer->failed && out->capacity - out->len >= 2 * VARINT_BYTES_MAX)
+        out->len += head_encode(field, type, value, out->data + out->len);
+    else
+        put_head_growing(writer, field, type, value);
 }
 
 void wire_put_uint(struct wire_writer *writer, uint32_t field, uint64_t value)
@@ -100,17 +109,17 @@ void wire_put_element(struct wire_writer *writer, uint64_t value)
     put(writer, bytes, varint_encode(value, bytes));
 }
 
-static bool read_long_varint(struct wire_reader *reader, uint64_t *value)
+static inline bool read_long_varint(struct wire_reader *reader, uint64_t *value)
 {
+    const uint8_t *at = reader->at;
     uint64_t result = 0;
-    for (unsigned shift = 0; shift < 70; shift += 7) {
-        if (reader->at == reader->end)
-            return false;
-        uint8_t byte = *reader->at++;
+    for (unsigned shift = 0; shift < 70 && at != reader->end; shift += 7) {
+        uint8_t byte = *at++;
         if (shift == 63 && byte > 1)
             return false;
         result |= (uint64_t)(byte & 0x7F) << shift;
         if (byte < 0x80) {
+            reader->at = at;
             *value = result;
             return true;
         }
