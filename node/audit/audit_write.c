@@ -261,6 +261,17 @@ lapse_result audit_commit(struct audit *audit, const struct audit_gaps *tracker,
                                         : result;
 }
 
+/* The core wrote the items and their events up to AUDIT_GATHER_US ago, so they are not in this CPU's cache. */
+static void prefetch_after(const struct audit_item *item)
+{
+    const struct audit_item *next = STAILQ_NEXT(item, entry);
+    if (next == NULL)
+        return;
+    __builtin_prefetch(STAILQ_NEXT(next, entry));
+    for (size_t at = 0; at < next->event.len; at += 64)
+        __builtin_prefetch(next->event.data + at);
+}
+
 /* Into one transaction: `*end` is the first item that is not in it. */
 static lapse_result write_items(struct audit *audit, struct audit_gaps *tracker, bool durable, struct audit_item **end,
                                 struct lapse_error *error)
@@ -272,6 +283,7 @@ static lapse_result write_items(struct audit *audit, struct audit_gaps *tracker,
          n++, item = STAILQ_NEXT(item, entry)) {
         if (item->event.len > 0 && !audit_db_takes(db, item->place.revision))
             break;
+        prefetch_after(item);
         result = audit_gaps_take(tracker, db, item, error);
     }
     *end = item;
