@@ -580,6 +580,7 @@ void link_call_ended(struct link_connection *connection, bool can_serve)
     if (!can_serve && connection == link->current && link_has_others(link) &&
         grpc_channel_is_ready(connection->channel)) {
         leave_current(link);
+        link_standby_redial(link);
     } else if (connection->retired && connection->calls == 0) {
         connection_close(connection);
     }

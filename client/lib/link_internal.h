@@ -153,6 +153,9 @@ bool link_standby_promote(struct link *link);
 /* The link has no connection and needs none. Closes the standby connection, so that the next call goes to the nearest
  * node. A guard keeps its standby connection, because it only waits for its turn to reconnect. */
 void link_standby_release(struct link *link);
+/* The link has left an open connection without a hint. Closes the standby connection, and makes its endpoint the next
+ * one to dial. One partition may have cut off both nodes, and only a new connection detects that quickly. */
+void link_standby_redial(struct link *link);
 /* The standby connection has failed or was retired. */
 void link_standby_lost(struct link *link);
 

@@ -191,6 +191,16 @@ bool link_standby_promote(struct link *link)
     return true;
 }
 
+void link_standby_redial(struct link *link)
+{
+    const struct link_connection *standby = link->standby.connection;
+    if (is_usable(link, standby))
+        for (uint32_t i = 0; i < link->n_endpoints; i++)
+            if (link->endpoints[i] == standby->endpoint)
+                link->next = i;
+    drop_standby(link);
+}
+
 static void on_hint(struct grpc_request *request, struct slice message)
 {
     struct link_connection *standby = grpc_request_owner(request);

@@ -121,23 +121,44 @@ Test(nearest, an_idle_client_that_has_lost_its_connection_tries_the_near_node_ag
     fake_cluster_free(site.cluster);
 }
 
+/* Returns an idle client of the near node 0 that has a standby connection to the far node 1. */
+static struct lapse_client *open_with_standby(struct site *site)
+{
+    struct lapse_watch *watch;
+    site->cluster = fake_cluster_new();
+    site->nodes[0] = fake_node_start(site->cluster, 0);
+    site->nodes[1] = fake_node_start_second(site->cluster);
+    trips_us[fake_node_port(site->nodes[0])] = NEAR_US;
+    trips_us[fake_node_port(site->nodes[1])] = FAR_US;
+    (void)snprintf(site->endpoints, sizeof site->endpoints, "%s", fake_endpoints(site->cluster));
+    struct lapse_client *client = client_of(site);
+    expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){.progress_ms = 60000},
+                                         &(struct lapse_watch_callbacks){0}, NULL, &watch, NULL)));
+    WAIT_UNTIL(fake_node_watches(site->nodes[0]) == 1 && fake_node_standbys(site->nodes[1]) == 1);
+    lapse_watch_stop(watch);
+    WAIT_UNTIL(fake_node_watches(site->nodes[0]) == 0);
+    return client;
+}
+
 /* Otherwise its next call would go to the far node. */
 Test(nearest, an_idle_client_that_has_lost_its_connection_closes_its_standby_connection)
 {
-    struct site site = {.cluster = fake_cluster_new()};
-    struct fake_node *near = fake_node_start(site.cluster, 0), *far = fake_node_start_second(site.cluster);
-    struct lapse_watch *watch;
-    trips_us[fake_node_port(near)] = NEAR_US;
-    trips_us[fake_node_port(far)] = FAR_US;
-    (void)snprintf(site.endpoints, sizeof site.endpoints, "%s", fake_endpoints(site.cluster));
-    struct lapse_client *client = client_of(&site);
-    expect(lapse_is_ok(lapse_watch_start(client, &(struct lapse_watch_options){.progress_ms = 60000},
-                                         &(struct lapse_watch_callbacks){0}, NULL, &watch, NULL)));
-    WAIT_UNTIL(fake_node_watches(near) == 1 && fake_node_standbys(far) == 1);
-    lapse_watch_stop(watch);
-    WAIT_UNTIL(fake_node_watches(near) == 0);
-    fake_node_stop(near);
-    WAIT_UNTIL(fake_node_standbys(far) == 0);
+    struct site site;
+    struct lapse_client *client = open_with_standby(&site);
+    fake_node_stop(site.nodes[0]);
+    WAIT_UNTIL(fake_node_standbys(site.nodes[1]) == 0);
+    lapse_client_free(client);
+    fake_cluster_free(site.cluster);
+}
+
+Test(nearest, a_client_that_leaves_an_open_connection_without_a_hint_connects_again_to_its_standby_node)
+{
+    struct site site;
+    struct lapse_client *client = open_with_standby(&site);
+    const uint32_t handshakes = fake_node_handshakes(site.nodes[1]);
+    fake_node_set_mode(site.nodes[0], FAKE_UNAVAILABLE);
+    call(client);
+    expect_gt(fake_node_handshakes(site.nodes[1]), handshakes);
     lapse_client_free(client);
     fake_cluster_free(site.cluster);
 }
