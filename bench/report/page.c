@@ -304,7 +304,8 @@ static void write_method(FILE *out, const struct page *page)
               "The call has returned, or the first subscriber has the event. Vault returns after it has dropped the "
               "database role.");
     html_fact(out, stage_label(STAGE_SUBSCRIBER),
-              "All subscribers have the event. They leave a silent node after 3 s (Lapse), 8 s (etcd) or 10 s (NATS). "
+              "All subscribers have the event. They leave a silent node on a hint from another node (Lapse), or after "
+              "8 s (etcd) or 10 s (NATS). "
               "A revocation does not wait for them.");
     html_fact(out, stage_label(STAGE_PERMIT),
               "Every enforcement point denies the grant and has terminated its sessions. These sessions have no work "

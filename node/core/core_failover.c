@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "node/core/core_lease.h"
+#include "node/shared/metrics.h"
 
 /* Bounds on one request's work on the core loop. Points that are omitted move up as earlier barriers complete. */
 #define AWAITED_POINTS_MAX 4096u
@@ -12,8 +13,10 @@ bool core_failover_publish(struct core *core)
 {
     uint64_t ids[LIMIT_PEERS] = {0};
     bool has_changed = false;
+    const uint32_t n_silent = replica_silent_members(core->replica, ids);
+    metric_set(METRIC_SILENT_NODES, n_silent);
     /* A node without a lease could not serve the clients that it attracts. */
-    const bool is_serving = replica_silent_members(core->replica, ids) > 0 && core_lease_is_held(core);
+    const bool is_serving = n_silent > 0 && core_lease_is_held(core);
     for (uint32_t i = 0; i < LIMIT_PEERS; i++) {
         const uint64_t id = is_serving ? ids[i] : 0;
         if (atomic_load(&core->silent.ids[i]) != id) {

@@ -174,6 +174,9 @@ static lapse_result validate_request(const struct edge *edge, const lapse_v1_Sta
     if (request->instance.size != 0 && request->instance.size != sizeof(struct random_id))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "instance has %u bytes, and must have 16 or none",
                           (unsigned)request->instance.size);
+    if (edge->config->standby_connections == 0)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "cannot keep a standby connection: they are disabled (limits.standby-connections is 0)");
     if (metric_get(METRIC_STANDBY_CONNECTIONS) >= edge->config->standby_connections)
         return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
                           "cannot keep a standby connection: this node has reached limits.standby-connections (%u)",

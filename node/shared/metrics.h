@@ -78,6 +78,7 @@
       "Bindings of operators that are past their end, and kept as the last way in")                                    \
     X(METRIC_BARRIER_WAITS, gauge, "lapse_barrier_waits", "Calls that wait for a revocation to be confirmed")          \
     X(METRIC_STANDBY_CONNECTIONS, gauge, "lapse_standby_connections", "Standby connections of other nodes' clients")   \
+    X(METRIC_SILENT_NODES, gauge, "lapse_silent_nodes", "Other nodes that do not respond to the leader")               \
     X(METRIC_FAILOVER_HINTS, counter, "lapse_failover_hints_total", "Hints sent to clients of a silent node")          \
     X(METRIC_POINT_STREAMS, gauge, "lapse_point_streams", "Enforcement points that this node serves")                  \
     X(METRIC_POINT_REGISTRATIONS, counter, "lapse_point_registrations_total",                                          \
