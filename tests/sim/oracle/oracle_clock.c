@@ -16,6 +16,7 @@
 
 #include <inttypes.h>
 
+#include "base/minmax.h"
 #include "tests/sim/node.h"
 
 #define SLACK_MS 300
@@ -137,14 +138,19 @@ static int64_t high_ms_now(const struct clock_model *model)
 }
 
 /* Honest wall clocks differ from the truth by their skew only, and so does a cluster time that was made from them. */
-static void check_against_walls(const struct clock_model *model, int64_t time_ms, int64_t estimated_ms)
+static void check_against_walls(struct clock_model *model, int64_t time_ms, int64_t estimated_ms)
 {
     const struct profile *profile = model->sim->profile;
     if (profile->wall_step_ms != 0) {
         return;
     }
     int64_t truth_ms = SIM_EPOCH_WALL_MS + model->sim->now_us / 1000;
-    int64_t bound = profile->wall_skew_ms + drift_of(model, model->sim->now_us) + SLACK_MS + estimated_ms;
+    if (model->first_us == 0) {
+        model->first_us = model->sim->now_us;
+    }
+    /* The first leader reads the wall clocks from frames, and a delayed frame makes cluster time early by its delay. */
+    int64_t slack_ms = max_i64(SLACK_MS, model->first_us / 1000);
+    int64_t bound = profile->wall_skew_ms + drift_of(model, model->sim->now_us) + slack_ms + estimated_ms;
     if (model->lost_us != 0) {
         bound += HELD_UP_MEANS * profile->fault_length_us / 1000;
     }

@@ -83,6 +83,7 @@ struct clock_model {
     bool anchored; /* a majority has known cluster time without interruption since `anchored_us` */
     bool has_low, has_high;
     int64_t anchored_us;
+    int64_t first_us;         /* When cluster time was first observed; 0: not yet. */
     int64_t lost_us;          /* when cluster time was unknown last; 0: only at the start */
     int64_t low_us, low_ms;   /* at this true time, cluster time was at least this */
     int64_t high_us, high_ms; /* at this true time, cluster time was at most this */
