@@ -262,7 +262,10 @@ class Node:
         return code
 
     def pause(self):
+        """Returns when all threads have stopped. On a busy machine, some continue for a while after the signal is sent."""
         self.process.send_signal(signal.SIGSTOP)
+        with contextlib.suppress(ChildProcessError):
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)

@@ -338,6 +338,7 @@ class NodeFailures(unittest.TestCase):
         for other in others:
             other.pause()
             self.addCleanup(other.resume)
+        time.sleep(LAG_MS / 1000 + 0.2)  # The command has left on a hint, before the node's last proof became too old.
         node.resume()
         with refused(self, grpc.StatusCode.UNAVAILABLE, "another node"):
             for item in stream:
