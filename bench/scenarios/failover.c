@@ -38,6 +38,8 @@
 #define CALM_MS 1000
 #define CALM_BRIEF_MS 200
 #define ELECTION_POLL_MS 10
+/* A node spreads the opening of standby connections over this time for each of its points. */
+#define STANDBY_MS_PER_POINT 10
 
 enum fault { FAULT_KILL, FAULT_FREEZE, FAULT_PARTITION, FAULT_NONE, FAULTS };
 
@@ -149,6 +151,7 @@ static void record_round(struct failover *f, const struct revocation_times *time
 
 static lapse_result revoke_around_fault(struct failover *f, struct revocations *revocations, struct lapse_error *error)
 {
+    bench_pause_ms(STANDBY_MS_PER_POINT * f->bench->settings.points / f->bench->system->n_nodes);
     revocations_pin(revocations, f->victim % f->bench->system->n_nodes + 1);
     revocations_start(revocations, f->n_before);
     lapse_result result = revocations_wait(revocations, error);
