@@ -628,7 +628,7 @@ class OnMariadb(unittest.TestCase):
         process = self.server.begin(user, sql)
         self.addCleanup(process.communicate)
         self.addCleanup(process.kill)
-        find = f"SELECT id FROM information_schema.processlist WHERE info LIKE '%{text}%' AND id <> CONNECTION_ID()"
+        find = f"SELECT id FROM information_schema.processlist WHERE info LIKE '%{text}%' AND info NOT LIKE '%processlist%'"
         eventually("it runs", lambda: self.server.sql(find) != "")
         return self.server.sql(find)
 
@@ -774,7 +774,7 @@ class MariadbThatKnowsWhoLoggedIn(OnMariadb):
         theirs = replica.begin("dev1", "CALL orders.report(600)")
         self.addCleanup(theirs.communicate)
         self.addCleanup(theirs.kill)
-        hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND id <> CONNECTION_ID()"
+        hidden = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '%seconds%' AND info NOT LIKE '%processlist%'"
         eventually("dev1 is there", lambda: replica.sql(hidden) == "1")
         self.assertIn("may be dev1's", self.revoke(grant, CONFLICT))  # performance_schema is off there
         self.assertIn("account is locked", replica.query("dev1", READ).stderr)
