@@ -23,7 +23,7 @@ static int cmd_probe(struct cli *cli)
         return CLI_OK;
     }
     if (file == NULL)
-        return cli_usage_error(cli, "--config FILE says which doors to test; --example prints one");
+        return cli_usage_error(cli, "--config FILE is needed; --example prints one");
     struct probe_config *config = mem_calloc(1, sizeof *config);
     lapse_result result = probe_config_load(file, config, &error);
     if (lapse_is_ok(result))
