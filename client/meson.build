@@ -13,10 +13,10 @@ client_lib = static_library('lapse-client',
   'lib/api.c', 'lib/audit_api.c', 'lib/call.c', 'lib/client.c', 'lib/client_thread.c', 'lib/codec.c',
   'lib/link.c', 'lib/link_members.c', 'lib/link_near.c', 'lib/link_standby.c', 'lib/membership.c', 'lib/watch.c'),
   files(
-  'guard/ending_times.c', 'guard/guard.c', 'guard/guard_api.c', 'guard/guard_cache.c', 'guard/guard_check.c', 'guard/guard_exposures.c', 'guard/guard_find.c',
-  'guard/guard_history.c', 'guard/guard_locks.c', 'guard/guard_reaper.c', 'guard/guard_refusals.c', 'guard/guard_reports.c', 'guard/guard_send.c',
-  'guard/guard_batches.c', 'guard/guard_session_groups.c', 'guard/guard_tally.c', 'guard/guard_sessions.c',
-  'guard/guard_state.c', 'guard/guard_stream.c', 'guard/guard_uses.c'),
+  'lib/guard/ending_times.c', 'lib/guard/guard.c', 'lib/guard/guard_api.c', 'lib/guard/guard_cache.c', 'lib/guard/guard_check.c', 'lib/guard/guard_exposures.c', 'lib/guard/guard_find.c',
+  'lib/guard/guard_history.c', 'lib/guard/guard_locks.c', 'lib/guard/guard_reaper.c', 'lib/guard/guard_refusals.c', 'lib/guard/guard_reports.c', 'lib/guard/guard_send.c',
+  'lib/guard/guard_batches.c', 'lib/guard/guard_session_groups.c', 'lib/guard/guard_tally.c', 'lib/guard/guard_sessions.c',
+  'lib/guard/guard_state.c', 'lib/guard/guard_stream.c', 'lib/guard/guard_uses.c'),
   schema_tables,
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())],
   implicit_include_directories: false, # <link.h> is libc's
@@ -34,8 +34,8 @@ liblapse = shared_library('lapse', soversion: '4', version: meson.project_versio
   install: true)
 static_library('lapse', link_whole: [client_lib, base_lib, net_lib, model_lib, proto_lib], install: true)
 # They name one another without a folder, so that both <lapse.h> (pkg-config) and <lapse/lapse.h> find them.
-install_headers('include/lapse.h', 'include/lapse_audit.h', 'include/lapse_governance.h', 'include/lapse_guard.h', 'include/lapse_login.h',
-  'include/lapse_types.h', subdir: 'lapse')
+install_headers('lib/include/lapse.h', 'lib/include/lapse_audit.h', 'lib/include/lapse_governance.h', 'lib/include/lapse_guard.h', 'lib/include/lapse_login.h',
+  'lib/include/lapse_types.h', subdir: 'lapse')
 install_headers('../base/result.h', subdir: 'lapse/base')
 import('pkgconfig').generate(
   name: 'lapse', filebase: 'lapse', version: meson.project_version(),
@@ -46,49 +46,49 @@ import('pkgconfig').generate(
 # What people type and read, and the lines of an audit export.
 text_lib = static_library('lapse-text',
   files(
-  'text/audit_line.c', 'text/audit_record.c', 'text/message_json.c', 'text/output_table.c', 'text/value.c'),
+  'lib/text/audit_line.c', 'lib/text/audit_record.c', 'lib/text/message_json.c', 'lib/text/output_table.c', 'lib/text/value.c'),
   implicit_include_directories: false, dependencies: [client_dep, json_dep])
 text_dep = declare_dependency(link_with: text_lib, dependencies: [client_dep, json_dep])
 
 # What stands in front of PostgreSQL must know of its protocol.
-postgres_lib = static_library('lapse-postgres', files('postgres/pg_elsewhere.c', 'postgres/pg_frames.c', 'postgres/pg_locks.c', 'postgres/pg_message.c', 'postgres/pg_passwords.c', 'postgres/pg_trace.c'),
+postgres_lib = static_library('lapse-postgres', files('enforce/db/postgres/pg_elsewhere.c', 'enforce/db/postgres/pg_frames.c', 'enforce/db/postgres/pg_locks.c', 'enforce/db/postgres/pg_message.c', 'enforce/db/postgres/pg_passwords.c', 'enforce/db/postgres/pg_trace.c'),
   implicit_include_directories: false, dependencies: base_dep)
 postgres_dep = declare_dependency(link_with: postgres_lib, dependencies: base_dep)
 
 # The agent, a subcommand, without the guard that it asks: its tests bring one of their own.
 agent_deps = [text_dep, proto_dep, authzen_dep, http1_dep, jansson_dep, seccomp_dep, notify_dep, threads_dep]
 agent_lib = static_library('lapse-agent', schema_tables[1],
-  files('agent/agent.c'),
-  files('agent/config/callers.c', 'agent/config/config.c'),
+  files('enforce/agent/agent.c'),
+  files('enforce/agent/config/callers.c', 'enforce/agent/config/config.c'),
   files(
-    'agent/map/certificate.c', 'agent/map/connection.c', 'agent/map/map.c', 'agent/map/map_config.c', 'agent/map/request.c',
-    'agent/map/request_attributes.c', 'agent/map/target.c', 'agent/map/template.c'),
+    'enforce/agent/map/certificate.c', 'enforce/agent/map/connection.c', 'enforce/agent/map/map.c', 'enforce/agent/map/map_config.c', 'enforce/agent/map/request.c',
+    'enforce/agent/map/request_attributes.c', 'enforce/agent/map/target.c', 'enforce/agent/map/template.c'),
   files(
-    'agent/connections/closer.c', 'agent/connections/connections.c', 'agent/connections/sockets.c'),
+    'enforce/agent/connections/closer.c', 'enforce/agent/connections/connections.c', 'enforce/agent/connections/sockets.c'),
   files(
-    'agent/programs/program_files.c', 'agent/programs/programs.c'),
+    'enforce/agent/programs/program_files.c', 'enforce/agent/programs/programs.c'),
   files(
-    'point/catalog.c', 'point/cgroup.c', 'point/config.c', 'point/counters.c', 'point/databases.c', 'point/history_file.c',
-    'point/location.c', 'point/metrics.c', 'point/metrics_port.c', 'point/own_directory.c', 'point/point.c', 'point/readers.c',
-    'point/server_locations.c', 'point/worker_pool.c'),
+    'enforce/common/catalog.c', 'enforce/common/cgroup.c', 'enforce/common/config.c', 'enforce/common/counters.c', 'enforce/common/databases.c', 'enforce/common/history_file.c',
+    'enforce/common/location.c', 'enforce/common/metrics.c', 'enforce/common/metrics_port.c', 'enforce/common/own_directory.c', 'enforce/common/point.c', 'enforce/common/readers.c',
+    'enforce/common/server_locations.c', 'enforce/common/worker_pool.c'),
   files(
-    'agent/http/decide.c', 'agent/http/ext_authz.c', 'agent/http/ext_authz_message.c', 'agent/http/http.c',
-    'agent/http/http_answer.c', 'agent/http/program_events.c'),
+    'enforce/agent/http/decide.c', 'enforce/agent/http/ext_authz.c', 'enforce/agent/http/ext_authz_message.c', 'enforce/agent/http/http.c',
+    'enforce/agent/http/http_answer.c', 'enforce/agent/http/program_events.c'),
   files(
-    'agent/sessions/local.c', 'agent/sessions/local_ending.c', 'agent/sessions/local_message.c', 'agent/sessions/local_processes.c',
-    'agent/sessions/local_records.c', 'agent/sessions/local_sessions.c', 'agent/sessions/pam_services.c',
-    'agent/sessions/session_cgroup.c',
-    'agent/sessions/session_terminal.c'),
+    'enforce/agent/sessions/local.c', 'enforce/agent/sessions/local_ending.c', 'enforce/agent/sessions/local_message.c', 'enforce/agent/sessions/local_processes.c',
+    'enforce/agent/sessions/local_records.c', 'enforce/agent/sessions/local_sessions.c', 'enforce/agent/sessions/pam_services.c',
+    'enforce/agent/sessions/session_cgroup.c',
+    'enforce/agent/sessions/session_terminal.c'),
   implicit_include_directories: false, dependencies: agent_deps)
 agent_dep = declare_dependency(link_with: agent_lib, dependencies: agent_deps)
 
 # Standing access, for the provisioner and the proxy. They and the prober wait for libpq alike.
 pg_client_dep = declare_dependency(dependencies: [postgres_dep, pq_dep],
-  link_with: static_library('lapse-pg-client', files('postgres/pg_receive.c'), implicit_include_directories: false, dependencies: [base_dep, pq_dep]))
+  link_with: static_library('lapse-pg-client', files('enforce/db/postgres/pg_receive.c'), implicit_include_directories: false, dependencies: [base_dep, pq_dep]))
 standing_deps = [agent_dep, client_dep, jansson_dep, mariadb_dep, pg_client_dep]
 standing_lib = static_library('lapse-standing',
-  files('standing/findings.c', 'standing/postgresql.c', 'standing/scan.c', 'standing/scanner.c'),
-  features['mariadb'] ? files('standing/mariadb.c') : [],
+  files('enforce/db/scanner/findings.c', 'enforce/db/scanner/postgresql.c', 'enforce/db/scanner/scan.c', 'enforce/db/scanner/scanner.c'),
+  features['mariadb'] ? files('enforce/db/scanner/mariadb.c') : [],
   implicit_include_directories: false, dependencies: standing_deps)
 standing_dep = declare_dependency(link_with: standing_lib, dependencies: standing_deps)
 
@@ -96,47 +96,47 @@ standing_dep = declare_dependency(link_with: standing_lib, dependencies: standin
 provisioner_deps = [agent_dep, client_dep, mariadb_dep, pg_client_dep, standing_dep]
 provisioner_lib = static_library('lapse-provisioner',
   files(
-  'provisioner/active_grants.c', 'provisioner/config.c', 'provisioner/connect.c', 'provisioner/database.c', 'provisioner/database_end.c', 'provisioner/database_unlisted.c', 'provisioner/exec.c',
-  'provisioner/origin.c', 'provisioner/postgresql.c', 'provisioner/provisioner.c', 'provisioner/server.c', 'provisioner/servers.c', 'provisioner/standing.c'),
-  features['mariadb'] ? files('provisioner/mariadb.c') : [],
+  'enforce/db/provisioner/active_grants.c', 'enforce/db/provisioner/config.c', 'enforce/db/provisioner/connect.c', 'enforce/db/provisioner/database.c', 'enforce/db/provisioner/database_end.c', 'enforce/db/provisioner/database_unlisted.c', 'enforce/db/provisioner/exec.c',
+  'enforce/db/provisioner/origin.c', 'enforce/db/provisioner/postgresql.c', 'enforce/db/provisioner/provisioner.c', 'enforce/db/provisioner/server.c', 'enforce/db/provisioner/servers.c', 'enforce/db/provisioner/standing.c'),
+  features['mariadb'] ? files('enforce/db/provisioner/mariadb.c') : [],
   implicit_include_directories: false, dependencies: provisioner_deps)
 provisioner_dep = declare_dependency(link_with: provisioner_lib, dependencies: provisioner_deps)
 
 # The proxy, a subcommand, too.
 proxy_deps = [agent_dep, client_dep, jansson_dep, postgres_dep, pq_dep, standing_dep]
-proxy_lib = static_library('lapse-proxy', files('proxy/check.c', 'proxy/config.c', 'proxy/leftovers.c', 'proxy/scan.c', 'proxy/open_roles.c', 'proxy/places.c', 'proxy/proxy.c', 'proxy/server.c',
-    'proxy/session.c', 'proxy/session_login.c', 'proxy/session_end.c', 'proxy/session_relay.c', 'proxy/session_startup.c', 'proxy/shared_role.c', 'proxy/standing.c', 'proxy/statement_log.c', 'proxy/watchdog.c', 'proxy/watchdog_process.c'),
+proxy_lib = static_library('lapse-proxy', files('enforce/db/proxy/check.c', 'enforce/db/proxy/config.c', 'enforce/db/proxy/leftovers.c', 'enforce/db/proxy/scan.c', 'enforce/db/proxy/open_roles.c', 'enforce/db/proxy/places.c', 'enforce/db/proxy/proxy.c', 'enforce/db/proxy/server.c',
+    'enforce/db/proxy/session.c', 'enforce/db/proxy/session_login.c', 'enforce/db/proxy/session_end.c', 'enforce/db/proxy/session_relay.c', 'enforce/db/proxy/session_startup.c', 'enforce/db/proxy/shared_role.c', 'enforce/db/proxy/standing.c', 'enforce/db/proxy/statement_log.c', 'enforce/db/proxy/watchdog.c', 'enforce/db/proxy/watchdog_process.c'),
   implicit_include_directories: false, dependencies: proxy_deps)
 proxy_dep = declare_dependency(link_with: proxy_lib, dependencies: proxy_deps)
 
 # Programs that end with their access.
-program_dep = declare_dependency(link_with: static_library('lapse-program', files('program/init.c', 'program/keeper.c', 'program/program.c'),
+program_dep = declare_dependency(link_with: static_library('lapse-program', files('lib/program/init.c', 'lib/program/keeper.c', 'lib/program/program.c'),
   implicit_include_directories: false, dependencies: client_dep))
 
 # The MCP gateway, a subcommand, too.
 mcp_deps = [agent_dep, client_dep, http_client_dep, http_parser_dep, jansson_dep, program_dep]
 mcp_lib = static_library('lapse-mcp',
-  files('mcp/access.c', 'mcp/access_agents.c', 'mcp/access_cluster.c', 'mcp/access_list.c', 'mcp/mapping.c'),
-  files('mcp/call.c', 'mcp/config.c', 'mcp/core.c', 'mcp/from_server.c', 'mcp/gateway.c', 'mcp/message.c'),
-  files('mcp/advisory.c', 'mcp/lines.c', 'mcp/server_keeper.c', 'mcp/server_records.c', 'mcp/stdio_front.c', 'mcp/stdio_server.c'),
-  files('mcp/http_connection.c', 'mcp/http_front.c', 'mcp/http_server.c', 'mcp/http_text.c'),
+  files('enforce/mcp/access.c', 'enforce/mcp/access_agents.c', 'enforce/mcp/access_cluster.c', 'enforce/mcp/access_list.c', 'enforce/mcp/mapping.c'),
+  files('enforce/mcp/call.c', 'enforce/mcp/config.c', 'enforce/mcp/core.c', 'enforce/mcp/from_server.c', 'enforce/mcp/gateway.c', 'enforce/mcp/message.c'),
+  files('enforce/mcp/advisory.c', 'enforce/mcp/lines.c', 'enforce/mcp/server_keeper.c', 'enforce/mcp/server_records.c', 'enforce/mcp/stdio_front.c', 'enforce/mcp/stdio_server.c'),
+  files('enforce/mcp/http_connection.c', 'enforce/mcp/http_front.c', 'enforce/mcp/http_server.c', 'enforce/mcp/http_text.c'),
   implicit_include_directories: false, dependencies: mcp_deps)
 mcp_dep = declare_dependency(link_with: mcp_lib, dependencies: mcp_deps)
 
 # The prober, a subcommand, too.
 probe_deps = [agent_dep, client_dep, http1_dep, http_client_dep, mariadb_dep, pg_client_dep, notify_dep]
 probe_lib = static_library('lapse-probe',
-  files('probe/config.c', 'probe/door.c', 'probe/exec.c', 'probe/http.c', 'probe/postgresql.c', 'probe/probe.c',
-    'probe/round.c', 'probe/tally.c'),
-  features['mariadb'] ? files('probe/mariadb.c') : [],
+  files('enforce/probe/config.c', 'enforce/probe/door.c', 'enforce/probe/exec.c', 'enforce/probe/http.c', 'enforce/probe/postgresql.c', 'enforce/probe/probe.c',
+    'enforce/probe/round.c', 'enforce/probe/tally.c'),
+  features['mariadb'] ? files('enforce/probe/mariadb.c') : [],
   implicit_include_directories: false, dependencies: probe_deps)
 probe_dep = declare_dependency(link_with: probe_lib, dependencies: probe_deps)
 
 # The PAM module. It is loaded by programs that have no sanitizer's runtime; its parts are tested with them.
-pam_sources = files('pam/arguments.c', 'pam/ask.c', 'pam/orphans.c')
+pam_sources = files('enforce/pam/arguments.c', 'enforce/pam/ask.c', 'enforce/pam/orphans.c')
 pam_deps = [pam_dep, jansson_dep]
 if features['pam']
-  pam_lapse = shared_module('pam_lapse', pam_sources, 'pam/pam_lapse.c',
+  pam_lapse = shared_module('pam_lapse', pam_sources, 'enforce/pam/pam_lapse.c',
     files('../base/bytes.c', '../base/check.c', '../base/result.c', '../base/settings.c', '../base/suggest.c', '../base/text.c', '../proto/grant/grant.c', '../proto/grant/identifiers.c',
       '../proto/grant/network.c', '../proto/grant/reasons.c'),
     name_prefix: '', link_args: '-Wl,-z,defs', # what is missing would only be noticed by whoever can't log in
@@ -149,26 +149,26 @@ endif
 audit_deps = [text_dep, client_dep, jansson_dep, zlib_dep]
 audit_lib = static_library('lapse-audit',
   files(
-    'auditor/audit_archive.c', 'auditor/audit_event.c',
-    'auditor/audit_file.c', 'auditor/audit_keys.c', 'auditor/audit_match.c',
-    'auditor/audit_ocsf.c', 'auditor/audit_statements.c', 'auditor/audit_verify.c'),
+    'audit/auditor/audit_archive.c', 'audit/auditor/audit_event.c',
+    'audit/auditor/audit_file.c', 'audit/auditor/audit_keys.c', 'audit/auditor/audit_match.c',
+    'audit/auditor/audit_ocsf.c', 'audit/auditor/audit_statements.c', 'audit/auditor/audit_verify.c'),
   files(
-    'reports/audit_evidence.c', 'reports/audit_evidence_barrier.c', 'reports/audit_evidence_document.c',
-    'reports/audit_evidence_html.c',
-    'reports/unused.c', 'reports/unused_print.c', 'reports/use_gaps.c', 'reports/use_sum.c',
-    'reports/audit_evidence_text.c', 'reports/task_story.c', 'reports/task_story_print.c',
-    'reports/html_page.c', 'reports/html_plot.c', 'reports/record_range.c', 'reports/report_document.c', 'reports/report_doors.c', 'reports/report_gather.c', 'reports/report_grants.c',
-    'reports/report_html.c', 'reports/report_standing.c', 'reports/report_text.c', 'reports/calls.c', 'reports/exposure_trail.c', 'reports/session_end.c', 'reports/undo.c', 'reports/who.c', 'reports/who_print.c'),
+    'audit/reports/audit_evidence.c', 'audit/reports/audit_evidence_barrier.c', 'audit/reports/audit_evidence_document.c',
+    'audit/reports/audit_evidence_html.c',
+    'audit/reports/unused.c', 'audit/reports/unused_print.c', 'audit/reports/use_gaps.c', 'audit/reports/use_sum.c',
+    'audit/reports/audit_evidence_text.c', 'audit/reports/task_story.c', 'audit/reports/task_story_print.c',
+    'audit/reports/html_page.c', 'audit/reports/html_plot.c', 'audit/reports/record_range.c', 'audit/reports/report_document.c', 'audit/reports/report_doors.c', 'audit/reports/report_gather.c', 'audit/reports/report_grants.c',
+    'audit/reports/report_html.c', 'audit/reports/report_standing.c', 'audit/reports/report_text.c', 'audit/reports/calls.c', 'audit/reports/exposure_trail.c', 'audit/reports/session_end.c', 'audit/reports/undo.c', 'audit/reports/who.c', 'audit/reports/who_print.c'),
   implicit_include_directories: false, dependencies: audit_deps)
 audit_dep = declare_dependency(link_with: audit_lib, dependencies: audit_deps)
 
 login_deps = [audit_dep, http_client_dep, http1_dep]
 login_dep = declare_dependency(dependencies: login_deps, link_with: static_library('lapse-login',
-  files('login/browser.c', 'login/login.c', 'login/login_browser.c', 'login/login_call.c', 'login/login_targets.c'),
+  files('cli/login/browser.c', 'cli/login/login.c', 'cli/login/login_browser.c', 'cli/login/login_call.c', 'cli/login/login_targets.c'),
   implicit_include_directories: false, dependencies: login_deps))
 
 subdir('cli')
-subdir('plan')
+subdir('cli/plan')
 subdir('console/pages')
 console_page_table = custom_target('console pages',
   input: ['console/embed_pages.py', openapi, console_pages], output: 'console_pages.c',
@@ -197,12 +197,12 @@ cli_sources = [
   'cli/commands/cmd_why.c'),
   files('cli/checkup.c', 'cli/checkup_nodes.c', 'cli/checkup_ports.c', 'cli/commands/cmd_cluster_check.c'),
   plan_sources, files('cli/passphrase.c', 'cli/commands/cmd_plan.c'),
-  files('connect/relay.c', 'connect/relay_connection.c'),
-  files('records/audit_export.c', 'records/audit_source.c', 'records/record_search.c', 'records/record_source.c', 'records/review_analysis.c', 'records/signed_records.c',
-    'records/use_source.c'),
+  files('cli/connect/relay.c', 'cli/connect/relay_connection.c'),
+  files('audit/records/audit_export.c', 'audit/records/audit_source.c', 'audit/records/record_search.c', 'audit/records/record_source.c', 'audit/records/review_analysis.c', 'audit/records/signed_records.c',
+    'audit/records/use_source.c'),
   files(
-  'policy/issuer_yaml.c', 'policy/policy_diff.c', 'policy/policy_test.c', 'policy/policy_yaml.c', 'policy/yaml_put.c', 'policy/yaml_take.c',
-  'policy/yaml_tree.c', 'policy/folder.c')]
+  'cli/policy/issuer_yaml.c', 'cli/policy/policy_diff.c', 'cli/policy/policy_test.c', 'cli/policy/policy_yaml.c', 'cli/policy/yaml_put.c', 'cli/policy/yaml_take.c',
+  'cli/policy/yaml_tree.c', 'cli/policy/folder.c')]
 cli_deps = [audit_dep, client_dep, jansson_dep, login_dep, postgres_dep, program_dep, yaml_dep]
 cli_lib = static_library('lapse-cli', cli_sources, implicit_include_directories: false, dependencies: cli_deps)
 cli_dep = declare_dependency(link_with: cli_lib, dependencies: cli_deps)

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "bench/lapse/cluster_internal.h"
-#include "client/guard/guard_internal.h"
+#include "client/lib/guard/guard_internal.h"
 
 #define READY_MS 60000
 /* Up to this number each guard has its own thread, as it would on its own machine. */

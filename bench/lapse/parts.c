@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/histogram.h"
 #include "bench/lapse/cluster_internal.h"
-#include "client/guard/ending_times.h"
+#include "client/lib/guard/ending_times.h"
 
 /* A process began so much later than the one before it, at least. What it says moves a little with the wall clock. */
 #define RESTARTED_S 1.0

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "bench/lapse/points_host.h"
-#include "client/guard/guard_internal.h"
+#include "client/lib/guard/guard_internal.h"
 
 #define READY_MS 120000
 /* How many points of a process register at a time. Thousands of real hosts do so at once, but they don't share a processor. */

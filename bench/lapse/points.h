@@ -1,4 +1,4 @@
-/* Enforcement points: real guards (client/include/lapse_guard.h) with all items in their scope. Up to POINTS_HOST_MAX
+/* Enforcement points: real guards (client/lib/include/lapse_guard.h) with all items in their scope. Up to POINTS_HOST_MAX
  * run within this program, more in processes of their own (points_host.h). */
 #ifndef LAPSE_BENCH_LAPSE_POINTS_H
 #define LAPSE_BENCH_LAPSE_POINTS_H

@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "base/check.h"
-#include "client/guard/guard_internal.h"
+#include "client/lib/guard/guard_internal.h"
 
 #define BATCH 16 /* checks between two readings of the clock, which cost 45 ns */
 #define SAMPLES_MAX (1u << 20)

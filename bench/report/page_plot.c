@@ -8,7 +8,7 @@
 #include "base/minmax.h"
 #include "bench/report/report_internal.h"
 #include "bench/report/stages.h"
-#include "client/reports/html_plot.h"
+#include "client/audit/reports/html_plot.h"
 
 #define NS_PER_S 1000000000LL
 /* Sizes in pixels. */

@@ -10,7 +10,7 @@
 #include "base/duration.h"
 #include "client/cli/offers.h"
 #include "client/cli/output.h"
-#include "client/program/keeper.h"
+#include "client/lib/program/keeper.h"
 #include "net/tls/tls.h"
 #include "proto/grant/reasons.h"
 

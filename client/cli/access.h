@@ -1,5 +1,5 @@
 /* Access for as long as a command runs: requests a grant, waits for the decision, watches it, and ends it. Runs in the
- * keeper (client/program/keeper.h), whose signals end the waiting. Reports on standard error. */
+ * keeper (client/lib/program/keeper.h), whose signals end the waiting. Reports on standard error. */
 #ifndef LAPSE_CLIENT_CLI_ACCESS_H
 #define LAPSE_CLIENT_CLI_ACCESS_H
 

@@ -6,12 +6,12 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/cli/lists.h"
-#include "client/include/lapse_governance.h"
-#include "client/include/lapse_login.h"
+#include "client/lib/include/lapse_governance.h"
+#include "client/lib/include/lapse_login.h"
 #include "proto/grant/lock.h"
 
 #define HOUR_MS (3600LL * 1000)

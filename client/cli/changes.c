@@ -6,8 +6,8 @@
 #include "base/sha256.h"
 #include "client/cli/lists.h"
 #include "client/lib/schema.h"
-#include "client/policy/policy_diff.h"
-#include "client/records/record_source.h"
+#include "client/cli/policy/policy_diff.h"
+#include "client/audit/records/record_source.h"
 #include "proto/model.h"
 
 /* Beside its items a set has its reason and source, and each policy has the source once more. */

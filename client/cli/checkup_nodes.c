@@ -8,7 +8,7 @@
 #include "base/duration.h"
 #include "base/minmax.h"
 #include "client/cli/checkup.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 #define DAY_MS (24 * 3600 * 1000LL)
 /* As the alert LapseCertificateEnds. */

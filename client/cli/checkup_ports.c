@@ -12,10 +12,10 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/cli/checkup.h"
-#include "client/include/lapse_login.h"
-#include "client/login/login_call.h"
-#include "client/policy/yaml_tree.h"
-#include "client/text/value.h"
+#include "client/lib/include/lapse_login.h"
+#include "client/cli/login/login_call.h"
+#include "client/cli/policy/yaml_tree.h"
+#include "client/lib/text/value.h"
 #include "net/http_client.h"
 
 #define URL_SIZE 400

@@ -8,8 +8,8 @@
 #include "base/sha256.h"
 #include "client/cli/cli.h"
 #include "client/lib/membership.h"
-#include "client/login/login.h"
-#include "client/text/value.h"
+#include "client/cli/login/login.h"
+#include "client/lib/text/value.h"
 #include "net/resolver.h"
 
 /* Prints how old the answering node's state is. The client stays with that node. */

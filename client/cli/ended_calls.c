@@ -8,11 +8,11 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/minmax.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/lists.h"
 #include "client/cli/outcome.h"
-#include "client/records/record_source.h"
-#include "client/reports/calls.h"
+#include "client/audit/records/record_source.h"
+#include "client/audit/reports/calls.h"
 
 /* A gateway confirms a revocation first, and tells of each call afterwards: so long after the barrier at most. */
 #define TOLD_MS 5000

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "client/program/init.h"
+#include "client/lib/program/init.h"
 
 #define NAME_SIZE 32
 

@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "client/text/output_table.h"
+#include "client/lib/text/output_table.h"
 #include "proto/api/json.h"
 #include "proto/grant/reasons.h"
 

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 /* Maximum number of subjects that a row names. */
 #define SUBJECTS_SHOWN 3

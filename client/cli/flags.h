@@ -3,7 +3,7 @@
 #define LAPSE_CLIENT_CLI_FLAGS_H
 
 #include "client/cli/cli.h"
-#include "client/records/audit_source.h"
+#include "client/audit/records/audit_source.h"
 
 /* ---- FILTER_FLAGS: which grants */
 

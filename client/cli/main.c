@@ -1,7 +1,7 @@
 /* lapse: the command line client. See cli.h for how it hangs together. */
 #include "client/cli/cli.h"
 #include "client/cli/executable.h"
-#include "client/program/init.h"
+#include "client/lib/program/init.h"
 
 #include <signal.h>
 #include <string.h>

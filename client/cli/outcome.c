@@ -7,11 +7,11 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/exposures.h"
 #include "client/cli/flags.h"
-#include "client/records/record_source.h"
-#include "client/reports/exposure_trail.h"
+#include "client/audit/records/record_source.h"
+#include "client/audit/reports/exposure_trail.h"
 
 #define POLL_INTERVAL_MS 50
 /* Time for a restarted enforcement point to scan for the work of its predecessor. */

@@ -10,7 +10,7 @@
 #include "base/duration.h"
 #include "base/limits.h"
 #include "base/text.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 #include "proto/grant/reasons.h"
 #include "proto/grant/terms.h"
 

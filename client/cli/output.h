@@ -6,13 +6,13 @@
 #include <stdio.h>
 
 #include "client/cli/cli.h"
-#include "client/include/lapse_governance.h"
-#include "client/text/message_json.h"
-#include "client/text/output_table.h"
+#include "client/lib/include/lapse_governance.h"
+#include "client/lib/text/message_json.h"
+#include "client/lib/text/output_table.h"
 
 /* Prints one line, and takes over `json`. Doesn't flush. */
 void output_json_line(FILE *out, json_t *json);
-/* Prints a message as one line of JSON, as client/text/message_json.h has it. */
+/* Prints a message as one line of JSON, as client/lib/text/message_json.h has it. */
 void output_json_message(FILE *out, const struct codec_message *message, const void *object);
 /* The same with the call's id as "requestId". */
 void output_json_answer(FILE *out, const struct codec_message *message, const void *object, const char *request_id);

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/suggest.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 #define WORDS_MAX 3
 

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "client/cli/output.h"
-#include "client/include/lapse_audit.h"
-#include "client/include/lapse_governance.h"
+#include "client/lib/include/lapse_audit.h"
+#include "client/lib/include/lapse_governance.h"
 #include "client/lib/schema.h"
 #include "proto/grant/principal.h"
 #include "proto/policy/names.h"

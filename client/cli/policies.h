@@ -4,7 +4,7 @@
 
 #include "base/arena.h"
 #include "client/cli/cli.h"
-#include "client/policy/policy_yaml.h"
+#include "client/cli/policy/policy_yaml.h"
 
 /* Converts by way of the canonical bytes. Free with codec_release(&schema_policy, ...). */
 lapse_result policy_to_message(const struct policy *policy, struct lapse_policy *message,

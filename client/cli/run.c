@@ -4,8 +4,8 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
-#include "client/program/keeper.h"
-#include "client/program/program.h"
+#include "client/lib/program/keeper.h"
+#include "client/lib/program/program.h"
 
 #define ASK_MS 2000
 #define WARN_US (60ll * 1000 * 1000)

@@ -12,7 +12,7 @@
 #include "client/console/internal.h"
 #include "client/console/limits.h"
 #include "client/console/sessions.h"
-#include "client/login/login_call.h"
+#include "client/cli/login/login_call.h"
 
 struct company {
     struct console *console;

@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/notify.h"
 #include "client/console/internal.h"
-#include "client/login/browser.h"
+#include "client/cli/login/browser.h"
 #include "net/listen.h"
 #include "net/tls/tls_watch.h"
 #include "proto/api/local_http.h"

@@ -19,8 +19,8 @@
 
 #include "base/check.h"
 #include "client/console/internal.h"
-#include "client/point/worker_pool.h"
-#include "client/program/program.h"
+#include "client/enforce/common/worker_pool.h"
+#include "client/lib/program/program.h"
 
 #define WORKERS 4
 #define ARGUMENTS_MAX 32

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/reports/html_page.h"
+#include "client/audit/reports/html_page.h"
 
 struct entry {
     char path[ENTRY_PATH_SIZE];

@@ -11,7 +11,7 @@
 #include "client/console/internal.h"
 #include "client/console/limits.h"
 #include "client/console/routes.h"
-#include "client/reports/html_page.h"
+#include "client/audit/reports/html_page.h"
 #include "net/http1/http1_server.h"
 
 #define POLICY_SIZE 512

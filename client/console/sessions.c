@@ -152,7 +152,7 @@ void session_enter(struct session *session)
     OPENSSL_cleanse(fresh, sizeof fresh);
 }
 
-/* Renews at half of the certificate's validity, as `lapse` does (client/login/login.h). */
+/* Renews at half of the certificate's validity, as `lapse` does (client/cli/login/login.h). */
 void session_read_times(struct session *session)
 {
     int64_t login_ends_s;

@@ -14,8 +14,8 @@
 #include "client/console/entry.h"
 #include "client/console/exchange.h"
 #include "client/console/person.h"
-#include "client/login/login.h"
-#include "client/point/worker_pool.h"
+#include "client/cli/login/login.h"
+#include "client/enforce/common/worker_pool.h"
 
 #define SESSION_COOKIE "__Host-lapse"
 

@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/random.h"
-#include "client/include/lapse_login.h"
+#include "client/lib/include/lapse_login.h"
 #include "client/lib/call.h"
 #include "client/lib/schema.h"
 #include "proto/grant/token.h"

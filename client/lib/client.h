@@ -14,7 +14,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#include "client/include/lapse.h"
+#include "client/lib/include/lapse.h"
 #include "client/lib/client_thread.h"
 #include "client/lib/link.h"
 

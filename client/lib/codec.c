@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "client/include/lapse.h"
+#include "client/lib/include/lapse.h"
 
 static const char empty_string[] = "";
 

@@ -4,8 +4,8 @@
 #ifndef LAPSE_CLIENT_LIB_SCHEMA_H
 #define LAPSE_CLIENT_LIB_SCHEMA_H
 
-#include "client/include/lapse_audit.h"
-#include "client/include/lapse_login.h"
+#include "client/lib/include/lapse_audit.h"
+#include "client/lib/include/lapse_login.h"
 #include "client/schema_tables.h" /* generated */
 
 struct watch_mark {

@@ -41,7 +41,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/include/lapse_guard.h"
+#include "client/lib/include/lapse_guard.h"
 
 #define WATCHES_MAX 4096u
 #define SESSIONS_MAX 1024u

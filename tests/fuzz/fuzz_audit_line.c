@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "client/auditor/audit_verify.h"
+#include "client/audit/auditor/audit_verify.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

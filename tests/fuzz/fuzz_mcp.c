@@ -2,10 +2,10 @@
  * of it is one line that it would read as the same call. A stream has the same events, in whatever pieces it arrives. */
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/mcp/http_text.h"
-#include "client/mcp/limits.h"
-#include "client/mcp/mapping.h"
-#include "client/mcp/message.h"
+#include "client/enforce/mcp/http_text.h"
+#include "client/enforce/mcp/limits.h"
+#include "client/enforce/mcp/mapping.h"
+#include "client/enforce/mcp/message.h"
 #include "proto/grant/grant.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

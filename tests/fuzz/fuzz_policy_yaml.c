@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/policy/policy_test.h"
+#include "client/cli/policy/policy_test.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

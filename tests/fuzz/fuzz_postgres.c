@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/postgres/pg_message.h"
-#include "client/postgres/pg_passwords.h"
-#include "client/postgres/pg_trace.h"
+#include "client/enforce/db/postgres/pg_message.h"
+#include "client/enforce/db/postgres/pg_passwords.h"
+#include "client/enforce/db/postgres/pg_trace.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -36,7 +36,7 @@ def logged():
 
 def named():
     yield from (f"`{code}`" for code in re.findall(r"LAPSE_(\w+) = [1-9]", read("base/result.h")))
-    reasons = re.search(r"names\[\] = \{(.*?)\}", read("client/point/counters.c"), re.S)[1]
+    reasons = re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]
     yield from (f"`{reason}`" for reason in re.findall(r'"(\w+)"', reasons))
     yield from (f"| {code} |" for code in re.findall(r"CLI_\w+ = (\d+)", read("client/cli/cli.h")))
 
@@ -47,7 +47,7 @@ rows = re.findall(r"^\| `.*?` \|", page[page.index("## Log messages"):], re.M)
 wrong = [f"{PAGE} lacks {entry}: say what it means, and what to do" for entry in sorted(there) if entry not in page]
 wrong += [f"{PAGE} has {row}, which is in no source any more" for row in rows if row not in there]
 table = read("proto/grant/reasons.c")
-said = {*re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/point/counters.c"), re.S)[1]),
+said = {*re.findall(r'"(\w+)"', re.search(r"names\[\] = \{(.*?)\}", read("client/enforce/common/counters.c"), re.S)[1]),
         *(code for path in ROOT.glob("client/**/*.c")
           for code in re.findall(r'(?:verdict = |reason = |refuse\(\w+, )"([A-Z_]+)"', path.read_text(encoding="utf-8")))}
 wrong += [f"proto/grant/reasons.c lacks {code}: people need a sentence, and what to do" for code in sorted(said - {"ALLOWS", "PUBLIC"}) if f'{{"{code}",' not in table]

@@ -18,7 +18,7 @@
 #include "base/check.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 /* Names of backups in a directory, by their time. */
 #define NAME_FORMAT "lapse-%Y%m%dT%H%M%SZ.backup"

@@ -5,9 +5,9 @@
 
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
-#include "client/include/lapse_governance.h"
+#include "client/lib/include/lapse_governance.h"
 #include "client/lib/schema.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {

@@ -2,13 +2,13 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
-#include "client/include/lapse_governance.h"
-#include "client/records/use_source.h"
-#include "client/reports/html_page.h"
+#include "client/lib/include/lapse_governance.h"
+#include "client/audit/records/use_source.h"
+#include "client/audit/reports/html_page.h"
 
 #define ITEMS "Eligibility that ends unless it is certified"
 #define ROLES "Standing roles that it waits for: `lapse cluster roles list --terms`."

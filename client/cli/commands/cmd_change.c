@@ -9,7 +9,7 @@
 #include "client/cli/command.h"
 #include "client/cli/offers.h"
 #include "client/cli/output.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 #include "net/tls/tls.h"
 #include "proto/grant/terms.h"
 

@@ -9,7 +9,7 @@
 #include "base/ini.h"
 #include "client/cli/checkup.h"
 #include "client/cli/command.h"
-#include "client/plan/plan.h"
+#include "client/cli/plan/plan.h"
 
 struct login_setting {
     char port[16]; /* with its colon; "": the node has no login port */

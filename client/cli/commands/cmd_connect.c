@@ -10,9 +10,9 @@
 #include "client/cli/offers.h"
 #include "client/cli/output.h"
 #include "client/cli/run.h"
-#include "client/connect/relay.h"
-#include "client/program/keeper.h"
-#include "client/program/program.h"
+#include "client/cli/connect/relay.h"
+#include "client/lib/program/keeper.h"
+#include "client/lib/program/program.h"
 
 #define SCHEME "postgresql://"
 #define PASSWORD_BYTES 16

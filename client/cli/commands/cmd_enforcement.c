@@ -11,7 +11,7 @@
 #include "client/cli/nobody.h"
 #include "client/cli/lists.h"
 #include "client/cli/outcome.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 /* ---- barriers and receipts */
 

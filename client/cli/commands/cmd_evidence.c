@@ -5,14 +5,14 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/clock.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
-#include "client/records/record_source.h"
-#include "client/records/signed_records.h"
-#include "client/records/use_source.h"
-#include "client/reports/audit_evidence.h"
+#include "client/audit/records/record_source.h"
+#include "client/audit/records/signed_records.h"
+#include "client/audit/records/use_source.h"
+#include "client/audit/reports/audit_evidence.h"
 
 /* Reads all records since the grant's first one when there are at most CHAIN_MIN, plus CHAIN_PER_RECORD for each record
  * about the grant: that is faster than to have a node sign each of these. */

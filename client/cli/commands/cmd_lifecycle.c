@@ -8,7 +8,7 @@
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/lib/schema.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 static int show_settings(struct cli *cli)
 {

@@ -10,9 +10,9 @@
 #include "client/cli/nobody.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
-#include "client/include/lapse_login.h"
+#include "client/lib/include/lapse_login.h"
 #include "client/lib/schema.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 /* ---- logout */
 

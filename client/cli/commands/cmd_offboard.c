@@ -16,7 +16,7 @@
 #include "client/cli/nobody.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
-#include "client/include/lapse_governance.h"
+#include "client/lib/include/lapse_governance.h"
 #include "client/lib/schema.h"
 #include "proto/grant/lock.h"
 

@@ -9,7 +9,7 @@
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/passphrase.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 #include "net/pki/recovery_key.h"
 
 /* Signs the new epoch, and checks the signature with the cluster's recovery key. */

@@ -1,4 +1,4 @@
-/* lapse cluster plan: from flags to a plan (client/plan/plan.h), and what to do next. */
+/* lapse cluster plan: from flags to a plan (client/cli/plan/plan.h), and what to do next. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "base/random.h"
 #include "base/replace_file.h"
 #include "client/cli/command.h"
-#include "client/plan/plan.h"
+#include "client/cli/plan/plan.h"
 #include "net/tls/pem_file.h"
 
 #define PRIVATE_NETWORKS "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16"

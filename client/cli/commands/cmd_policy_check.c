@@ -1,6 +1,6 @@
 /* lapse policy test (offline: expected decisions) and lapse policy diff (what a change would do). */
 #include "client/cli/command.h"
-#include "client/include/lapse_governance.h"
+#include "client/lib/include/lapse_governance.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -8,9 +8,9 @@
 #include "base/check.h"
 #include "client/cli/output.h"
 #include "client/cli/policies.h"
-#include "client/policy/policy_diff.h"
-#include "client/policy/policy_test.h"
-#include "client/records/record_source.h"
+#include "client/cli/policy/policy_diff.h"
+#include "client/cli/policy/policy_test.h"
+#include "client/audit/records/record_source.h"
 
 #define DIFF_MAX (512u * 1024)
 

@@ -11,7 +11,7 @@
 #include "client/cli/flags.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 #include "proto/grant/reasons.h"
 
 static int cmd_get(struct cli *cli)

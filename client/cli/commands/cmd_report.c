@@ -12,13 +12,13 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
-#include "client/records/record_source.h"
-#include "client/records/use_source.h"
-#include "client/reports/report_gather.h"
+#include "client/audit/records/record_source.h"
+#include "client/audit/records/use_source.h"
+#include "client/audit/reports/report_gather.h"
 
 struct reporting {
     struct cli *cli;

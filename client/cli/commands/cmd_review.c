@@ -6,14 +6,14 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
-#include "client/records/record_source.h"
-#include "client/records/review_analysis.h"
-#include "client/records/use_source.h"
-#include "client/include/lapse_audit.h"
-#include "client/include/lapse_governance.h"
+#include "client/audit/records/record_source.h"
+#include "client/audit/records/review_analysis.h"
+#include "client/audit/records/use_source.h"
+#include "client/lib/include/lapse_audit.h"
+#include "client/lib/include/lapse_governance.h"
 
 #define ID_SIZE 27
 

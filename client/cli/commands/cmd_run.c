@@ -2,8 +2,8 @@
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/run.h"
-#include "client/program/keeper.h"
-#include "client/program/program.h"
+#include "client/lib/program/keeper.h"
+#include "client/lib/program/program.h"
 
 static int keep(void *arg)
 {

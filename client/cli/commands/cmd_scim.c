@@ -10,7 +10,7 @@
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
 #include "client/cli/output.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 /* By it secret scanners know a token. */
 #define TOKEN_PREFIX "lapse_scim_"

@@ -7,7 +7,7 @@
 #include "client/cli/ended_calls.h"
 #include "client/cli/outcome.h"
 #include "client/cli/lists.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 
 #define SESSION_ID_BYTES 16
 

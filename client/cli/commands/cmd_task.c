@@ -5,7 +5,7 @@
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
 #include "client/lib/schema.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 #include "proto/grant/grant.h"
 
 static const char *state_of(const struct lapse_task *task)

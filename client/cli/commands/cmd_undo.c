@@ -3,15 +3,15 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
-#include "client/records/record_source.h"
+#include "client/audit/records/record_source.h"
 #include "client/lib/schema.h"
-#include "client/reports/undo.h"
-#include "client/text/value.h"
+#include "client/audit/reports/undo.h"
+#include "client/lib/text/value.h"
 
 /* Makes the names canonical, as in records. */
 static lapse_result take_actors(struct cli *cli, json_t *actors, struct lapse_error *error)

@@ -12,8 +12,8 @@
 #include "client/cli/command.h"
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
-#include "client/reports/exposure_trail.h"
-#include "client/text/value.h"
+#include "client/audit/reports/exposure_trail.h"
+#include "client/lib/text/value.h"
 
 #define WAKE SIGUSR1
 #define REMIND_US (60ll * 1000 * 1000)

@@ -9,13 +9,13 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
-#include "client/records/record_source.h"
-#include "client/reports/who.h"
+#include "client/audit/records/record_source.h"
+#include "client/audit/reports/who.h"
 #include "proto/grant/grant.h"
 
 /* A node scans as many records in the time in which it finds one grant's. */

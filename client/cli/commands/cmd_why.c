@@ -11,11 +11,11 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/duration.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/lib/link.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 #include "proto/grant/grant.h"
 #include "proto/grant/reasons.h"
 

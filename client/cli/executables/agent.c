@@ -1,9 +1,9 @@
-/* lapse-agent, the executable of `lapse agent`. See client/agent/agent.h. */
+/* lapse-agent, the executable of `lapse agent`. See client/enforce/agent/agent.h. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "client/agent/agent.h"
+#include "client/enforce/agent/agent.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/executables/point_check.h"

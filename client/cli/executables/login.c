@@ -1,4 +1,4 @@
-/* lapse-login, the executable of `lapse login`. See client/login/login.h. */
+/* lapse-login, the executable of `lapse login`. See client/cli/login/login.h. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/output.h"
-#include "client/include/lapse_login.h"
-#include "client/login/login.h"
-#include "client/text/value.h"
+#include "client/lib/include/lapse_login.h"
+#include "client/cli/login/login.h"
+#include "client/lib/text/value.h"
 
 #define CALL_TIMEOUT_MS 10000u
 /* Time to log in, in the browser. */

@@ -1,4 +1,4 @@
-/* lapse-mcp, the executable of `lapse mcp`. See client/mcp/gateway.h. */
+/* lapse-mcp, the executable of `lapse mcp`. See client/enforce/mcp/gateway.h. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,9 +6,9 @@
 #include "base/check.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
-#include "client/mcp/gateway.h"
-#include "client/mcp/server_keeper.h"
-#include "client/program/program.h"
+#include "client/enforce/mcp/gateway.h"
+#include "client/enforce/mcp/server_keeper.h"
+#include "client/lib/program/program.h"
 
 static int cmd_mcp(struct cli *cli)
 {

@@ -1,10 +1,10 @@
-/* lapse-probe, the executable of `lapse probe`. See client/probe/probe.h. */
+/* lapse-probe, the executable of `lapse probe`. See client/enforce/probe/probe.h. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
-#include "client/probe/probe.h"
+#include "client/enforce/probe/probe.h"
 
 static int run_once(const struct cli *cli, const struct probe_config *config)
 {

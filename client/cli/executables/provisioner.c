@@ -1,11 +1,11 @@
-/* lapse-provisioner, the executable of `lapse provisioner`. See client/provisioner/provisioner.h. */
+/* lapse-provisioner, the executable of `lapse provisioner`. See client/enforce/db/provisioner/provisioner.h. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/executables/point_check.h"
-#include "client/provisioner/provisioner.h"
+#include "client/enforce/db/provisioner/provisioner.h"
 
 static int cmd_provisioner(struct cli *cli)
 {

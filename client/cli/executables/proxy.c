@@ -1,11 +1,11 @@
-/* lapse-proxy, the executable of `lapse proxy`. See client/proxy/proxy.h. */
+/* lapse-proxy, the executable of `lapse proxy`. See client/enforce/db/proxy/proxy.h. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/executables/point_check.h"
-#include "client/proxy/proxy.h"
+#include "client/enforce/db/proxy/proxy.h"
 
 static int cmd_proxy(struct cli *cli)
 {

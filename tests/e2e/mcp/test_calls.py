@@ -298,7 +298,7 @@ class Command(unittest.TestCase):
     def test_the_manual_page_has_every_setting_and_settings_that_are_right(self):
         page = (ROOT / "docs/man/lapse-mcp.5").read_text()
         for source in "config.c", "access.c", "mapping.c":
-            for key in re.findall(r'^    \{(?:"\w+"|NULL), "([\w-]+)", ', (ROOT / "client/mcp" / source).read_text(), re.M):
+            for key in re.findall(r'^    \{(?:"\w+"|NULL), "([\w-]+)", ', (ROOT / "client/enforce/mcp" / source).read_text(), re.M):
                 self.assertIn(f".It Ic {key}", page)
         text, file = re.search(r"\.Bd -literal.*?\n(.*?)\.Ed", page, re.S)[1], cluster.dir / "example.conf"
         for name, path in zip(("mcp.pem", "mcp.key", "ca.pem"), cluster.pki.files("proxy1")):

@@ -1,6 +1,6 @@
 /* Seeds of fuzz_postgres: first packets, and short conversations. */
 #include "base/check.h"
-#include "client/postgres/pg_message.h"
+#include "client/enforce/db/postgres/pg_message.h"
 #include "tests/fuzz/seeds/make_corpus.h"
 
 /* "c" or "s", the message's type, and its body with "|" for NUL. */

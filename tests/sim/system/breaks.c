@@ -2,7 +2,7 @@
  * The features low-limits, false-hints and lost-hints are implemented here, too, because they wrap functions. */
 #include "tests/sim/system/breaks.h"
 
-#include "client/guard/guard_internal.h"
+#include "client/lib/guard/guard_internal.h"
 #include "net/grpc/grpc_server.h"
 #include "node/leases/lease_leader.h"
 #include "node/shared/promise_gate.h"

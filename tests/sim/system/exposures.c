@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "client/guard/guard_internal.h"
+#include "client/lib/guard/guard_internal.h"
 #include "proto/model.h"
 #include "store/store.h"
 #include "tests/sim/system/cluster.h"

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/guard/guard_internal.h"
-#include "client/include/lapse_audit.h"
+#include "client/lib/guard/guard_internal.h"
+#include "client/lib/include/lapse_audit.h"
 #include "client/lib/codec.h"
 #include "client/lib/schema.h"
 #include "tests/sim/system/cluster.h"

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "base/minmax.h"
-#include "client/guard/guard_internal.h"
+#include "client/lib/guard/guard_internal.h"
 #include "tests/sim/system/breaks.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"

@@ -14,9 +14,9 @@
 #define LAPSE_TESTS_SIM_SYSTEM_WORLD_H
 
 #include "base/check.h"
-#include "client/include/lapse_governance.h"
-#include "client/include/lapse_guard.h"
-#include "client/include/lapse_login.h"
+#include "client/lib/include/lapse_governance.h"
+#include "client/lib/include/lapse_guard.h"
+#include "client/lib/include/lapse_login.h"
 #include "proto/grant/grant.h"
 #include "tests/sim/system/features.h"
 #include "tests/sim/system/runtime/network.h"

@@ -2,7 +2,7 @@
 #ifndef LAPSE_TESTS_UNIT_AGENT_FAKE_GUARD_H
 #define LAPSE_TESTS_UNIT_AGENT_FAKE_GUARD_H
 
-#include "client/include/lapse_guard.h"
+#include "client/lib/include/lapse_guard.h"
 
 #define FAKE_GUARD_GRANTS 8
 

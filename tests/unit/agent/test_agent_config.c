@@ -2,7 +2,7 @@
 #include <netinet/in.h>
 
 #include "base/check.h"
-#include "client/agent/config/config.h"
+#include "client/enforce/agent/config/config.h"
 #include "tests/unit/agent/config_file.h"
 
 static struct agent_config config;

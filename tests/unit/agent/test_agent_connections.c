@@ -8,8 +8,8 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "client/agent/connections/connections.h"
-#include "client/agent/connections/sockets.h"
+#include "client/enforce/agent/connections/connections.h"
+#include "client/enforce/agent/connections/sockets.h"
 #include "tests/unit/agent/fake_guard.h"
 #include "tests/unit/unit.h"
 

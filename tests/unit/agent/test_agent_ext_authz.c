@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/wire.h"
-#include "client/agent/http/ext_authz.h"
+#include "client/enforce/agent/http/ext_authz.h"
 #include "net/grpc/grpc_client.h"
 #include "net/tcp_stream.h"
 #include "tests/unit/agent/fake_guard.h"

@@ -14,9 +14,9 @@
 
 #include "base/check.h"
 #include "base/log.h"
-#include "client/agent/http/http.h"
-#include "client/agent/limits.h"
-#include "client/point/point.h"
+#include "client/enforce/agent/http/http.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/common/point.h"
 #include "proto/api/authzen.h"
 #include "proto/grant/token.h"
 #include "tests/unit/agent/fake_guard.h"

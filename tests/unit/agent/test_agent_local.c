@@ -5,8 +5,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "client/agent/sessions/local_message.h"
-#include "client/agent/sessions/local_processes.h"
+#include "client/enforce/agent/sessions/local_message.h"
+#include "client/enforce/agent/sessions/local_processes.h"
 #include "tests/unit/unit.h"
 
 /* ---- Messages */

@@ -4,8 +4,8 @@
 #include <sys/socket.h>
 
 #include "base/check.h"
-#include "client/agent/limits.h"
-#include "client/agent/map/map.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/agent/map/map.h"
 #include "net/pki/pki.h"
 #include "tests/unit/unit.h"
 

@@ -9,8 +9,8 @@
 
 #include "base/check.h"
 #include "base/log.h"
-#include "client/agent/http/http.h"
-#include "client/agent/programs/program_files.h"
+#include "client/enforce/agent/http/http.h"
+#include "client/enforce/agent/programs/program_files.h"
 #include "tests/unit/agent/fake_guard.h"
 #include "tests/unit/unit.h"
 

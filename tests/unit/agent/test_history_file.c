@@ -7,7 +7,7 @@
 
 #include "base/wire.h"
 #include "client/lib/schema.h"
-#include "client/point/history_file.h"
+#include "client/enforce/common/history_file.h"
 #include "tests/unit/unit.h"
 
 static char directory[64], path[128];

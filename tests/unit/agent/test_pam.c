@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/agent/limits.h"
-#include "client/pam/arguments.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/pam/arguments.h"
 #include "tests/unit/unit.h"
 
 static const struct pam_attributes attributes = {

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/agent/sessions/pam_services.h"
+#include "client/enforce/agent/sessions/pam_services.h"
 #include "tests/unit/unit.h"
 
 #define LAPSE(type) type " required pam_lapse.so subject=user:%i action=sudo\n"

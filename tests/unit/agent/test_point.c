@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/point/point.h"
+#include "client/enforce/common/point.h"
 #include "tests/unit/agent/fake_guard.h"
 #include "tests/unit/unit.h"
 

@@ -1,4 +1,4 @@
-#include "client/probe/config.h"
+#include "client/enforce/probe/config.h"
 #include "tests/unit/agent/config_file.h"
 
 static struct probe_config config;

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "client/probe/door.h"
+#include "client/enforce/probe/door.h"
 #include "tests/unit/unit.h"
 
 static const struct door_identity nobody = {.principal = "spiffe://example.org/user/probe"};

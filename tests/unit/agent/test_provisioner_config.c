@@ -1,7 +1,7 @@
 #include "base/check.h"
 #include "client/limits.h"
-#include "client/provisioner/config.h"
-#include "client/provisioner/servers.h"
+#include "client/enforce/db/provisioner/config.h"
+#include "client/enforce/db/provisioner/servers.h"
 #include "proto/command/exposure.h"
 #include "tests/unit/agent/config_file.h"
 

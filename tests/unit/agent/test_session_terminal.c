@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "client/agent/sessions/session_terminal.h"
+#include "client/enforce/agent/sessions/session_terminal.h"
 #include "client/limits.h"
 #include "tests/unit/unit.h"
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_event.h"
 #include "tests/unit/unit.h"
 
 static void on_event(void *arg, const struct store_event *event)

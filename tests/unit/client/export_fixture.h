@@ -5,8 +5,8 @@
 
 #include <jansson.h>
 
-#include "client/auditor/audit_keys.h"
-#include "client/text/audit_line.h"
+#include "client/audit/auditor/audit_keys.h"
+#include "client/lib/text/audit_line.h"
 #include "tests/unit/store/store_fixture.h"
 
 #define FIXTURE_RECORDS 4096

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/guard/guard_internal.h"
+#include "client/lib/guard/guard_internal.h"
 #include "tests/unit/client/fake_enforcement.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"

@@ -9,10 +9,10 @@ unit_programs += {
   # What agents and servers say to the MCP gateway.
   'mcp-message': [files('test_mcp_mapping.c', 'test_mcp_message.c'), [mcp_dep]],
   # The test is the name server.
-  'login-nodes': [files('test_login_nodes.c', '../../../client/login/login_targets.c'), [http_client_dep]],
+  'login-nodes': [files('test_login_nodes.c', '../../../client/cli/login/login_targets.c'), [http_client_dep]],
   # Records offline: verified, told, counted. Their events are a real store's. Of single records that a node signs the test is the node.
   'records': [files(
     'export_fixture.c', 'test_audit_archive.c', 'test_audit_verify.c', 'test_evidence.c', 'test_report.c', 'test_report_doors.c', 'test_signed_records.c', 'test_undo.c', 'test_use_gaps.c', 'test_who.c',
-    '../../../client/records/signed_records.c') + store_fixture,
+    '../../../client/audit/records/signed_records.c') + store_fixture,
     [audit_dep, store_dep]],
 }

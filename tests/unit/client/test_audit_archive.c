@@ -4,8 +4,8 @@
 #include <unistd.h>
 #include <zlib.h>
 
-#include "client/auditor/audit_archive.h"
-#include "client/auditor/audit_event.h"
+#include "client/audit/auditor/audit_archive.h"
+#include "client/audit/auditor/audit_event.h"
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 

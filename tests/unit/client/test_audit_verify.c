@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "client/auditor/audit_event.h"
-#include "client/auditor/audit_verify.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/auditor/audit_verify.h"
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 

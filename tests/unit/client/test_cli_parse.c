@@ -9,7 +9,7 @@
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
 #include "client/lib/schema.h"
-#include "client/text/value.h"
+#include "client/lib/text/value.h"
 #include "proto/grant/terms.h"
 #include "tests/unit/unit.h"
 

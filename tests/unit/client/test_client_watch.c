@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "client/include/lapse.h"
+#include "client/lib/include/lapse.h"
 #include "tests/unit/client/fake_node.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"

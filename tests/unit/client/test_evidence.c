@@ -1,8 +1,8 @@
 /* Evidence from records that contradict each other, overlap, or are too many: what is called complete must be so. The
  * records are made by hand; those of a real store are in test_report.c. */
 
-#include "client/auditor/audit_event.h"
-#include "client/reports/audit_evidence.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/audit_evidence.h"
 #include "tests/unit/client/told_grant.h"
 #include "tests/unit/unit.h"
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/guard/guard_cache.h"
-#include "client/include/lapse.h"
+#include "client/lib/guard/guard_cache.h"
+#include "client/lib/include/lapse.h"
 #include "tests/unit/unit.h"
 
 #define MODEL 400

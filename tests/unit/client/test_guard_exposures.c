@@ -1,7 +1,7 @@
 /* What a guard reports about unverified sessions, when it confirms a revocation, and when a scan is evidence. The rules
  * E1 to E8 are those of docs/decisions/0081-exposures.md. */
 #include "base/clock.h"
-#include "client/guard/limits.h"
+#include "client/lib/guard/limits.h"
 #include "tests/unit/client/guard_fixture.h"
 
 static const struct lapse_guard_session_end failed = {.failure = "kill: not permitted"};

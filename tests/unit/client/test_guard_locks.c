@@ -1,6 +1,6 @@
 /* Locks at a guard: which they are, what they deny, what of it is confirmed and when. First the set alone, then a whole
  * guard (guard_fixture.h). */
-#include "client/guard/guard_locks.h"
+#include "client/lib/guard/guard_locks.h"
 #include "tests/unit/client/guard_fixture.h"
 
 /* ---- The set alone */

@@ -1,8 +1,8 @@
 /* What a guard has refused, until it has told the cluster. */
 #include <stdio.h>
 
-#include "client/guard/guard_refusals.h"
-#include "client/guard/limits.h"
+#include "client/lib/guard/guard_refusals.h"
+#include "client/lib/guard/limits.h"
 #include "tests/unit/unit.h"
 
 static void refuse(struct guard_refusals *refusals, const char *subject, const char *resource, int64_t now_us)

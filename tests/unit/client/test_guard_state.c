@@ -1,8 +1,8 @@
 /* What an enforcement point may conclude from pongs and revisions, and that it errs to the safe side only (G3, G5, G6).
  */
 
-#include "client/guard/guard_patience.h"
-#include "client/guard/guard_state.h"
+#include "client/lib/guard/guard_patience.h"
+#include "client/lib/guard/guard_state.h"
 #include "tests/unit/unit.h"
 
 #define EPOCH 7

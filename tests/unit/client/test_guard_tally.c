@@ -4,9 +4,9 @@
 #include <sched.h>
 
 #include "base/check.h"
-#include "client/guard/guard_tally.h"
-#include "client/guard/limits.h"
-#include "client/include/lapse.h"
+#include "client/lib/guard/guard_tally.h"
+#include "client/lib/guard/limits.h"
+#include "client/lib/include/lapse.h"
 #include "proto/grant/use_ledger.h"
 #include "proto/model.h"
 #include "tests/unit/unit.h"

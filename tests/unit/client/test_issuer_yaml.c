@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/policy/issuer_yaml.h"
+#include "client/cli/policy/issuer_yaml.h"
 #include "tests/unit/unit.h"
 
 static lapse_result read_pattern(const char *pattern, struct issuer_file *file, struct lapse_error *error)

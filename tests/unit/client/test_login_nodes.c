@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/login/login_targets.h"
+#include "client/cli/login/login_targets.h"
 #include "tests/unit/unit.h"
 
 #define NODES 3

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "client/mcp/mapping.h"
+#include "client/enforce/mcp/mapping.h"
 #include "tests/unit/unit.h"
 
 static const struct mcp_mappings mappings = {

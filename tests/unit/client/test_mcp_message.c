@@ -1,8 +1,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/mcp/http_text.h"
-#include "client/mcp/message.h"
+#include "client/enforce/mcp/http_text.h"
+#include "client/enforce/mcp/message.h"
 #include "tests/unit/unit.h"
 
 /* `text` has ' for ". Returns the code of its refusal, or 0. */

@@ -5,9 +5,9 @@
 
 #include "base/check.h"
 #include "client/limits.h"
-#include "client/policy/limits.h"
-#include "client/policy/policy_diff.h"
-#include "client/policy/policy_test.h"
+#include "client/cli/policy/limits.h"
+#include "client/cli/policy/policy_diff.h"
+#include "client/cli/policy/policy_test.h"
 #include "tests/unit/unit.h"
 
 static struct policy_file parse(const char *text)

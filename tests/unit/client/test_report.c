@@ -3,12 +3,12 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/auditor/audit_event.h"
-#include "client/auditor/audit_ocsf.h"
-#include "client/reports/audit_evidence.h"
-#include "client/reports/html_page.h"
-#include "client/reports/html_plot.h"
-#include "client/reports/report_gather.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/auditor/audit_ocsf.h"
+#include "client/audit/reports/audit_evidence.h"
+#include "client/audit/reports/html_page.h"
+#include "client/audit/reports/html_plot.h"
+#include "client/audit/reports/report_gather.h"
 #include "proto/api/json.h"
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/client/told_grant.h"

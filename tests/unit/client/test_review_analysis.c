@@ -3,8 +3,8 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
-#include "client/auditor/audit_match.h"
-#include "client/records/review_analysis.h"
+#include "client/audit/auditor/audit_match.h"
+#include "client/audit/records/review_analysis.h"
 #include "tests/unit/unit.h"
 
 #define MINUTE 60000LL

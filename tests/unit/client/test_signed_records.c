@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "client/records/record_source.h"
-#include "client/records/signed_records.h"
+#include "client/audit/records/record_source.h"
+#include "client/audit/records/signed_records.h"
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -1,7 +1,7 @@
 /* What somebody has changed that is still so: from events made by hand, as records have them. */
 
-#include "client/auditor/audit_event.h"
-#include "client/reports/undo.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/undo.h"
 #include "tests/unit/unit.h"
 
 static json_t *actors;

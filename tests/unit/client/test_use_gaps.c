@@ -1,7 +1,7 @@
 /* When it is known that a grant without a record was never used, and when it is not. */
 #include <string.h>
 
-#include "client/reports/unused.h"
+#include "client/audit/reports/unused.h"
 #include "tests/unit/unit.h"
 
 #define HOUR 3600000LL

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/auditor/audit_event.h"
-#include "client/reports/who.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/who.h"
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 

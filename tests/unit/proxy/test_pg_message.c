@@ -1,5 +1,5 @@
 #include "base/check.h"
-#include "client/postgres/pg_message.h"
+#include "client/enforce/db/postgres/pg_message.h"
 #include "tests/unit/unit.h"
 
 static struct pg_opening read_all(const struct buf *packet)

@@ -1,8 +1,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "client/postgres/pg_passwords.h"
-#include "client/postgres/pg_trace.h"
+#include "client/enforce/db/postgres/pg_passwords.h"
+#include "client/enforce/db/postgres/pg_trace.h"
 #include "tests/unit/unit.h"
 
 /* What was told, a line each: "text -> result" or "text !! result". */

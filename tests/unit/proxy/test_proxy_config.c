@@ -1,4 +1,4 @@
-#include "client/proxy/config.h"
+#include "client/enforce/db/proxy/config.h"
 #include "tests/unit/agent/config_file.h"
 
 static struct proxy_config config;

@@ -3,8 +3,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/proxy/limits.h"
-#include "client/proxy/statement_log.h"
+#include "client/enforce/db/proxy/limits.h"
+#include "client/enforce/db/proxy/statement_log.h"
 #include "tests/unit/unit.h"
 
 struct fixture {

@@ -21,7 +21,7 @@
 
 /* These two files keep the state of a process in static variables. They are compiled here so that platform_init can give
  * each simulated process its own copy. */
-#include "client/guard/guard_reaper.c"
+#include "client/lib/guard/guard_reaper.c"
 #include "proto/api/health.c"
 
 #define START_WALL_MS INT64_C(1800000000000)

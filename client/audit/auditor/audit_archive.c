@@ -1,0 +1,157 @@
+#include "client/audit/auditor/audit_archive.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/auditor/audit_file.h"
+
+#define PATH_SIZE 4096
+#define PATTERN "[0-9]*-[0-9]*.jsonl.gz"
+
+const char *audit_archive_name(uint64_t first, uint64_t last, char name[AUDIT_ARCHIVE_NAME_SIZE])
+{
+    (void)snprintf(name, AUDIT_ARCHIVE_NAME_SIZE, "%012" PRIu64 "-%012" PRIu64 ".jsonl.gz", first, last);
+    return name;
+}
+
+static int is_archive(const struct dirent *entry)
+{
+    return fnmatch(PATTERN, entry->d_name, 0) == 0;
+}
+
+/* ---- Directories */
+
+struct directory {
+    const char *path;
+    struct dirent **files; /* the oldest first */
+    int n;
+};
+
+static const char *path_of(const struct directory *directory, int i, char path[PATH_SIZE])
+{
+    (void)snprintf(path, PATH_SIZE, "%s/%s", directory->path, directory->files[i]->d_name);
+    return path;
+}
+
+static lapse_result directory_open(struct directory *directory, const char *path, struct lapse_error *error)
+{
+    directory->path = path;
+    directory->n = scandir(path, &directory->files, is_archive, versionsort); /* by numbers of any length */
+    if (directory->n < 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "can't read %s: %s", path, strerror(errno));
+    if (directory->n > 0)
+        return lapse_ok();
+    free(directory->files);
+    return lapse_fail(error, LAPSE_NOT_FOUND, "there are no archives in %s; `lapse audit archive` writes them", path);
+}
+
+static void directory_close(struct directory *directory)
+{
+    for (int i = 0; i < directory->n; i++)
+        free(directory->files[i]);
+    free(directory->files);
+}
+
+/* ---- Which of its files have records of a time */
+
+/* Takes the first record's time, and stops reading. */
+static lapse_result on_beginning(void *time_ms, const char *text, size_t len, struct lapse_error *error)
+{
+    struct audit_line line;
+    lapse_result result = audit_line_parse(text, len, &line, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (line.kind == AUDIT_LINE_RECORD) {
+        *(int64_t *)time_ms = audit_number(line.readable, "time_ms");
+        result = lapse_fail(error, LAPSE_CANCELLED, "no more of this file is needed");
+    }
+    audit_line_release(&line);
+    return result;
+}
+
+/* Counts the files that begin at or before this time. An unreadable file counts as later, so it is read later and
+ * reports its fault. */
+static int count_begun(const struct directory *directory, int64_t time_ms)
+{
+    int low = 0, high = directory->n;
+    while (low < high) {
+        int middle = low + (high - low) / 2;
+        int64_t begins_ms = INT64_MAX;
+        char path[PATH_SIZE];
+        struct lapse_error enough;
+        (void)audit_file_read(path_of(directory, middle, path), on_beginning, &begins_ms, &enough).code;
+        if (begins_ms <= time_ms)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* ---- Reading */
+
+static lapse_result read_export(struct audit_verify *verify, const char *path, struct lapse_error *error)
+{
+    struct lapse_error why;
+    lapse_result result = audit_file_read(path, audit_verify_line, verify, error);
+    if (!lapse_is_ok(result))
+        return result;
+    result = audit_verify_next(verify, &why);
+    return lapse_is_ok(result) ? result : lapse_fail(error, why.code, "%s: %s", path, why.message);
+}
+
+static bool is_directory(const char *path)
+{
+    struct stat about;
+    return stat(path, &about) == 0 && S_ISDIR(about.st_mode);
+}
+
+static lapse_result read_files(struct audit_verify *verify, const struct directory *directory, int from, int to,
+                               struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    char path[PATH_SIZE];
+    for (int i = from; i < to && lapse_is_ok(result); i++)
+        result = read_export(verify, path_of(directory, i, path), error);
+    return result;
+}
+
+lapse_result audit_archive_read(struct audit_verify *verify, const char *path, struct lapse_error *error)
+{
+    struct directory directory;
+    if (!is_directory(path))
+        return read_export(verify, path, error);
+    lapse_result result = directory_open(&directory, path, error);
+    if (!lapse_is_ok(result))
+        return result;
+    result = read_files(verify, &directory, 0, directory.n, error);
+    directory_close(&directory);
+    return result;
+}
+
+/* Reads from the last file that begins before the span to the first one that begins behind it. */
+lapse_result audit_archive_read_span(struct audit_verify *verify, const char *path, struct audit_span span,
+                                     bool *is_whole, struct lapse_error *error)
+{
+    struct directory directory;
+    if (!is_directory(path)) {
+        *is_whole = true;
+        return read_export(verify, path, error);
+    }
+    lapse_result result = directory_open(&directory, path, error);
+    if (!lapse_is_ok(result))
+        return result;
+    int from = count_begun(&directory, span.from_ms - 1), to = count_begun(&directory, span.to_ms);
+    to += to < directory.n;
+    result = read_files(verify, &directory, from == 0 ? 0 : from - 1, to, error);
+    *is_whole = to == directory.n;
+    directory_close(&directory);
+    return result;
+}

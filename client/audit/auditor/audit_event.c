@@ -1,0 +1,146 @@
+#include "client/audit/auditor/audit_event.h"
+
+#include <inttypes.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "proto/api/json.h"
+#include "proto/api/schema_index.h"
+
+json_t *audit_event_json(struct slice event, bool *newer, struct lapse_error *error)
+{
+    json_t *json = json_value_of_message("lapse.v1.Event", event, newer);
+    if (json == NULL)
+        (void)lapse_fail(error, LAPSE_DATA_LOSS, "its bytes are not a valid event");
+    return json;
+}
+
+int audit_event_type(const char *name)
+{
+    const struct schema_enum *types = schema_find_enum(slice_str("lapse.v1.EventType"));
+    CHECK(types != NULL);
+    for (size_t i = 0; i < types->n_values; i++) {
+        struct slice full = types->values[i].name;
+        if (slice_equal(full, slice_str(name)) ||
+            slice_equal(slice_of(full.data + types->prefix, full.len - types->prefix), slice_str(name)))
+            return types->values[i].number;
+    }
+    return 0;
+}
+
+json_t *audit_cut_text(const char *text)
+{
+    size_t len = strlen(text);
+    json_t *json = json_stringn(text, len);
+    for (int cut = 1; json == NULL && cut < 4 && len > 0; cut++)
+        json = json_stringn(text, --len);
+    return json != NULL ? json : json_string("\xEF\xBF\xBD");
+}
+
+/* ---- Members */
+
+json_t *audit_member(const json_t *object, const char *path)
+{
+    const json_t *at = object;
+    while (at != NULL) {
+        size_t len = strcspn(path, ".");
+        at = json_object_getn(at, path, len);
+        if (path[len] == '\0')
+            break;
+        path += len + 1;
+    }
+    return (json_t *)(uintptr_t)at;
+}
+
+const char *audit_text(const json_t *object, const char *path)
+{
+    const char *text = json_string_value(audit_member(object, path));
+    return text == NULL ? "" : text;
+}
+
+int64_t audit_value(const json_t *number)
+{
+    return json_is_string(number) ? strtoll(json_string_value(number), NULL, 10) : json_integer_value(number);
+}
+
+int64_t audit_number(const json_t *object, const char *path)
+{
+    return audit_value(audit_member(object, path));
+}
+
+int64_t audit_moment(const json_t *event)
+{
+    const char *type = audit_text(event, "type");
+    bool by_time = strcmp(type, "EVENT_EXPIRED") == 0 || strcmp(type, "EVENT_LAPSED") == 0;
+    return audit_number(event, by_time ? "grant.ended_ms" : "time_ms");
+}
+
+const char *audit_word(const json_t *object, const char *path)
+{
+    return schema_short_name(audit_text(object, path));
+}
+
+char *audit_join(const json_t *array, const char *between)
+{
+    char *text = NULL;
+    size_t i, size;
+    json_t *item;
+    FILE *out = open_memstream(&text, &size);
+    CHECK(out != NULL);
+    json_array_foreach (array, i, item) {
+        const char *word = json_string_value(item);
+        fprintf(out, "%s%s", i == 0 ? "" : between, word == NULL ? "" : word);
+    }
+    CHECK(fclose(out) == 0);
+    return text;
+}
+
+const char *audit_hex(const json_t *object, const char *path, char out[AUDIT_HEX_SIZE])
+{
+    const char *text = audit_text(object, path);
+    uint8_t bytes[LAPSE_AUDIT_HASH_BYTES + 3];
+    size_t size = strlen(text), padding = size - strcspn(text, "=");
+    *out = '\0';
+    if (size / 4 * 3 > sizeof bytes || EVP_DecodeBlock(bytes, (const unsigned char *)text, (int)size) < 0)
+        return out;
+    for (size_t i = 0; i < size / 4 * 3 - padding && i < LAPSE_AUDIT_HASH_BYTES; i++)
+        (void)snprintf(out + 2 * i, 3, "%02x", bytes[i]);
+    return out;
+}
+
+json_t *audit_base64(struct lapse_bytes bytes)
+{
+    char *text = mem_alloc((bytes.len + 2) / 3 * 4 + 1);
+    int len = EVP_EncodeBlock((unsigned char *)text, bytes.data, (int)bytes.len);
+    json_t *json = json_stringn(text, (size_t)len);
+    free(text);
+    return json;
+}
+
+/* ---- For people */
+
+const char *audit_clock(int64_t unix_ms, char out[AUDIT_CLOCK_SIZE])
+{
+    return value_format_moment(unix_ms, true, out);
+}
+
+const char *audit_duration(int64_t ms, char out[AUDIT_CLOCK_SIZE])
+{
+    int64_t s = ms / 1000, min = s / 60, h = min / 60, d = h / 24;
+    if (ms < 1000)
+        snprintf(out, AUDIT_CLOCK_SIZE, "%" PRId64 " ms", ms);
+    else if (s < 10)
+        snprintf(out, AUDIT_CLOCK_SIZE, "%" PRId64 ".%" PRId64 " s", s, ms % 1000 / 100);
+    else if (s < 60)
+        snprintf(out, AUDIT_CLOCK_SIZE, "%" PRId64 " s", s);
+    else if (min < 60)
+        snprintf(out, AUDIT_CLOCK_SIZE, s % 60 == 0 ? "%" PRId64 " min" : "%" PRId64 " min %" PRId64 " s", min, s % 60);
+    else if (h < 48)
+        snprintf(out, AUDIT_CLOCK_SIZE, min % 60 == 0 ? "%" PRId64 " h" : "%" PRId64 " h %" PRId64 " min", h, min % 60);
+    else
+        snprintf(out, AUDIT_CLOCK_SIZE, h % 24 == 0 ? "%" PRId64 " d" : "%" PRId64 " d %" PRId64 " h", d, h % 24);
+    return out;
+}

@@ -1,0 +1,17 @@
+/* Reads text files, plain or compressed with gzip. */
+#ifndef LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_FILE_H
+#define LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_FILE_H
+
+#include <stddef.h>
+
+#include "base/result.h"
+
+typedef lapse_result (*audit_file_cb)(void *arg, const char *text, size_t len, struct lapse_error *error);
+
+/* Calls `on_line` with each line that is not blank, without its end, until it fails ("-": standard input). A line has
+ * at most LIMIT_AUDIT_LINE bytes. Failures name file and line. NOT_FOUND, INVALID_ARGUMENT: can't open the file;
+ * DATA_LOSS: the compressed data is damaged. */
+lapse_result audit_file_read(const char *path, audit_file_cb on_line, void *arg,
+                             struct lapse_error *error) LAPSE_MUST_USE;
+
+#endif

@@ -1,0 +1,157 @@
+#include "client/audit/auditor/audit_statements.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <openssl/evp.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "client/audit/auditor/audit_event.h"
+
+#define SESSION_HEX 16
+
+struct session {
+    char id[SESSION_HEX + 1];
+    EVP_MD_CTX *digest; /* NULL after the comparison with the log */
+    uint64_t lines;
+};
+
+struct audit_statements {
+    json_t *index; /* index in `sessions` by id */
+    struct session *sessions;
+    uint32_t n, capacity;
+    struct audit_statements_verdict verdict;
+    char bad[SESSION_HEX + 1]; /* the first that differs */
+    uint64_t bad_lines, bad_expected;
+};
+
+struct audit_statements *audit_statements_new(void)
+{
+    struct audit_statements *statements = mem_calloc(1, sizeof *statements);
+    statements->index = json_object();
+    return statements;
+}
+
+void audit_statements_free(struct audit_statements *statements)
+{
+    if (statements == NULL)
+        return;
+    for (uint32_t i = 0; i < statements->n; i++)
+        EVP_MD_CTX_free(statements->sessions[i].digest);
+    free(statements->sessions);
+    json_decref(statements->index);
+    free(statements);
+}
+
+/* ---- The files */
+
+static struct session *find(const struct audit_statements *statements, const char *id)
+{
+    const json_t *place = json_object_get(statements->index, id);
+    return place == NULL ? NULL : &statements->sessions[json_integer_value(place)];
+}
+
+static struct session *add(struct audit_statements *statements, const char *id)
+{
+    ARRAY_GROW(statements->sessions, statements->n, statements->capacity);
+    struct session *session = &statements->sessions[statements->n];
+    *session = (struct session){.digest = EVP_MD_CTX_new()};
+    (void)snprintf(session->id, sizeof session->id, "%s", id);
+    CHECK(session->digest != NULL && EVP_DigestInit_ex(session->digest, EVP_sha256(), NULL) == 1);
+    CHECK(json_object_set_new(statements->index, id, json_integer(statements->n++)) == 0);
+    return session;
+}
+
+/* A line without a session (as one that a full disk has cut) is ignored. */
+static void take_line(struct audit_statements *statements, const char *line, size_t len)
+{
+    json_t *object = json_loadb(line, len, JSON_REJECT_DUPLICATES, NULL);
+    const char *id = json_string_value(json_object_get(object, "session"));
+    if (id != NULL && strlen(id) == SESSION_HEX) {
+        struct session *session = find(statements, id);
+        session = session != NULL ? session : add(statements, id);
+        CHECK(EVP_DigestUpdate(session->digest, line, len) == 1);
+        session->lines++;
+    }
+    json_decref(object);
+}
+
+lapse_result audit_statements_read(struct audit_statements *statements, const char *file, struct lapse_error *error)
+{
+    char *line = NULL;
+    size_t size = 0;
+    ssize_t len;
+    FILE *input = fopen(file, "re");
+    if (input == NULL)
+        return lapse_fail(error, LAPSE_NOT_FOUND, "%s can't be read: %s", file, strerror(errno));
+    while ((len = getline(&line, &size, input)) > 0)
+        take_line(statements, line, (size_t)len);
+    free(line);
+    (void)fclose(input);
+    return lapse_ok();
+}
+
+/* ---- The log */
+
+struct claim {
+    char id[SESSION_HEX + 1], sha256[65];
+    uint64_t lines;
+};
+
+static bool read_claim(const char *record, struct claim *claim)
+{
+    const char *at = strstr(record, "session=");
+    return at != NULL && sscanf(at, "session=%16[0-9a-f] statements=%" SCNu64 " sha256=%64[0-9a-f]", claim->id,
+                                &claim->lines, claim->sha256) == 3;
+}
+
+static bool is_as_claimed(struct session *session, const struct claim *claim)
+{
+    uint8_t digest[32];
+    char hex[2 * sizeof digest + 1];
+    CHECK(EVP_DigestFinal_ex(session->digest, digest, NULL) == 1);
+    EVP_MD_CTX_free(session->digest);
+    session->digest = NULL;
+    slice_to_hex(slice_of(digest, sizeof digest), hex);
+    return session->lines == claim->lines && strcmp(hex, claim->sha256) == 0;
+}
+
+void audit_statements_hold(void *arg, const struct lapse_audit_record *record, const json_t *event)
+{
+    struct audit_statements *statements = arg;
+    struct audit_statements_verdict *verdict = &statements->verdict;
+    struct claim claim;
+    (void)record;
+    if (strcmp(audit_text(event, "type"), "EVENT_SESSION_ENDED") != 0 ||
+        !read_claim(audit_text(event, "session.record"), &claim) || claim.lines == 0)
+        return;
+    struct session *session = find(statements, claim.id);
+    if (session == NULL || session->digest == NULL) {
+        verdict->elsewhere += session == NULL;
+    } else if (is_as_claimed(session, &claim)) {
+        verdict->sessions++;
+        verdict->lines += session->lines;
+    } else if (statements->bad[0] == '\0') {
+        memcpy(statements->bad, claim.id, sizeof statements->bad);
+        statements->bad_lines = session->lines;
+        statements->bad_expected = claim.lines;
+    }
+}
+
+lapse_result audit_statements_end(const struct audit_statements *statements, struct audit_statements_verdict *verdict,
+                                  struct lapse_error *error)
+{
+    if (statements->bad[0] != '\0')
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "the statements of session %s are not as they were written: %" PRIu64
+                          " lines, and there were "
+                          "%" PRIu64 "; if the files were rotated, give all of them, the oldest first",
+                          statements->bad, statements->bad_lines, statements->bad_expected);
+    *verdict = statements->verdict;
+    for (uint32_t i = 0; i < statements->n; i++)
+        verdict->open += statements->sessions[i].digest != NULL;
+    return lapse_ok();
+}

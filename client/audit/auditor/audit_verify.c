@@ -1,0 +1,564 @@
+/* The state is the chain's hash, the last few hashes (for heads that come a little behind their record), and the heads
+ * whose record is still to come. */
+#include "client/audit/auditor/audit_verify.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "base/limits.h"
+#include "base/wire.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/limits.h"
+#include "client/lib/text/audit_record.h"
+#include "proto/grant/chain.h"
+#include "proto/lapse/v1/grant.pb.h"
+
+_Static_assert(CHAIN_HASH_BYTES == LAPSE_AUDIT_HASH_BYTES, "they are the same hashes");
+_Static_assert(sizeof((struct audit_verdict *)0)->cluster == LIMIT_CLUSTER + 1, "a cluster's name fits");
+
+enum state { BEGIN, RECORDS, END, NEXT };
+
+struct kept {
+    uint64_t revision, epoch;
+    struct chain_head hash;
+};
+
+/* A head whose record is still to come. */
+struct ahead {
+    uint64_t epoch, revision, node_id;
+    int64_t time_ms;
+    struct chain_head hash;
+    bool expected; /* from elsewhere */
+    char from[64];
+    char cluster[LIMIT_CLUSTER + 1];
+};
+
+struct audit_verify {
+    const struct audit_keys *keys;
+    audit_record_cb on_record;
+    void *arg;
+    struct audit_record_reader reader;
+    enum state state;
+    struct chain_head chain;
+    uint64_t next, to;       /* the next revision, and the header's last one */
+    uint64_t records, heads; /* since the header */
+    uint64_t told;           /* the last revision passed to `on_record`; may be ahead of `next` when exports overlap */
+    struct chain_head told_hash; /* its hash, the same in all exports */
+    const char *cluster;         /* expected for all exports; NULL: taken from the first header */
+    uint64_t epoch;              /* the latest allowed epoch, from the newest header */
+    uint64_t record_epoch;       /* of the last record; 0: none yet */
+    struct audit_verdict verdict;
+    uint64_t nodes;                            /* a bit each */
+    struct kept kept[LIMIT_AUDIT_HASHES_KEPT]; /* by revision modulo the array's size; revision 0: unused */
+    struct ahead *ahead;
+    size_t n_ahead;
+};
+
+struct audit_verify *audit_verify_new(const struct audit_keys *keys, audit_record_cb on_record, void *arg)
+{
+    struct audit_verify *verify = mem_calloc(1, sizeof *verify);
+    verify->keys = keys;
+    verify->on_record = on_record;
+    verify->arg = arg;
+    audit_record_reader_init(&verify->reader);
+    return verify;
+}
+
+void audit_verify_free(struct audit_verify *verify)
+{
+    if (verify == NULL)
+        return;
+    audit_record_reader_free(&verify->reader);
+    free(verify->ahead);
+    free(verify);
+}
+
+static bool is_before_header(const struct audit_verify *verify)
+{
+    return verify->state == BEGIN || verify->state == NEXT;
+}
+
+/* ---- Heads */
+
+static struct ahead ahead_of(const struct lapse_signed_head *head, const char *from)
+{
+    struct ahead ahead = {.epoch = head->epoch,
+                          .revision = head->revision,
+                          .node_id = head->node_id,
+                          .time_ms = head->time_ms,
+                          .expected = from != NULL};
+    memcpy(ahead.hash.hash, head->hash.data, sizeof ahead.hash.hash);
+    snprintf(ahead.from, sizeof ahead.from, "%s", from == NULL ? "the export" : from);
+    snprintf(ahead.cluster, sizeof ahead.cluster, "%s", head->cluster);
+    return ahead;
+}
+
+static lapse_result ahead_add(struct audit_verify *verify, const struct ahead *ahead, struct lapse_error *error)
+{
+    if (verify->n_ahead >= LIMIT_AUDIT_HEADS)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                          "more than %u heads are ahead of their records: give the newest one of each file",
+                          LIMIT_AUDIT_HEADS);
+    verify->ahead = mem_realloc(verify->ahead, (verify->n_ahead + 1) * sizeof *verify->ahead);
+    verify->ahead[verify->n_ahead++] = *ahead;
+    return lapse_ok();
+}
+
+/* Compares a head with its record. */
+static lapse_result compare(struct audit_verify *verify, const struct ahead *head, const struct kept *record,
+                            struct lapse_error *error)
+{
+    if (strcmp(head->cluster, verify->verdict.cluster) != 0)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "the head of revision %" PRIu64 " from %s is of cluster \"%s\", the export of \"%s\"",
+                          head->revision, head->from, head->cluster, verify->verdict.cluster);
+    if (head->epoch != record->epoch)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 ": it is of epoch %" PRIu64 ", but node %" PRIu64
+                          " signed (%s) the one of epoch %" PRIu64
+                          ": the cluster was set up anew or restored from a backup since",
+                          head->revision, record->epoch, head->node_id, head->from, head->epoch);
+    if (!chain_head_equal(&head->hash, &record->hash))
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 ": node %" PRIu64
+                          " signed (%s) another hash for it: this record or one before it is "
+                          "not what was signed, as after a restored backup",
+                          head->revision, head->node_id, head->from);
+    if (head->node_id < 64)
+        verify->nodes |= 1ull << head->node_id;
+    verify->verdict.expected_met += head->expected;
+    if (head->revision >= verify->verdict.signed_to) {
+        verify->verdict.signed_to = head->revision;
+        verify->verdict.signed_by = head->node_id;
+        verify->verdict.signed_ms = head->time_ms;
+    }
+    return lapse_ok();
+}
+
+static lapse_result compare_ahead(struct audit_verify *verify, const struct kept *record, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    for (size_t i = 0; i < verify->n_ahead && lapse_is_ok(result);) {
+        if (verify->ahead[i].revision != record->revision) {
+            i++;
+            continue;
+        }
+        result = compare(verify, &verify->ahead[i], record, error);
+        verify->ahead[i] = verify->ahead[--verify->n_ahead];
+    }
+    return result;
+}
+
+lapse_result audit_verify_expect(struct audit_verify *verify, const struct lapse_signed_head *head, const char *from,
+                                 struct lapse_error *error)
+{
+    CHECK(verify->state == BEGIN && verify->keys != NULL);
+    lapse_result result = audit_head_check(verify->keys, head, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct ahead ahead = ahead_of(head, from);
+    return ahead_add(verify, &ahead, error);
+}
+
+lapse_result audit_verify_head(struct audit_verify *verify, const struct lapse_signed_head *head,
+                               struct lapse_error *error)
+{
+    verify->verdict.heads++;
+    verify->heads++;
+    if (verify->keys == NULL)
+        return lapse_ok();
+    lapse_result result = audit_head_check(verify->keys, head, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct ahead ahead = ahead_of(head, NULL);
+    const struct kept *kept = &verify->kept[head->revision % LIMIT_AUDIT_HASHES_KEPT];
+    if (head->revision >= verify->next)
+        return ahead_add(verify, &ahead, error);
+    if (kept->revision != head->revision || head->revision == 0)
+        return lapse_ok(); /* its record is no longer kept, or lies before the first one: the head shows nothing */
+    return compare(verify, &ahead, kept, error);
+}
+
+/* ---- Records */
+
+static lapse_result check_header(const struct audit_header *header, struct lapse_error *error)
+{
+    static const uint8_t nothing[CHAIN_HASH_BYTES];
+    if (header->from_revision == 0 || header->to_revision + 1 < header->from_revision ||
+        strlen(header->cluster) > LIMIT_CLUSTER)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "the header's revisions or cluster can't be");
+    if (header->from_revision == 1 && memcmp(header->previous.data, nothing, sizeof nothing) != 0)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record 1: the hash before it must be zero");
+    return lapse_ok();
+}
+
+void audit_verify_expect_cluster(struct audit_verify *verify, const char *cluster, uint64_t epoch)
+{
+    CHECK(verify->state == BEGIN);
+    verify->cluster = cluster;
+    verify->epoch = epoch;
+}
+
+static lapse_result check_cluster(const struct audit_verify *verify, const struct audit_header *header,
+                                  struct lapse_error *error)
+{
+    bool is_later = verify->state == BEGIN && header->epoch > verify->epoch;
+    if (verify->cluster == NULL || (strcmp(header->cluster, verify->cluster) == 0 && !is_later))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_DATA_LOSS,
+                      "this is of cluster \"%s\", epoch %" PRIu64 ", not of \"%s\", epoch %" PRIu64, header->cluster,
+                      header->epoch, verify->cluster, verify->epoch);
+}
+
+/* The first header determines the cluster and the beginning for all exports. */
+static void begin_story(struct audit_verify *verify, const struct audit_header *header)
+{
+    verify->cluster = verify->verdict.cluster;
+    verify->told = header->from_revision - 1;
+    memcpy(verify->told_hash.hash, header->previous.data, sizeof verify->told_hash.hash);
+    verify->verdict.first = header->from_revision;
+    snprintf(verify->verdict.cluster, sizeof verify->verdict.cluster, "%s", header->cluster);
+    for (size_t i = 0; i < verify->n_ahead;) {
+        if (verify->ahead[i].revision >= header->from_revision) {
+            i++;
+            continue;
+        }
+        verify->verdict.expected_before++;
+        verify->ahead[i] = verify->ahead[--verify->n_ahead];
+    }
+}
+
+static lapse_result check_joins(const struct audit_verify *verify, const struct audit_header *header,
+                                struct lapse_error *error)
+{
+    if (header->from_revision > verify->told + 1)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "records %" PRIu64 " to %" PRIu64
+                          " are missing: they lie between what came before and this file",
+                          verify->told + 1, header->from_revision - 1);
+    if (header->to_revision < verify->told)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "its records, up to %" PRIu64 ", have all come before: give the oldest file first, and leave "
+                          "out what others have",
+                          header->to_revision);
+    return lapse_ok();
+}
+
+/* Exports that meet or overlap must have the same hash there. */
+static lapse_result check_told(const struct audit_verify *verify, uint64_t revision, struct lapse_error *error)
+{
+    if (revision != verify->told || chain_head_equal(&verify->chain, &verify->told_hash))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_DATA_LOSS,
+                      "record %" PRIu64 ": its hash is not the one that came before: these files are of two histories",
+                      revision);
+}
+
+lapse_result audit_verify_begin(struct audit_verify *verify, const struct audit_header *header,
+                                struct lapse_error *error)
+{
+    CHECK(is_before_header(verify));
+    lapse_result result = check_header(header, error);
+    if (lapse_is_ok(result))
+        result = check_cluster(verify, header, error);
+    if (lapse_is_ok(result) && verify->state == NEXT)
+        result = check_joins(verify, header, error);
+    else if (lapse_is_ok(result))
+        begin_story(verify, header);
+    if (!lapse_is_ok(result))
+        return result;
+    verify->state = RECORDS;
+    verify->epoch = header->epoch;
+    verify->record_epoch = 0; /* it may overlap the last export */
+    verify->next = header->from_revision;
+    verify->to = header->to_revision;
+    verify->records = verify->heads = 0;
+    memcpy(verify->chain.hash, header->previous.data, sizeof verify->chain.hash);
+    return check_told(verify, header->from_revision - 1, error);
+}
+
+static lapse_result check_order(const struct audit_verify *verify, uint64_t revision, struct lapse_error *error)
+{
+    if (revision == verify->next)
+        return lapse_ok();
+    if (revision == verify->next + 1)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 " is missing: %" PRIu64 " stands in its place",
+                          verify->next, revision);
+    if (revision > verify->next)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "records %" PRIu64 " to %" PRIu64 " are missing: %" PRIu64 " stands in their place",
+                          verify->next, revision - 1, revision);
+    return lapse_fail(error, LAPSE_DATA_LOSS,
+                      "record %" PRIu64 " stands where %" PRIu64 " must: it was moved or put in", revision,
+                      verify->next);
+}
+
+/* For an event with unknown fields: all known ones must match the readable form. Unknown names are numbers here, so
+ * compares only values of the same type. */
+static bool is_within(const json_t *known, const json_t *readable)
+{
+    const char *name;
+    json_t *value;
+    size_t i;
+    if (json_typeof(known) != json_typeof(readable))
+        return json_is_integer(known) && json_is_string(readable);
+    if (json_is_array(known) && json_array_size(known) != json_array_size(readable))
+        return false;
+    json_array_foreach (known, i, value) {
+        if (!is_within(value, json_array_get(readable, i)))
+            return false;
+    }
+    json_object_foreach ((json_t *)(uintptr_t)known, name, value) {
+        const json_t *other = json_object_get(readable, name);
+        if (other == NULL || !is_within(value, other))
+            return false;
+    }
+    return json_is_array(known) || json_is_object(known) || json_equal(known, readable);
+}
+
+static struct slice event_of(const struct lapse_audit_record *record)
+{
+    return slice_of(record->event.data, record->event.len);
+}
+
+/* The readable form must match the bytes. */
+static lapse_result check_readable(const struct lapse_audit_record *record, const json_t *event, bool newer,
+                                   const json_t *readable, struct lapse_error *error)
+{
+    if (readable != NULL && !(newer ? is_within(event, readable) : json_equal(readable, event)))
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": its readable form is not what its bytes say",
+                          record->revision);
+    return lapse_ok();
+}
+
+/* A number from the event's own fields; 0: missing. */
+static uint64_t event_number(const struct lapse_audit_record *record, uint32_t number)
+{
+    struct wire_reader reader = wire_reader(event_of(record));
+    struct wire_field field;
+    while (wire_next(&reader, &field) && field.number <= number)
+        if (field.number == number)
+            return field.value;
+    return 0;
+}
+
+/* A restore begins a later epoch in the same chain. */
+static lapse_result check_epoch(struct audit_verify *verify, const struct lapse_audit_record *record,
+                                struct lapse_error *error)
+{
+    uint64_t before = verify->record_epoch;
+    bool begins = event_number(record, lapse_v1_Event_type_tag) == LAPSE_EVENT_EPOCH_BEGAN;
+    if (record->epoch > verify->epoch)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 ": it is of epoch %" PRIu64 ", the export's header says %" PRIu64,
+                          record->revision, record->epoch, verify->epoch);
+    if (before != 0 && record->epoch != before && !(begins && record->epoch > before))
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 ": it is of epoch %" PRIu64 ", behind one of epoch %" PRIu64
+                          ", and nothing says that an epoch began",
+                          record->revision, record->epoch, before);
+    verify->record_epoch = record->epoch;
+    return lapse_ok();
+}
+
+static lapse_result check_revision(const struct lapse_audit_record *record, struct lapse_error *error)
+{
+    uint64_t revision = event_number(record, lapse_v1_Event_revision_tag);
+    if (revision != record->revision)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": its bytes are those of revision %" PRIu64,
+                          record->revision, revision);
+    return lapse_ok();
+}
+
+static lapse_result check_hash(struct audit_verify *verify, const struct lapse_audit_record *record,
+                               struct lapse_error *error)
+{
+    struct chain_head head = verify->chain;
+    chain_extend(&head, record->epoch, event_of(record));
+    if (record->hash.len != sizeof head.hash || memcmp(head.hash, record->hash.data, sizeof head.hash) != 0)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 ": its hash is not that of its bytes behind the record before",
+                          record->revision);
+    verify->chain = head;
+    return lapse_ok();
+}
+
+static lapse_result take_record(struct audit_verify *verify, const struct lapse_audit_record *record,
+                                struct lapse_error *error)
+{
+    struct kept *kept = &verify->kept[record->revision % LIMIT_AUDIT_HASHES_KEPT];
+    *kept = (struct kept){record->revision, record->epoch, verify->chain};
+    verify->next++;
+    verify->records++;
+    lapse_result result = check_told(verify, record->revision, error);
+    return lapse_is_ok(result) ? compare_ahead(verify, kept, error) : result;
+}
+
+/* `event`: as JSON, or NULL if not decoded yet. */
+static void pass_on(struct audit_verify *verify, const struct lapse_audit_record *record, json_t *event, bool newer)
+{
+    verify->told = record->revision;
+    verify->told_hash = verify->chain;
+    verify->verdict.records++;
+    verify->verdict.newer += newer;
+    verify->verdict.last_ms = (int64_t)event_number(record, lapse_v1_Event_time_ms_tag);
+    if (verify->on_record == NULL)
+        return;
+    json_t *made = event != NULL ? json_incref(event) : audit_event_json(event_of(record), NULL, NULL);
+    verify->on_record(verify->arg, record, made);
+    json_decref(made);
+}
+
+static lapse_result check_record(struct audit_verify *verify, const struct lapse_audit_record *record,
+                                 struct lapse_error *error)
+{
+    CHECK(verify->state == RECORDS);
+    lapse_result result = check_order(verify, record->revision, error);
+    if (lapse_is_ok(result))
+        result = check_hash(verify, record, error);
+    if (lapse_is_ok(result))
+        result = check_epoch(verify, record, error);
+    return result;
+}
+
+/* The same for a line whose readable form was found to match its bytes. */
+static lapse_result take_exact(struct audit_verify *verify, const struct lapse_audit_record *record,
+                               struct lapse_error *error)
+{
+    lapse_result result = check_record(verify, record, error);
+    if (lapse_is_ok(result))
+        result = check_revision(record, error);
+    if (lapse_is_ok(result))
+        result = take_record(verify, record, error);
+    if (lapse_is_ok(result) && record->revision > verify->told)
+        pass_on(verify, record, NULL, false);
+    return result;
+}
+
+lapse_result audit_verify_record(struct audit_verify *verify, const struct lapse_audit_record *record,
+                                 const json_t *readable, struct lapse_error *error)
+{
+    bool newer = false;
+    lapse_result result = check_record(verify, record, error);
+    if (!lapse_is_ok(result))
+        return result;
+    json_t *event = audit_event_json(event_of(record), &newer, error);
+    if (event == NULL)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": its bytes are not a valid event",
+                          record->revision);
+    result = check_revision(record, error);
+    if (lapse_is_ok(result))
+        result = check_readable(record, event, newer, readable, error);
+    if (lapse_is_ok(result))
+        result = take_record(verify, record, error);
+    if (lapse_is_ok(result) && record->revision > verify->told)
+        pass_on(verify, record, event, newer);
+    json_decref(event);
+    return result;
+}
+
+/* ---- Lines, and the end */
+
+lapse_result audit_verify_trailer(struct audit_verify *verify, const struct audit_trailer *trailer,
+                                  struct lapse_error *error)
+{
+    verify->state = END;
+    if (trailer->records != verify->records || verify->next != verify->to + 1)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 " is missing: the export says that it has records up to %" PRIu64
+                          ", %" PRIu64 " in all",
+                          verify->next, verify->to, trailer->records);
+    if (trailer->heads != verify->heads)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "%" PRIu64 " signed heads are there, the export says %" PRIu64,
+                          verify->heads, trailer->heads);
+    return lapse_ok();
+}
+
+static lapse_result take_line(struct audit_verify *verify, const struct audit_line *line, struct lapse_error *error)
+{
+    if (verify->state == END)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "something stands behind the trailer, at record %" PRIu64,
+                          verify->next);
+    if (is_before_header(verify) != (line->kind == AUDIT_LINE_HEADER))
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          is_before_header(verify) ? "an export begins with a header"
+                                                   : "a second header: this is two exports");
+    switch (line->kind) {
+    case AUDIT_LINE_HEADER:
+        return audit_verify_begin(verify, &line->header, error);
+    case AUDIT_LINE_RECORD:
+        return audit_verify_record(verify, &line->record, line->readable, error);
+    case AUDIT_LINE_HEAD:
+        return audit_verify_head(verify, &line->head, error);
+    case AUDIT_LINE_TRAILER:
+        return audit_verify_trailer(verify, &line->trailer, error);
+    default:
+        return lapse_fail(error, LAPSE_DATA_LOSS, "a key has no place in an export");
+    }
+}
+
+lapse_result audit_verify_line(void *arg, const char *text, size_t len, struct lapse_error *error)
+{
+    struct audit_verify *verify = arg;
+    struct lapse_audit_record record;
+    struct audit_line line;
+    struct lapse_error why;
+    if (verify->state == RECORDS && audit_record_read(&verify->reader, slice_of(text, len), &record))
+        return take_exact(verify, &record, error);
+    lapse_result result = audit_line_parse(text, len, &line, &why);
+    if (!lapse_is_ok(result) && is_before_header(verify))
+        return lapse_fail(error, LAPSE_DATA_LOSS, "the header: %s", why.message);
+    if (!lapse_is_ok(result))
+        return lapse_fail(error, LAPSE_DATA_LOSS, "record %" PRIu64 ": %s", verify->next, why.message);
+    result = take_line(verify, &line, error);
+    audit_line_release(&line);
+    return result;
+}
+
+lapse_result audit_verify_next(struct audit_verify *verify, struct lapse_error *error)
+{
+    if (verify->state == RECORDS)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "record %" PRIu64 " is missing: the export ends without a trailer, it was cut off",
+                          verify->next);
+    if (verify->state != END)
+        return lapse_fail(error, LAPSE_DATA_LOSS, "not an audit export, or truncated: the header is missing");
+    verify->state = NEXT;
+    return lapse_ok();
+}
+
+uint64_t audit_verify_place(const struct audit_verify *verify, uint8_t hash[LAPSE_AUDIT_HASH_BYTES])
+{
+    memcpy(hash, verify->told_hash.hash, LAPSE_AUDIT_HASH_BYTES);
+    return verify->told + 1;
+}
+
+lapse_result audit_verify_end(struct audit_verify *verify, struct audit_verdict *verdict, struct lapse_error *error)
+{
+    /* Report the newest head without a record. */
+    const struct ahead *missing = NULL;
+    for (size_t i = 0; i < verify->n_ahead; i++)
+        if (missing == NULL || verify->ahead[i].revision > missing->revision)
+            missing = &verify->ahead[i];
+    lapse_result result = verify->state == NEXT ? lapse_ok() : audit_verify_next(verify, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (missing != NULL && strcmp(missing->cluster, verify->verdict.cluster) != 0)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "the head of revision %" PRIu64 " (%s) is of cluster \"%s\", the export of \"%s\"",
+                          missing->revision, missing->from, missing->cluster, verify->verdict.cluster);
+    if (missing != NULL)
+        return lapse_fail(error, LAPSE_DATA_LOSS,
+                          "records %" PRIu64 " to %" PRIu64 " are missing: node %" PRIu64
+                          " signed (%s) that they were there; the end was "
+                          "cut off, or the cluster was restored from a backup",
+                          verify->next, missing->revision, missing->node_id, missing->from);
+    verify->verdict.last = verify->next - 1;
+    verify->verdict.nodes = (uint32_t)__builtin_popcountll(verify->nodes);
+    *verdict = verify->verdict;
+    return lapse_ok();
+}

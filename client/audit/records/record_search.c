@@ -1,0 +1,105 @@
+#include "client/audit/records/record_search.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/auditor/audit_match.h"
+#include "client/lib/schema.h"
+
+/* The ACTIVATED of a grant that may be active when the period begins. */
+struct held {
+    struct lapse_audit_record record; /* revision 0: it has ended */
+    int64_t deadline_ms;
+};
+
+struct search {
+    const struct lapse_audit_filter *filter;
+    bool in_force;
+    size_t left;
+    void (*on_record)(void *arg, const struct lapse_audit_record *record);
+    void *arg;
+    struct held *held; /* sorted by revision */
+    size_t n_held, capacity;
+    json_t *places; /* of the grants in `held` */
+};
+
+static void tell(struct search *search, const struct lapse_audit_record *record)
+{
+    if (search->left == 0)
+        return;
+    search->left--;
+    search->on_record(search->arg, record);
+}
+
+static void drop(struct search *search, const char *grant)
+{
+    const json_t *place = json_object_get(search->places, grant);
+    if (place == NULL)
+        return;
+    codec_release(&schema_audit_record, &search->held[json_integer_value(place)].record);
+    json_object_del(search->places, grant);
+}
+
+/* Passes on the grants that are active when the period begins. */
+static void tell_held(struct search *search)
+{
+    for (size_t i = 0; i < search->n_held; i++) {
+        struct held *held = &search->held[i];
+        if (held->record.revision != 0 && held->deadline_ms > search->filter->from_ms)
+            tell(search, &held->record);
+        codec_release(&schema_audit_record, &held->record);
+    }
+    search->n_held = 0;
+    json_object_clear(search->places);
+}
+
+static void take_earlier(struct search *search, const struct lapse_audit_record *record, const json_t *event)
+{
+    if (!search->in_force)
+        return;
+    if (strcmp(audit_text(event, "type"), "EVENT_ACTIVATED") == 0 && audit_match(search->filter, event)) {
+        ARRAY_GROW(search->held, search->n_held, search->capacity);
+        json_object_set_new(search->places, audit_text(event, "grant.id"), json_integer((json_int_t)search->n_held));
+        struct held *held = &search->held[search->n_held++];
+        codec_copy(&schema_audit_record, record, &held->record);
+        held->deadline_ms = audit_number(event, "grant.deadline_ms");
+    } else if (audit_number(event, "grant.ended_ms") != 0)
+        drop(search, audit_text(event, "grant.id"));
+}
+
+static void take(void *arg, const struct lapse_audit_record *record, const json_t *event)
+{
+    struct search *search = arg;
+    const struct lapse_audit_filter *filter = search->filter;
+    int64_t time_ms = audit_number(event, "time_ms");
+    if (time_ms < filter->from_ms) {
+        take_earlier(search, record, event);
+        return;
+    }
+    tell_held(search);
+    if ((filter->to_ms == 0 || time_ms < filter->to_ms) && audit_match(filter, event))
+        tell(search, record);
+}
+
+lapse_result record_search(const struct audit_source *source, const struct lapse_audit_filter *filter, bool in_force,
+                           size_t limit, void (*on_record)(void *arg, const struct lapse_audit_record *record),
+                           void *arg, struct lapse_error *error)
+{
+    struct search search = {.filter = filter,
+                            .in_force = in_force,
+                            .left = limit,
+                            .on_record = on_record,
+                            .arg = arg,
+                            .places = json_object()};
+    struct audit_proof proof;
+    lapse_result result = audit_source_read(source, take, &search, &proof, error);
+    if (lapse_is_ok(result))
+        tell_held(&search);
+    for (size_t i = 0; i < search.n_held; i++)
+        codec_release(&schema_audit_record, &search.held[i].record);
+    free(search.held);
+    json_decref(search.places);
+    return result;
+}

@@ -1,0 +1,145 @@
+#include "client/audit/records/record_source.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/limits.h"
+#include "client/audit/auditor/audit_event.h"
+
+/* Records for one call, so that little is repeated after a change of node: sent ones, and scanned ones. */
+#define SENT 10000u
+#define LOOKED_THROUGH 200000u
+
+static void pass_over(void *arg, const struct lapse_audit_record *record)
+{
+    (void)arg, (void)record;
+}
+
+lapse_result record_source_check(struct lapse_client *client, uint32_t timeout_ms, uint64_t revision,
+                                 struct lapse_error *error)
+{
+    static const struct lapse_audit_callbacks callbacks = {pass_over, NULL};
+    const struct lapse_audit_tail_args args = {.from_revision = revision, .to_revision = revision};
+    return lapse_audit_tail(client, &args, timeout_ms, &callbacks, NULL, error);
+}
+
+/* Reads two records: the very first one has no time. */
+lapse_result record_source_first(struct lapse_client *client, uint32_t timeout_ms, struct record_range *range,
+                                 struct lapse_error *error)
+{
+    static const struct lapse_audit_query_args args = {.page_size = 2};
+    struct lapse_audit_page page;
+    lapse_result result = lapse_audit_query(client, &args, timeout_ms, &page, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (size_t i = 0; i < page.n_records; i++) {
+        const struct lapse_bytes *bytes = &page.records[i].event;
+        json_t *event = audit_event_json(slice_of(bytes->data, bytes->len), NULL, NULL);
+        record_range_add(range, &page.records[i], event);
+        json_decref(event);
+    }
+    if (page.n_records == 0)
+        range->first = 1;
+    lapse_audit_page_free(&page);
+    return result;
+}
+
+lapse_result record_source_open(struct lapse_client *client, uint32_t timeout_ms, struct record_source *source,
+                                struct lapse_error *error)
+{
+    *source = (struct record_source){.range = {.proof = "as its nodes tell"}};
+    lapse_result result = lapse_audit_head(client, NULL, timeout_ms, &source->newest, error);
+    if (lapse_is_ok(result))
+        result = record_source_check(client, timeout_ms, source->newest.head.revision, error);
+    if (lapse_is_ok(result))
+        result = record_source_first(client, timeout_ms, &source->range, error);
+    source->range.cluster = source->newest.head.cluster;
+    source->range.last = source->newest.head.revision;
+    source->range.until_ms = source->newest.head.time_ms;
+    if (!lapse_is_ok(result))
+        record_source_close(source);
+    return result;
+}
+
+void record_source_close(struct record_source *source)
+{
+    lapse_audit_head_free(&source->newest);
+}
+
+lapse_result record_source_read(struct lapse_client *client, uint32_t timeout_ms,
+                                const struct lapse_audit_tail_args *wanted,
+                                const struct lapse_audit_callbacks *callbacks, void *arg, struct lapse_error *error)
+{
+    const uint64_t last = wanted->to_revision, slice = wanted->filter.n_types == 0 ? SENT : LOOKED_THROUGH;
+    lapse_result result = lapse_ok();
+    for (uint64_t next = wanted->from_revision; lapse_is_ok(result) && next <= last; next += slice) {
+        const struct lapse_audit_tail_args args = {wanted->filter, next, last - next < slice ? last : next + slice - 1};
+        result = lapse_audit_tail(client, &args, timeout_ms, callbacks, arg, error);
+    }
+    return result;
+}
+
+struct previous {
+    uint8_t *hash;
+    uint64_t revision; /* revision of the hash; 0: not found yet */
+};
+
+static void take_hash(struct previous *previous, uint64_t revision, struct lapse_bytes hash)
+{
+    if (hash.len != LAPSE_AUDIT_HASH_BYTES)
+        return;
+    memcpy(previous->hash, hash.data, LAPSE_AUDIT_HASH_BYTES);
+    previous->revision = revision;
+}
+
+static void on_previous(void *arg, const struct lapse_audit_record *record)
+{
+    take_hash(arg, record->revision, record->hash);
+}
+
+static void on_previous_head(void *arg, const struct lapse_signed_head *head)
+{
+    take_hash(arg, head->revision, head->hash);
+}
+
+/* The head at the answer's end has the hash, too, also when the record is no longer kept. */
+lapse_result record_source_previous(struct lapse_client *client, uint32_t timeout_ms, uint64_t from,
+                                    uint8_t hash[LAPSE_AUDIT_HASH_BYTES], struct lapse_error *error)
+{
+    static const struct lapse_audit_callbacks callbacks = {on_previous, on_previous_head};
+    const struct lapse_audit_tail_args args = {.from_revision = from - 1, .to_revision = from - 1};
+    struct previous previous = {hash, 0};
+    memset(hash, 0, LAPSE_AUDIT_HASH_BYTES);
+    if (from <= 1)
+        return lapse_ok();
+    lapse_result result = lapse_audit_tail(client, &args, timeout_ms, &callbacks, &previous, error);
+    if (lapse_is_ok(result) && previous.revision != from - 1)
+        return lapse_fail(error, LAPSE_NOT_FOUND,
+                          "the node has no hash of record %" PRIu64 ", which must stand before record %" PRIu64,
+                          from - 1, from);
+    return result;
+}
+
+lapse_result record_source_grants(struct lapse_client *client, uint32_t timeout_ms, const struct lapse_filter *filter,
+                                  void (*on_grant)(void *arg, const struct lapse_grant *grant), void *arg,
+                                  uint64_t *revision, struct lapse_error *error)
+{
+    char token[1024] = "";
+    const struct lapse_list_args args = {.filter = *filter, .page_size = LIMIT_PAGE, .page_token = token};
+    struct lapse_grant_list page;
+    do {
+        bool is_first = *token == '\0';
+        lapse_result result = lapse_list(client, &args, timeout_ms, &page, error);
+        if (!lapse_is_ok(result))
+            return result;
+        if (is_first && revision != NULL)
+            *revision = page.revision;
+        for (size_t i = 0; i < page.n_grants; i++)
+            on_grant(arg, &page.grants[i]);
+        snprintf(token, sizeof token, "%s", page.next_page_token);
+        lapse_grant_list_free(&page);
+    } while (*token != '\0');
+    return lapse_ok();
+}

@@ -1,0 +1,314 @@
+/* The findings of `lapse review`.
+ *
+ *   eligibility   dormant, ends soon, broad          each by itself
+ *   roles         wide                               each by itself
+ *   grants        broad, long, without a ticket,     by (subject, resource), in the order of their beginnings:
+ *                 renewed, standing                  |==|  |===|====|     |==|
+ *                                                    a run: each begins before gap_ms after all before it have ended
+ *                                                    the share: what their union covers of the period
+ *                 a probe's                          short ones of a prober, in place of all but standing access */
+#include "client/audit/records/review_analysis.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "base/duration.h"
+#include "client/audit/auditor/audit_match.h"
+#include "client/limits.h"
+
+struct analysis {
+    const struct review_input *facts;
+    const struct review_limits *limits;
+    struct review *review;
+};
+
+const char *review_kind_name(enum review_kind kind)
+{
+    static const char *const names[REVIEW_KINDS] = {"DORMANT", "ENDS_SOON", "BROAD",     "LONG", "NO_TICKET",
+                                                    "RENEWED", "STANDING",  "WIDE_ROLE", "PROBE"};
+    CHECK(kind < REVIEW_KINDS);
+    return names[kind];
+}
+
+static void add(struct analysis *a, struct review_finding about, const char *format, ...) LAPSE_PRINTF(3, 4);
+static void add(struct analysis *a, struct review_finding about, const char *format, ...)
+{
+    struct review *review = a->review;
+    char detail[512];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(detail, sizeof detail, format, args);
+    va_end(args);
+    ARRAY_GROW(review->findings, review->n, review->capacity);
+    about.name = mem_strdup(about.name == NULL ? "" : about.name);
+    about.who = mem_strdup(about.who);
+    about.what = mem_strdup(about.what);
+    about.detail = mem_strdup(detail);
+    review->findings[review->n++] = about;
+}
+
+void review_free(struct review *review)
+{
+    for (size_t i = 0; i < review->n; i++) {
+        free((void *)review->findings[i].name);
+        free((void *)review->findings[i].who);
+        free((void *)review->findings[i].what);
+        free((void *)review->findings[i].detail);
+    }
+    free(review->findings);
+    *review = (struct review){0};
+}
+
+static const char *duration(int64_t ms, char out[32])
+{
+    duration_format(ms, out, 32);
+    return out;
+}
+
+/* --- patterns ----------------------------------------------------------------------------------------------------- */
+
+bool review_member_is_wide(const char *member)
+{
+    static const char scheme[] = "spiffe://";
+    size_t len = strlen(member);
+    if (len == 0 || member[len - 1] != '*')
+        return false;
+    size_t skip = strncmp(member, scheme, strlen(scheme)) == 0 ? strlen(scheme) : 0;
+    /* Skip the domain or the kind: names begin behind it; in a SPIFFE ID behind the path's first part. */
+    const char *rest = strpbrk(member + skip, skip > 0 ? "/" : ":");
+    if (rest == NULL)
+        return true;
+    if (skip > 0)
+        rest = strchr(rest + 1, '/');
+    return rest == NULL || rest[1] == '*';
+}
+
+/* --- eligibility -------------------------------------------------------------------------------------------------- */
+
+static void look_at_use(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
+{
+    char text[32];
+    int64_t now_ms = a->facts->now_ms, since_ms = e->used_ms > 0 ? e->used_ms : e->put_ms;
+    about.kind = REVIEW_DORMANT;
+    about.number = now_ms - since_ms;
+    if (about.number < a->limits->dormant_ms)
+        return;
+    if (e->uses == 0)
+        add(a, about, "never used since it was put %s ago", duration(about.number, text));
+    else
+        add(a, about, "not used for %s; %" PRIu64 " uses before", duration(about.number, text), e->uses);
+}
+
+static void look_at_end(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
+{
+    char text[32];
+    about.kind = REVIEW_ENDS_SOON;
+    about.number = e->expires_ms - a->facts->now_ms;
+    if (about.number <= a->limits->ends_ms)
+        add(a, about, "ends in %s; certify it if it is needed", duration(about.number > 0 ? about.number : 1, text));
+}
+
+static void look_at_breadth(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about)
+{
+    about.kind = REVIEW_BROAD;
+    if (review_member_is_wide(e->member))
+        add(a, about, "for everybody whose name begins so");
+    for (size_t i = 0; i < e->n_resources; i++)
+        if (audit_resource_is_wide(e->resources[i])) {
+            about.what = e->resources[i];
+            add(a, about, "may be requested whole, %s", e->n_actions == 0 ? "for any action" : "for some actions");
+        }
+}
+
+/* --- roles -------------------------------------------------------------------------------------------------------- */
+
+static bool has_power(const struct lapse_role_binding *binding)
+{
+    for (size_t i = 0; i < binding->n_roles; i++)
+        if (strcmp(binding->roles[i], "requester") != 0)
+            return true;
+    return false;
+}
+
+/* Reports prefixes for everybody of a kind, and prefixes with more than the role requester. */
+static void look_at_role(struct analysis *a, const struct lapse_role_binding *binding)
+{
+    char roles[128] = "";
+    size_t len = strlen(binding->member), at = 0;
+    bool wide = review_member_is_wide(binding->member), prefix = len > 0 && binding->member[len - 1] == '*';
+    if (!wide && !(prefix && has_power(binding)))
+        return;
+    for (size_t i = 0; i < binding->n_roles && at < sizeof roles; i++)
+        at += (size_t)snprintf(roles + at, sizeof roles - at, "%s%s", i == 0 ? "" : ",", binding->roles[i]);
+    add(a, (struct review_finding){.kind = REVIEW_WIDE_ROLE, .who = binding->member, .what = roles},
+        wide ? "for everybody whose name begins so" : "whoever gets a certificate with such a name has this");
+}
+
+/* --- grants ------------------------------------------------------------------------------------------------------- */
+
+static int compare_spans(const void *x, const void *y)
+{
+    const struct review_span *a = x, *b = y;
+    int order = strcmp(a->subject, b->subject);
+    if (order == 0)
+        order = strcmp(a->resource, b->resource);
+    if (order == 0)
+        order = a->begin_ms < b->begin_ms ? -1 : a->begin_ms > b->begin_ms;
+    return order != 0 ? order : a->end_ms < b->end_ms ? -1 : a->end_ms > b->end_ms;
+}
+
+/* Spans of one subject and one resource. */
+struct group {
+    const struct review_span *spans;
+    size_t n;
+};
+
+static struct review_finding about_group(enum review_kind kind, struct group group, int64_t number)
+{
+    return (struct review_finding){
+        .kind = kind, .who = group.spans->subject, .what = group.spans->resource, .number = number};
+}
+
+static void look_at_broad(struct analysis *a, struct group group)
+{
+    if (audit_resource_is_wide(group.spans->resource))
+        add(a, about_group(REVIEW_BROAD, group, (int64_t)group.n), "granted whole, %zu times", group.n);
+}
+
+static void look_at_long(struct analysis *a, struct group group)
+{
+    char longest_text[32], limit_text[32];
+    int64_t longest_ms = 0;
+    size_t n = 0;
+    for (size_t i = 0; i < group.n; i++) {
+        n += group.spans[i].length_ms > a->limits->long_ms;
+        longest_ms = group.spans[i].length_ms > longest_ms ? group.spans[i].length_ms : longest_ms;
+    }
+    if (n > 0)
+        add(a, about_group(REVIEW_LONG, group, longest_ms), "%zu grants for more than %s, the longest for %s", n,
+            duration(a->limits->long_ms, limit_text), duration(longest_ms, longest_text));
+}
+
+static void look_at_tickets(struct analysis *a, struct group group)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < group.n; i++)
+        n += *group.spans[i].ticket == '\0';
+    if (n > 0)
+        add(a, about_group(REVIEW_NO_TICKET, group, (int64_t)n), "%zu of %zu grants without a ticket", n, group.n);
+}
+
+static void end_run(struct analysis *a, struct group run, int64_t until_ms)
+{
+    char text[32];
+    if (run.n >= a->limits->in_a_row)
+        add(a, about_group(REVIEW_RENEWED, run, (int64_t)run.n), "%zu grants in a row, %s in all", run.n,
+            duration(until_ms - run.spans->begin_ms, text));
+}
+
+static void look_at_runs(struct analysis *a, struct group group)
+{
+    struct group run = {group.spans, 1};
+    int64_t until_ms = run.spans->end_ms;
+    for (size_t i = 1; i < group.n; i++) {
+        const struct review_span *span = &group.spans[i];
+        if (span->begin_ms > until_ms + a->limits->gap_ms) {
+            end_run(a, run, until_ms);
+            run = (struct group){span, 0};
+            until_ms = span->end_ms;
+        }
+        run.n++;
+        until_ms = span->end_ms > until_ms ? span->end_ms : until_ms;
+    }
+    end_run(a, run, until_ms);
+}
+
+static void look_at_share(struct analysis *a, struct group group)
+{
+    char covered[32], period[32];
+    const int64_t period_ms = a->facts->now_ms - a->facts->from_ms;
+    int64_t ms = 0, until_ms = a->facts->from_ms; /* `ms`: what the grants cover of the period */
+    for (size_t i = 0; i < group.n; i++) {
+        int64_t begin = group.spans[i].begin_ms > until_ms ? group.spans[i].begin_ms : until_ms;
+        int64_t end = group.spans[i].end_ms < a->facts->now_ms ? group.spans[i].end_ms : a->facts->now_ms;
+        ms += end > begin ? end - begin : 0;
+        until_ms = end > until_ms ? end : until_ms;
+    }
+    int64_t percent = (int64_t)((double)ms * 100 / (double)period_ms);
+    if (percent > a->limits->standing_share)
+        add(a, about_group(REVIEW_STANDING, group, percent), "had it %" PRId64 "%% of the time: %s of %s", percent,
+            duration(ms, covered), duration(period_ms, period));
+}
+
+static bool is_prober(const struct analysis *a, const char *subject)
+{
+    for (size_t i = 0; i < a->facts->n_roles; i++) {
+        const struct lapse_role_binding *binding = &a->facts->roles[i];
+        for (size_t k = 0; k < binding->n_roles; k++)
+            if (strcmp(binding->member, subject) == 0 && strcmp(binding->roles[k], "prober") == 0)
+                return true;
+    }
+    return false;
+}
+
+/* One long grant among them, and they are looked at like anybody's. */
+static bool is_probes(const struct analysis *a, struct group group)
+{
+    for (size_t i = 0; i < group.n; i++)
+        if (group.spans[i].length_ms > LIMIT_PROBE_GRANT_MS)
+            return false;
+    return is_prober(a, group.spans->subject);
+}
+
+static void look_at_probe(struct analysis *a, struct group group)
+{
+    add(a, about_group(REVIEW_PROBE, group, (int64_t)group.n),
+        "%zu short grants, as a probe has; `lapse report` compares them with what it has tested", group.n);
+}
+
+/* --- all ---------------------------------------------------------------------------------------------------------- */
+
+typedef void eligibility_look(struct analysis *a, const struct lapse_eligibility *e, struct review_finding about);
+typedef void group_look(struct analysis *a, struct group group);
+
+void review_analyze(const struct review_input *input, const struct review_limits *limits, struct review *review)
+{
+    static eligibility_look *const looks[REVIEW_KINDS] = {
+        [REVIEW_DORMANT] = look_at_use, [REVIEW_ENDS_SOON] = look_at_end, [REVIEW_BROAD] = look_at_breadth};
+    static group_look *const group_looks[REVIEW_KINDS] = {
+        [REVIEW_BROAD] = look_at_broad,  [REVIEW_LONG] = look_at_long,      [REVIEW_NO_TICKET] = look_at_tickets,
+        [REVIEW_RENEWED] = look_at_runs, [REVIEW_STANDING] = look_at_share, [REVIEW_PROBE] = look_at_probe};
+    struct analysis a = {input, limits, review};
+    struct review_span *spans = mem_calloc(input->n_spans + 1, sizeof *spans);
+    CHECK(input->from_ms < input->now_ms);
+    *review = (struct review){0};
+    for (size_t i = 0; i < input->n_spans; i++)
+        spans[i] = input->spans[i];
+    qsort(spans, input->n_spans, sizeof *spans, compare_spans);
+    for (int kind = 0; kind < REVIEW_KINDS; kind++) {
+        for (size_t i = 0; looks[kind] != NULL && i < input->n_eligibilities; i++) {
+            const struct lapse_eligibility *e = &input->eligibilities[i];
+            looks[kind](&a, e,
+                        (struct review_finding){
+                            .name = e->name, .who = e->member, .what = e->n_resources == 0 ? "" : e->resources[0]});
+        }
+        for (size_t i = 0, n; group_looks[kind] != NULL && i < input->n_spans; i += n) {
+            for (n = 1; i + n < input->n_spans && strcmp(spans[i].subject, spans[i + n].subject) == 0 &&
+                        strcmp(spans[i].resource, spans[i + n].resource) == 0;
+                 n++)
+                ;
+            const struct group group = {spans + i, n};
+            /* Whoever tests whether access ends hasn't got it most of the time. */
+            if (kind == REVIEW_STANDING || is_probes(&a, group) == (kind == REVIEW_PROBE))
+                group_looks[kind](&a, group);
+        }
+        for (size_t i = 0; kind == REVIEW_WIDE_ROLE && i < input->n_roles; i++)
+            look_at_role(&a, &input->roles[i]);
+    }
+    free(spans);
+}

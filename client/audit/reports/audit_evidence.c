@@ -1,0 +1,513 @@
+/* Gathers a grant's history: its records, receipts for the barrier of its end (audit_evidence_barrier.c), the policy's
+ * version that allowed it, and locks that denied it. */
+#include "client/audit/reports/audit_evidence.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/audit_evidence_internal.h"
+#include "client/audit/reports/calls.h"
+#include "client/audit/reports/exposure_trail.h"
+#include "client/audit/reports/session_end.h"
+#include "client/audit/reports/task_story.h"
+#include "client/audit/reports/use_sum.h"
+#include "client/lib/text/message_json.h"
+#include "proto/grant/grant.h"
+
+/* A grant may have a billion uses: shows the first ones, and counts the others. */
+#define USES_SHOWN 50
+#define ENTRIES_MAX 5000
+/* An expiry is recorded within milliseconds, unless the cluster was down. */
+#define LATE_RECORD_MS 1000
+
+struct evidence *evidence_new(const char *grant_id, bool from_start)
+{
+    struct evidence *evidence = mem_calloc(1, sizeof *evidence);
+    evidence->id = mem_strdup(grant_id);
+    evidence->from_start = from_start;
+    evidence->timeline = json_array();
+    evidence->sessions = json_object();
+    evidence->barriers = json_object();
+    evidence->receipts = json_array();
+    evidence->exposures = exposure_trail_new();
+    evidence->named = json_object();
+    evidence->parents = json_object();
+    evidence->points = json_object();
+    evidence->leases = json_object();
+    evidence->policies = json_object();
+    evidence->locks = json_array();
+    evidence->use = use_sum_new();
+    return evidence;
+}
+
+void evidence_free(struct evidence *evidence)
+{
+    if (evidence == NULL)
+        return;
+    json_t *const all[] = {evidence->grant,    evidence->timeline, evidence->sessions, evidence->barriers,
+                           evidence->receipts, evidence->points,   evidence->policies, evidence->review,
+                           evidence->end,      evidence->locks,    evidence->policy,   evidence->parents,
+                           evidence->advisory, evidence->leases,   evidence->named,    evidence->use,
+                           evidence->exposures};
+    for (size_t i = 0; i < ARRAY_LEN(all); i++)
+        json_decref(all[i]);
+    task_story_free(evidence->task);
+    free(evidence->id);
+    free(evidence);
+}
+
+bool evidence_found(const struct evidence *evidence)
+{
+    return evidence->grant != NULL;
+}
+
+uint64_t evidence_first(const struct evidence *evidence)
+{
+    if (evidence->task != NULL)
+        return task_story_first(evidence->task);
+    return (uint64_t)audit_number(json_array_get(evidence->timeline, 0), "revision");
+}
+
+bool evidence_lacks_use(const struct evidence *evidence)
+{
+    return audit_number(evidence->grant, "activated_ms") != 0 && audit_number(evidence->use, "count") == 0 &&
+           audit_number(evidence->grant, "times_used") == 0 && audit_number(evidence->grant, "uses") == 0;
+}
+
+void evidence_judge_use(struct evidence *evidence, struct use_gaps *gaps)
+{
+    const json_t *grant = evidence->grant;
+    const struct use_span span = {audit_text(grant, "resource"), audit_number(grant, "activated_ms"),
+                                  audit_number(grant, "deadline_ms"), audit_number(grant, "ended_ms")};
+    char detail[UNUSED_DETAIL_SIZE];
+    json_object_set_new(evidence->use, "never_used", json_boolean(unused_is_never(gaps, &span, detail)));
+    json_object_set_new(evidence->use, "summary", audit_cut_text(detail));
+}
+
+/* ---- The timeline */
+
+json_t *evidence_entry(const struct lapse_audit_record *record, const json_t *event, const char *kind,
+                       const char *title, const char *detail)
+{
+    return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:o}", "revision", (json_int_t)record->revision, "epoch",
+                     (json_int_t)record->epoch, "time_ms", (json_int_t)audit_number(event, "time_ms"), "type",
+                     audit_text(event, "type"), "kind", kind, "actor", audit_text(event, "actor"), "title",
+                     audit_cut_text(title), "detail", detail, "hash", audit_base64(record->hash));
+}
+
+static void tell(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event,
+                 const char *kind, const char *title, const char *detail)
+{
+    if (json_array_size(evidence->timeline) >= ENTRIES_MAX) {
+        evidence->untold++;
+        return;
+    }
+    json_array_append_new(evidence->timeline, evidence_entry(record, event, kind, title, detail));
+}
+
+static const char *by_whom(const json_t *event)
+{
+    const char *actor = audit_text(event, "actor");
+    return *actor == '\0' ? "the cluster's clock" : actor;
+}
+
+/* ---- Events of the grant itself */
+
+static void tell_approved(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    const json_t *approvals = audit_member(event, "grant.approvals");
+    size_t n = json_array_size(approvals);
+    char title[512];
+    if (json_is_true(audit_member(event, "grant.automatic"))) {
+        snprintf(title, sizeof title, "Approved by rule %s of policy %s, without an approver",
+                 audit_text(event, "grant.rule"), audit_text(event, "grant.policy"));
+        tell(evidence, record, event, "decision", title, "");
+        return;
+    }
+    if (*audit_text(event, "actor") == '\0') {
+        snprintf(title, sizeof title, "%s logged in for the first time, and the rules allow it with their groups",
+                 audit_text(event, "grant.subject"));
+        tell(evidence, record, event, "decision", title, "");
+        return;
+    }
+    const json_t *last = json_array_get(approvals, n == 0 ? 0 : n - 1);
+    snprintf(title, sizeof title, "Approved by %s (approval %zu)", audit_text(last, "approver"), n);
+    tell(evidence, record, event, "decision", title, audit_text(last, "comment"));
+}
+
+static void tell_used(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    char title[64];
+    evidence->uses_last_ms = audit_number(event, "time_ms");
+    if (evidence->uses_told == 0)
+        evidence->uses_first_ms = evidence->uses_last_ms;
+    if (++evidence->uses_told > USES_SHOWN)
+        return;
+    snprintf(title, sizeof title, "Used (%" PRId64 " in all)", audit_number(event, "grant.uses"));
+    tell(evidence, record, event, "access", title,
+         evidence->uses_told == USES_SHOWN ? "further uses are counted, not shown" : "");
+}
+
+/* The timeline has the first use at each point; the others are added up. */
+static void take_use(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    char title[LIMIT_POINT_ID + 32], clock[AUDIT_CLOCK_SIZE];
+    if (!use_sum_add(evidence->use, event))
+        return;
+    snprintf(title, sizeof title, "First used at %s", audit_text(event, "use.point"));
+    tell(evidence, record, event, "access", title, audit_clock(audit_number(event, "use.first_ms"), clock));
+}
+
+static bool scope_has(const json_t *scope, const char *resource)
+{
+    size_t i;
+    json_t *pattern;
+    json_array_foreach (scope, i, pattern)
+        if (resource_overlaps(slice_str(json_string_value(pattern)), slice_str(resource)))
+            return true;
+    return false;
+}
+
+/* For each point that ends while the grant lives, or is there when it ends. Accepts NULL. */
+static void note_advisory(struct evidence *evidence, json_t *point)
+{
+    if (evidence->advisory == NULL && evidence->activated && *audit_text(point, "advisory") != '\0' &&
+        scope_has(audit_member(point, "scope"), audit_text(evidence->grant, "resource")))
+        evidence->advisory = json_incref(point);
+}
+
+/* Writes "at 2026-01-31T18:00:00.000Z, recorded 12 min later" for an expiry while the cluster was down, else "". */
+static const char *late_record(const json_t *event, char out[2 * AUDIT_CLOCK_SIZE + 32])
+{
+    char clock[AUDIT_CLOCK_SIZE], later[AUDIT_CLOCK_SIZE];
+    int64_t late_ms = audit_number(event, "time_ms") - audit_moment(event);
+    *out = '\0';
+    if (late_ms >= LATE_RECORD_MS)
+        snprintf(out, 2 * AUDIT_CLOCK_SIZE + 32, "at %s, recorded %s later", audit_clock(audit_moment(event), clock),
+                 audit_duration(late_ms, later));
+    return out;
+}
+
+static void tell_end(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    static const struct {
+        const char *type, *words;
+    } ends[] = {{"EVENT_EXPIRED", "Its time was over"},
+                {"EVENT_REVOKED", "Revoked by"},
+                {"EVENT_COMPLETED", "Completed by"},
+                {"EVENT_EXHAUSTED", "Its uses were used up"},
+                {"EVENT_DENIED", "Denied by"},
+                {"EVENT_CANCELLED", "Withdrawn or cancelled by"},
+                {"EVENT_LAPSED", "Nobody decided in time"}};
+    const char *type = audit_text(event, "type"), *by = audit_text(event, "grant.ended_by");
+    char title[512] = "Ended", late[2 * AUDIT_CLOCK_SIZE + 32];
+    for (size_t i = 0; i < ARRAY_LEN(ends); i++)
+        if (strcmp(ends[i].type, type) == 0)
+            snprintf(title, sizeof title, "%s%s%s", ends[i].words, strstr(ends[i].words, " by") == NULL ? "" : " ",
+                     strstr(ends[i].words, " by") == NULL ? ""
+                     : *by == '\0'                        ? by_whom(event)
+                                                          : by);
+    const char *reason = audit_text(event, "grant.reason");
+    /* The grant waited for its subject's first login. */
+    if (*by == '\0' && *reason != '\0' && strcmp(type, "EVENT_DENIED") == 0)
+        snprintf(title, sizeof title, "Denied by the rules");
+    else if (*reason != '\0' && strcmp(type, "EVENT_LAPSED") == 0)
+        snprintf(title, sizeof title, "Its time was over");
+    tell(evidence, record, event, "end", title, *reason == '\0' ? late_record(event, late) : reason);
+    json_decref(evidence->end);
+    evidence->end = json_pack("{s:s, s:s, s:s, s:I, s:I, s:I}", "type", type, "by", by, "reason", reason, "time_ms",
+                              (json_int_t)audit_moment(event), "recorded_ms",
+                              (json_int_t)audit_number(event, "time_ms"), "revision", (json_int_t)record->revision);
+    evidence->end_revision = record->revision;
+    const char *instance;
+    json_t *point;
+    evidence->points_in_scope = 0;
+    json_object_foreach (evidence->points, instance, point) {
+        evidence->points_in_scope += scope_has(audit_member(point, "scope"), audit_text(event, "grant.resource"));
+        note_advisory(evidence, point);
+    }
+}
+
+static void tell_grant(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    const char *type = audit_text(event, "type");
+    char title[512];
+    json_decref(evidence->grant);
+    evidence->grant = json_deep_copy(audit_member(event, "grant"));
+    if (strcmp(type, "EVENT_REQUESTED") == 0) {
+        snprintf(title, sizeof title, "Requested by %s", audit_text(event, "grant.requester"));
+        tell(evidence, record, event, "request", title, audit_text(event, "grant.justification"));
+        evidence->requested = true;
+    } else if (strcmp(type, "EVENT_APPROVED") == 0) {
+        tell_approved(evidence, record, event);
+        evidence->approvals_told += *audit_text(event, "actor") != '\0';
+    } else if (strcmp(type, "EVENT_ACTIVATED") == 0) {
+        tell(evidence, record, event, "access", "Access began", "");
+        evidence->activated = true;
+    } else if (strcmp(type, "EVENT_USED") == 0) {
+        tell_used(evidence, record, event);
+    } else if (strcmp(type, "EVENT_TOKEN_SET") == 0) {
+        /* The requester may take the token, and then acts in the subject's name. */
+        snprintf(title, sizeof title, "%s took its bearer token", audit_text(event, "actor"));
+        tell(evidence, record, event, "access", title, "");
+    } else if (audit_number(event, "grant.ended_ms") != 0) {
+        tell_end(evidence, record, event);
+    } else {
+        tell(evidence, record, event, "access", audit_word(event, "type"), "");
+    }
+}
+
+/* ---- What is around it */
+
+static void tell_extension(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    char title[160], clock[AUDIT_CLOCK_SIZE];
+    snprintf(title, sizeof title, "Extended until %s", audit_clock(audit_number(event, "grant.deadline_ms"), clock));
+    tell(evidence, record, event, "access", title, audit_text(event, "grant.id"));
+}
+
+/* Somebody has asked the enforcement point to end a session; the end is another event. */
+static void tell_session_ending(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    char title[512];
+    snprintf(title, sizeof title, "%s ends a session at %s", audit_text(event, "actor"),
+             audit_text(event, "session.point"));
+    tell(evidence, record, event, "access", title, audit_text(event, "session.reason"));
+}
+
+static void tell_session(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    const json_t *session = audit_member(event, "session");
+    bool began = strcmp(audit_text(event, "type"), "EVENT_SESSION_BEGAN") == 0;
+    const char *other = audit_text(session, "other_grant_id"), *failure = audit_text(session, "failure");
+    const char *record_text = *failure != '\0' && *call_verdict(session) == '\0' ? failure : call_detail(session);
+    char key[512], title[512], detail[1024];
+    /* Enforcement points choose the ids of their sessions, so two points may use the same. */
+    snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
+    json_t *known = json_object_get(evidence->sessions, key);
+    if (began && known != NULL && audit_number(known, "began_ms") == audit_number(session, "began_ms")) {
+        /* A new instance of the point has repeated the report. */
+        json_object_set_new(known, "reported_revision", json_integer((json_int_t)record->revision));
+        return;
+    }
+    if (*call_verdict(session) != '\0')
+        snprintf(title, sizeof title, "A call %s at %s", call_may_go_on(session) ? "was asked to stop" : "ended",
+                 audit_text(session, "point"));
+    else if (*failure != '\0')
+        snprintf(title, sizeof title, "The termination of a session at %s was not verified",
+                 audit_text(session, "point"));
+    else if (*other == '\0')
+        snprintf(title, sizeof title, "A session %s at %s", began ? "began" : "ended", audit_text(session, "point"));
+    else
+        snprintf(title, sizeof title,
+                 began ? "A session came from grant %s, at %s" : "A session goes on under grant %s, at %s", other,
+                 audit_text(session, "point"));
+    snprintf(detail, sizeof detail, "%s%s%s", audit_text(session, "description"), *record_text == '\0' ? "" : "; ",
+             record_text);
+    tell(evidence, record, event, "access", title, detail);
+    json_t *copy = json_deep_copy(session);
+    json_object_set_new(copy, "reported_revision", json_integer((json_int_t)record->revision));
+    json_object_set_new(evidence->sessions, key, copy);
+}
+
+static void tell_review(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    const char *type = audit_text(event, "type");
+    char title[512];
+    json_decref(evidence->review);
+    evidence->review = json_deep_copy(audit_member(event, "review"));
+    if (strcmp(type, "EVENT_REVIEW_OPENED") == 0)
+        snprintf(title, sizeof title, "Break-glass: its review is open");
+    else if (strcmp(type, "EVENT_REVIEW_OVERDUE") == 0)
+        snprintf(title, sizeof title, "Break-glass: its review is overdue");
+    else
+        snprintf(title, sizeof title, "Break-glass: reviewed by %s as %s", audit_text(event, "review.closed_by"),
+                 audit_word(event, "review.verdict"));
+    tell(evidence, record, event, "review", title, audit_text(event, "review.comment"));
+}
+
+static void take_enforced(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    const json_t *barrier = audit_member(event, "barrier");
+    char title[160];
+    if (!evidence_take_barrier(evidence, event))
+        return;
+    snprintf(title, sizeof title, "No enforcement point permits it any more: %" PRId64 " of %" PRId64 " confirmed",
+             audit_number(barrier, "enforced"), audit_number(barrier, "points"));
+    if (audit_number(barrier, "lapsed") > 0)
+        snprintf(title + strlen(title), sizeof title - strlen(title), ", %" PRId64 " waited out",
+                 audit_number(barrier, "lapsed"));
+    const char *outcome = audit_text(barrier, "outcome");
+    tell(evidence, record, event, "enforcement", title,
+         strcmp(outcome, "OUTCOME_ENFORCED") == 0 ? ""
+         : strcmp(outcome, "OUTCOME_FAILED") == 0 ? "FAILED: a session could not be terminated"
+                                                  : "NOT ENDED: existing sessions may be open");
+}
+
+/* ---- Exposures */
+
+static bool concerns_grant(const struct evidence *evidence, const json_t *exposure)
+{
+    const json_t *grant = evidence->grant;
+    const struct exposed_access access = {evidence->id, audit_text(grant, "subject"), audit_text(grant, "resource"),
+                                          audit_number(grant, "activated_ms"), audit_number(grant, "ended_ms")};
+    return exposure_concerns(exposure, &access);
+}
+
+static void take_exposure(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    char text[EXPOSURE_TEXT_SIZE];
+    const json_t *exposure =
+        exposure_trail_add(evidence->exposures, event, concerns_grant(evidence, audit_member(event, "exposure")));
+    if (exposure == NULL)
+        return;
+    json_t *detail = audit_cut_text(exposure_describe(exposure, text));
+    tell(evidence, record, event, "enforcement",
+         exposure_is_attested(exposure)                 ? "Attested, not verified"
+         : audit_member(exposure, "resolution") == NULL ? "Access may be open"
+                                                        : "An exposure was closed",
+         json_string_value(detail));
+    json_decref(detail);
+}
+
+json_t *evidence_exposures(const struct evidence *evidence)
+{
+    return exposure_trail_all(evidence->exposures);
+}
+
+void evidence_set_open_exposures(struct evidence *evidence, const struct lapse_exposure *exposures, size_t n)
+{
+    char key[32];
+    const char *id;
+    json_t *exposure;
+    snprintf(key, sizeof key, "%" PRIu64, evidence->barrier);
+    const json_t *barrier = json_object_get(evidence->barriers, key);
+    /* Only operators and auditors can read the event that has resolved an exposure. */
+    if (n == 0 && (strcmp(audit_text(barrier, "current_outcome"), "OUTCOME_ENFORCED") == 0 ||
+                   strcmp(audit_text(barrier, "grant_id"), evidence->id) == 0))
+        json_object_foreach (evidence_exposures(evidence), id, exposure) {
+            if (audit_member(exposure, "resolution") != NULL)
+                continue;
+            json_object_set_new(exposure, "resolution", json_string("RESOLUTION_UNKNOWN"));
+            json_object_set_new(exposure, "resolution_reason",
+                                json_string("these records do not show whether by evidence or by attestation"));
+        }
+    for (size_t i = 0; i < n; i++) {
+        exposure = message_json(&schema_exposure, &exposures[i]);
+        /* A node that has dropped the grant matches it with every widened exposure. */
+        if (!exposures[i].widened || concerns_grant(evidence, exposure))
+            (void)exposure_trail_follow(evidence->exposures, exposure);
+        json_decref(exposure);
+    }
+}
+
+/* ---- Points, policies and locks */
+
+static void take_point(struct evidence *evidence, const json_t *event)
+{
+    const char *type = audit_text(event, "type"), *instance = audit_text(event, "point.instance");
+    if (evidence->end == NULL)
+        note_advisory(evidence, json_object_get(evidence->points, instance));
+    session_end_note(evidence->leases, event);
+    if (strcmp(type, "EVENT_POINT_REGISTERED") == 0)
+        json_object_set(evidence->points, instance, audit_member(event, "point"));
+    else if (strcmp(type, "EVENT_POINT_ENDED") == 0)
+        json_object_del(evidence->points, instance);
+}
+
+/* Keeps the newest version of each policy, until the grant's own version is found. */
+static void take_policy(struct evidence *evidence, const json_t *event)
+{
+    const json_t *policy = audit_member(event, "policy");
+    json_t *kept =
+        json_pack("{s:I, s:s, s:s, s:I, s:s}", "version", (json_int_t)audit_number(policy, "version"), "source",
+                  audit_text(policy, "source"), "applied_by", audit_text(policy, "applied_by"), "applied_ms",
+                  (json_int_t)audit_number(policy, "applied_ms"), "description", audit_text(policy, "description"));
+    json_object_set_new(evidence->policies, audit_text(policy, "name"), kept);
+}
+
+static bool lock_has_name(const json_t *lock, const char *name)
+{
+    const json_t *others = json_object_get(lock, "other_names");
+    for (size_t i = 0; i < json_array_size(others); i++) {
+        const char *other = json_string_value(json_array_get(others, i));
+        if (other != NULL && strcmp(other, name) == 0)
+            return true;
+    }
+    return strcmp(audit_text(lock, "target"), name) == 0;
+}
+
+static bool lock_denies(const struct evidence *evidence, const json_t *lock)
+{
+    const char *kind = audit_text(lock, "kind"), *target = audit_text(lock, "target");
+    bool has_token = *audit_text(evidence->grant, "token_sha256") != '\0'; /* the requester may have the token */
+    if (strcmp(kind, "LOCK_SUBJECT") == 0)
+        return lock_has_name(lock, audit_text(evidence->grant, "subject")) ||
+               (has_token && lock_has_name(lock, audit_text(evidence->grant, "requester")));
+    return strcmp(kind, "LOCK_RESOURCE") == 0 &&
+           resource_overlaps(slice_str(target), slice_str(audit_text(evidence->grant, "resource")));
+}
+
+static void take_lock(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    const json_t *lock = audit_member(event, "lock");
+    char title[600];
+    if (evidence->grant == NULL || evidence->end != NULL || lock == NULL || !lock_denies(evidence, lock))
+        return;
+    snprintf(title, sizeof title, "%s: %s",
+             strcmp(audit_text(event, "type"), "EVENT_UNLOCKED") == 0 ? "Unlocked" : "Locked",
+             audit_text(lock, "name"));
+    tell(evidence, record, event, "lock", title, audit_text(lock, "reason"));
+    json_array_append_new(evidence->locks, json_deep_copy(lock));
+}
+
+/* ---- One record */
+
+static bool is_about(const struct evidence *evidence, const json_t *event, const char *path)
+{
+    return strcmp(audit_text(event, path), evidence->id) == 0;
+}
+
+void evidence_add(void *arg, const struct lapse_audit_record *record, const json_t *event)
+{
+    struct evidence *evidence = arg;
+    const char *type = audit_text(event, "type");
+    evidence_take_family(evidence, event);
+    task_story_add(evidence, record, event);
+    if (strcmp(type, "EVENT_RECEIPTS") == 0)
+        evidence_take_receipts(evidence, record, event);
+    else if (strcmp(type, "EVENT_ENFORCED") == 0)
+        take_enforced(evidence, record, event);
+    else if (audit_member(event, "exposure") != NULL)
+        take_exposure(evidence, record, event);
+    else if (strcmp(type, "EVENT_SESSION_ENDING") == 0 && is_about(evidence, event, "session.grant_id"))
+        tell_session_ending(evidence, record, event);
+    else if (is_about(evidence, event, "session.grant_id"))
+        tell_session(evidence, record, event);
+    else if (is_about(evidence, event, "use.grant_id"))
+        take_use(evidence, record, event);
+    else if (is_about(evidence, event, "review.name"))
+        tell_review(evidence, record, event);
+    else if (is_about(evidence, event, "grant.id"))
+        tell_grant(evidence, record, event);
+    else if (strcmp(type, "EVENT_ACTIVATED") == 0 && is_about(evidence, event, "grant.extends"))
+        tell_extension(evidence, record, event);
+    else if (audit_member(event, "point") != NULL)
+        take_point(evidence, event);
+    else if (audit_member(event, "sweep") != NULL)
+        evidence_take_bulk_revocation(evidence, event);
+    else if (audit_member(event, "policy") != NULL)
+        take_policy(evidence, event);
+    else if (audit_member(event, "lock") != NULL)
+        take_lock(evidence, record, event);
+    if (evidence->grant != NULL) {
+        const json_t *policy = json_object_get(evidence->policies, audit_text(evidence->grant, "policy"));
+        if (evidence->policy == NULL && policy != NULL &&
+            audit_number(policy, "version") == audit_number(evidence->grant, "policy_version"))
+            evidence->policy = json_deep_copy(policy);
+    }
+}

@@ -1,0 +1,199 @@
+/* Finds the barrier of the grant's end: which enforcement points had to confirm it, and which did.
+ *
+ *   REVOKED: barrier 42, 2 points --> RECEIPTS of 42: two --> ENFORCED 42
+ *   REVOKED: barrier 42, 0 points: nobody had to
+ *   SWEEP_BEGAN 42 --> REVOKED: barrier 42 --> SWEEP_ENDED: barrier 42, 2 points --> as above
+ *
+ * A grant that ended because its parent did has the parent's barrier: no point permits it without the parent. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "client/audit/auditor/audit_match.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/audit_evidence_internal.h"
+#include "client/audit/reports/exposure_trail.h"
+#include "client/lib/text/message_json.h"
+
+/* Limits the search for parents, since records may be forged. */
+#define DEPTH_MAX 64
+#define KEY_SIZE 32
+
+static const char *key_of(uint64_t id, char key[KEY_SIZE])
+{
+    snprintf(key, KEY_SIZE, "%" PRIu64, id);
+    return key;
+}
+
+/* Whether `grant_id` is the grant or an ancestor. */
+static bool is_of_family(const struct evidence *evidence, const char *grant_id)
+{
+    const char *at = evidence->id;
+    for (int depth = 0; depth < DEPTH_MAX && at != NULL; depth++) {
+        if (strcmp(at, grant_id) == 0)
+            return true;
+        at = json_string_value(json_object_get(evidence->parents, at));
+    }
+    return false;
+}
+
+/* Whether the end of the grant or of an ancestor names this barrier. */
+static bool is_named(const struct evidence *evidence, uint64_t barrier)
+{
+    const char *grant_id;
+    json_t *id;
+    json_object_foreach (evidence->named, grant_id, id) {
+        if ((uint64_t)audit_value(id) == barrier)
+            return true;
+    }
+    return false;
+}
+
+/* Notes how many points the barrier waits for. ENFORCED replaces it later. */
+static void note_points(struct evidence *evidence, const json_t *event)
+{
+    json_t *id = audit_member(event, "barrier_id"), *points = audit_member(event, "barrier_points");
+    char key[KEY_SIZE];
+    if (points == NULL || !is_named(evidence, (uint64_t)audit_value(id)) ||
+        json_object_get(evidence->barriers, key_of((uint64_t)audit_value(id), key)) != NULL)
+        return;
+    json_object_set_new(
+        evidence->barriers, key,
+        json_pack("{s:O, s:O, s:b}", "id", id, "points", points, "done", json_integer_value(points) == 0));
+}
+
+void evidence_take_family(struct evidence *evidence, const json_t *event)
+{
+    const char *grant_id = audit_text(event, "grant.id"), *parent = audit_text(event, "grant.parent");
+    bool revoked = strcmp(audit_text(event, "type"), "EVENT_REVOKED") == 0;
+    if (*parent != '\0')
+        json_object_set(evidence->parents, grant_id, audit_member(event, "grant.parent"));
+    if ((!revoked && audit_member(event, "barrier_id") == NULL) || !is_of_family(evidence, grant_id))
+        return;
+    /* An end caused by the parent's end has the parent's barrier. NULL: no barrier is recorded. */
+    json_t *id = audit_member(event, "barrier_id");
+    if (id == NULL && strcmp(audit_text(event, "grant.reason"), AUDIT_PARENT_ENDED) == 0)
+        id = json_object_get(evidence->named, audit_text(event, "grant.parent"));
+    if (id == NULL)
+        return;
+    json_object_set(evidence->named, grant_id, id);
+    if (strcmp(grant_id, evidence->id) == 0)
+        evidence->barrier = (uint64_t)audit_value(id);
+    note_points(evidence, event);
+}
+
+void evidence_take_bulk_revocation(struct evidence *evidence, const json_t *event)
+{
+    note_points(evidence, event);
+}
+
+bool evidence_take_barrier(struct evidence *evidence, const json_t *event)
+{
+    json_t *barrier = audit_member(event, "barrier"), *exposure;
+    uint64_t id = (uint64_t)audit_number(barrier, "id");
+    char key[KEY_SIZE];
+    if (!is_named(evidence, id))
+        return false;
+    size_t i;
+    json_int_t followed = 0;
+    json_array_foreach (audit_member(event, "exposures"), i, exposure)
+        followed += exposure_trail_follow(evidence->exposures, exposure);
+    barrier = json_deep_copy(barrier);
+    json_object_set_new(barrier, "exposures_followed", json_integer(followed));
+    json_object_set_new(evidence->barriers, key_of(id, key), barrier);
+    return true;
+}
+
+/* Only the receipt of a check-only point is marked without a reason. No resolution changes what it contributes. */
+static bool has_check_only_receipt(const struct evidence *evidence, const json_t *barrier)
+{
+    size_t i;
+    json_t *receipt;
+    json_array_foreach (evidence->receipts, i, receipt)
+        if (audit_number(receipt, "barrier") == audit_number(barrier, "id") &&
+            json_is_true(audit_member(receipt, "not_ended")) && *audit_text(receipt, "reason") == '\0')
+            return true;
+    return false;
+}
+
+const char *evidence_outcome(const struct evidence *evidence, const json_t *barrier)
+{
+    const int64_t n = audit_number(barrier, "exposures");
+    if (audit_member(barrier, "current_outcome") != NULL)
+        return audit_text(barrier, "current_outcome");
+    /* The event lists only the first exposures. If it had more, only a node knows whether they are resolved. */
+    if (n == 0 || n != audit_number(barrier, "exposures_followed") ||
+        exposure_trail_find_open(evidence->exposures) != NULL)
+        return audit_text(barrier, "outcome");
+    return has_check_only_receipt(evidence, barrier) ? "OUTCOME_NOT_ENDED" : "OUTCOME_ENFORCED";
+}
+
+/* Counts a receipt. Returns true for the barrier's last one. */
+static bool count_receipt(json_t *barrier, const json_t *receipt)
+{
+    static const char *const levels[][2] = {{"RECEIPT_ENFORCED", "enforced"},
+                                            {"RECEIPT_RECEIVED", "received"},
+                                            {"RECEIPT_FAILED", "failed"},
+                                            {"RECEIPT_LAPSED", "lapsed"},
+                                            {"RECEIPT_LEFT", "left"}};
+    int64_t all = 0;
+    for (size_t i = 0; i < ARRAY_LEN(levels); i++) {
+        bool is_it = strcmp(audit_text(receipt, "level"), levels[i][0]) == 0;
+        int64_t n = audit_number(barrier, levels[i][1]) + is_it;
+        json_object_set_new(barrier, levels[i][1], json_integer(n));
+        all += n;
+    }
+    return all == audit_number(barrier, "points");
+}
+
+/* A caller may not be allowed to read another person's ENFORCED, but gets the receipts of all points: they complete the
+ * barrier, too. Its outcome must then come from a node. */
+static void note_receipt(struct evidence *evidence, const json_t *event, const json_t *receipt)
+{
+    char key[KEY_SIZE];
+    json_t *barrier = json_object_get(evidence->barriers, key_of((uint64_t)audit_number(receipt, "barrier"), key));
+    if (barrier == NULL || json_is_true(audit_member(barrier, "done")) || !count_receipt(barrier, receipt))
+        return;
+    json_object_set_new(barrier, "done", json_true());
+    json_object_set_new(barrier, "done_ms", json_integer(audit_number(event, "time_ms")));
+}
+
+void evidence_take_receipts(struct evidence *evidence, const struct lapse_audit_record *record, const json_t *event)
+{
+    size_t i;
+    json_t *receipt;
+    json_array_foreach (audit_member(event, "receipts"), i, receipt) {
+        if (!is_named(evidence, (uint64_t)audit_number(receipt, "barrier")))
+            continue;
+        json_t *kept = json_deep_copy(receipt);
+        json_object_set_new(kept, "record", json_integer((json_int_t)record->revision));
+        json_object_set_new(kept, "hash", audit_base64(record->hash));
+        json_object_set_new(kept, "epoch", json_integer((json_int_t)record->epoch));
+        json_array_append_new(evidence->receipts, kept);
+        note_receipt(evidence, event, receipt);
+    }
+}
+
+uint64_t evidence_barrier_id(const struct evidence *evidence)
+{
+    return evidence->barrier;
+}
+
+void evidence_barrier(struct evidence *evidence, const struct lapse_barrier *barrier)
+{
+    char key[KEY_SIZE];
+    if (evidence->barrier == 0 || barrier->id != evidence->barrier)
+        return;
+    json_t *known = json_object_get(evidence->barriers, key_of(barrier->id, key));
+    if (known != NULL && !barrier->untracked && audit_number(known, "points") != barrier->points)
+        return;
+    json_t *json = message_json(&schema_barrier, barrier);
+    if (json_is_true(audit_member(known, "done"))) {
+        if (barrier->outcome != LAPSE_OUTCOME_PENDING)
+            json_object_set(known, "current_outcome", audit_member(json, "outcome"));
+        json_decref(json);
+        return;
+    }
+    json_object_set_new(json, "unrecorded", json_true());
+    json_object_set_new(evidence->barriers, key, json);
+}

@@ -1,0 +1,582 @@
+/* Writes the document, with its checks: which evidence is present, and which is missing.
+ *
+ * A check is PRESENT, MISSING, OPEN (not over yet) or NOT_NEEDED; enforcement and calls may also be NOT_ENDED, and a gateway ADVISORY. The evidence is
+ * complete when no check is MISSING or OPEN, and no exposure is open. A resolved exposure may be ATTESTED. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "client/audit/auditor/audit_match.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/audit_evidence_internal.h"
+#include "client/audit/reports/calls.h"
+#include "client/audit/reports/exposure_trail.h"
+#include "client/audit/reports/session_end.h"
+#include "client/audit/reports/task_story.h"
+#include "proto/api/schema_index.h"
+
+#define DETAIL 512
+#define TERMINATION_SIZE 128
+
+struct checks {
+    json_t *array;
+    bool complete, not_ended;
+};
+
+static void check_add(struct checks *checks, const char *what, const char *standing, const char *detail)
+{
+    json_array_append_new(checks->array, json_pack("{s:s, s:s, s:o}", "what", what, "standing", standing, "detail",
+                                                   audit_cut_text(detail)));
+    if (strcmp(standing, "MISSING") == 0 || strcmp(standing, "OPEN") == 0)
+        checks->complete = false;
+}
+
+/* ---- Request and decision */
+
+static void check_request(struct checks *checks, const struct evidence *evidence)
+{
+    const char *why = audit_text(evidence->grant, "justification");
+    if (!evidence->requested)
+        check_add(checks, "Request", "MISSING", "its record is not among those at hand");
+    else if (*why == '\0')
+        check_add(checks, "Request", "MISSING", "it has no justification");
+    else
+        check_add(checks, "Request", "PRESENT", "requester, justification and terms are recorded");
+}
+
+static size_t approvals_needed(const json_t *grant)
+{
+    size_t i, needed = 0;
+    json_t *step;
+    json_array_foreach (audit_member(grant, "steps"), i, step)
+        needed += (size_t)audit_number(step, "count");
+    return needed == 0 ? 1 : needed;
+}
+
+static void check_policy(struct checks *checks, const struct evidence *evidence)
+{
+    const char *policy = audit_text(evidence->grant, "policy");
+    char detail[DETAIL];
+    if (*policy == '\0') {
+        check_add(checks, "Policy", "PRESENT", "the built-in rule: no policy was in force, one approver decides");
+        return;
+    }
+    snprintf(detail, sizeof detail, "policy %s, version %" PRId64 ", rule %s%s%s", policy,
+             audit_number(evidence->grant, "policy_version"), audit_text(evidence->grant, "rule"),
+             *audit_text(evidence->policy, "source") == '\0' ? "" : ", kept at ",
+             audit_text(evidence->policy, "source"));
+    check_add(checks, "Policy", *audit_text(evidence->grant, "rule") == '\0' ? "MISSING" : "PRESENT", detail);
+}
+
+static void check_decision(struct checks *checks, const struct evidence *evidence)
+{
+    const json_t *grant = evidence->grant;
+    size_t have = json_array_size(audit_member(grant, "approvals")), needed = approvals_needed(grant);
+    const char *end = audit_text(evidence->end, "type");
+    bool decided = audit_number(grant, "approved_ms") != 0;
+    char detail[DETAIL];
+    if (strcmp(end, "EVENT_DENIED") == 0 || (evidence->end != NULL && !decided)) {
+        check_add(checks, "Decision", "PRESENT", "it was never approved");
+    } else if (json_is_true(audit_member(grant, "automatic"))) {
+        check_add(checks, "Decision", *audit_text(grant, "rule") == '\0' ? "MISSING" : "PRESENT",
+                  "approved by a rule, without an approver");
+    } else if (!decided) {
+        check_add(checks, "Decision", "OPEN", "it waits for an approver");
+    } else {
+        snprintf(detail, sizeof detail, "%zu of %zu approvals, %zu of them with a record of their own", have, needed,
+                 evidence->approvals_told);
+        check_add(checks, "Decision", have >= needed && evidence->approvals_told >= have ? "PRESENT" : "MISSING",
+                  detail);
+    }
+}
+
+/* ---- Access and end */
+
+static void check_access(struct checks *checks, const struct evidence *evidence)
+{
+    bool began = audit_number(evidence->grant, "activated_ms") != 0;
+    if (began)
+        check_add(checks, "Beginning", evidence->activated ? "PRESENT" : "MISSING",
+                  evidence->activated ? "the moment at which access began is recorded"
+                                      : "its record is not among those at hand");
+    else
+        check_add(checks, "Beginning", evidence->end != NULL ? "NOT_NEEDED" : "OPEN", "access never began");
+}
+
+static void check_end(struct checks *checks, const struct evidence *evidence)
+{
+    char detail[DETAIL];
+    if (evidence->end == NULL) {
+        check_add(checks, "End", audit_number(evidence->grant, "ended_ms") != 0 ? "MISSING" : "OPEN",
+                  "no end is recorded: the story is not over");
+        return;
+    }
+    const char *by = audit_text(evidence->end, "by"), *reason = audit_text(evidence->end, "reason");
+    snprintf(detail, sizeof detail, "%s, %s%s%s", audit_word(evidence->end, "type"),
+             *by == '\0' ? "by the clock" : "by ", by,
+             strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") == 0 && *reason == '\0' ? ", without a reason"
+                                                                                                : "");
+    check_add(checks, "End", "PRESENT", detail);
+}
+
+/* Returns the resolved exposure that covers a session without a recorded end, or NULL. The instance that last reported
+ * the session must have ended, and the grant must have no open exposure at that point. */
+static const json_t *find_termination(const struct evidence *evidence, const json_t *session)
+{
+    const json_t *last = NULL;
+    const char *id;
+    json_t *exposure;
+    if (audit_number(session, "ended_ms") != 0)
+        return NULL;
+    json_object_foreach (evidence_exposures(evidence), id, exposure) {
+        if (strcmp(audit_text(exposure, "point"), audit_text(session, "point")) != 0)
+            continue;
+        if (audit_member(exposure, "resolution") == NULL)
+            return NULL;
+        if (strcmp(audit_word(exposure, "kind"), "ABSENT") == 0 &&
+            strcmp(audit_word(exposure, "resolution"), "REPLACED") != 0 &&
+            audit_number(exposure, "revision") >= audit_number(session, "reported_revision") &&
+            audit_number(exposure, "resolved_revision") >= audit_number(last, "resolved_revision"))
+            last = exposure;
+    }
+    return last;
+}
+
+/* Describes the end of a session by the result of find_termination. Returns `out`. */
+static const char *describe_termination(const json_t *exposure, char out[TERMINATION_SIZE])
+{
+    char clock[AUDIT_CLOCK_SIZE];
+    const int64_t resolved_ms = audit_number(exposure, "resolved_ms");
+    const bool is_scan = strstr(audit_text(exposure, "resolution_reason"), "scan") != NULL;
+    if (resolved_ms == 0)
+        snprintf(out, TERMINATION_SIZE, "terminated, but these records do not show whether verified or attested");
+    else
+        snprintf(out, TERMINATION_SIZE, "terminated no later than %s, %s", audit_clock(resolved_ms, clock),
+                 exposure_is_attested(exposure) ? "attested"
+                 : is_scan                      ? "verified by a scan"
+                                                : "verified by the enforcement point");
+    return out;
+}
+
+/* Auditors look first for sessions that outlived the grant. */
+static void check_sessions(struct checks *checks, const struct evidence *evidence)
+{
+    int64_t ended_ms = audit_number(evidence->end, "time_ms"), allowed_ms = 0;
+    size_t open = 0, late = 0, resolved = 0;
+    const json_t *shown = NULL;
+    const char *id;
+    json_t *session;
+    char detail[DETAIL], allowed[AUDIT_CLOCK_SIZE], text[TERMINATION_SIZE];
+    json_object_foreach (evidence->sessions, id, session) {
+        int64_t may_ms = session_end_allowed_ms(evidence->leases, session);
+        const json_t *termination = find_termination(evidence, session);
+        open += audit_number(session, "ended_ms") == 0 && termination == NULL;
+        resolved += termination != NULL;
+        /* The check shows the weakest evidence. */
+        if (termination != NULL && (shown == NULL || exposure_is_attested(termination) > exposure_is_attested(shown)))
+            shown = termination;
+        late += session_end_late_ms(evidence->leases, session, ended_ms) != 0;
+        allowed_ms = may_ms > allowed_ms ? may_ms : allowed_ms;
+    }
+    snprintf(detail, sizeof detail,
+             "%zu sessions, %zu without an end, %zu longer than the grant (a point has %s to end them)",
+             json_object_size(evidence->sessions), open, late, audit_duration(allowed_ms, allowed));
+    if (shown != NULL)
+        snprintf(detail + strlen(detail), sizeof detail - strlen(detail), "; %zu at an absent point%s %s", resolved,
+                 resolved == 1 ? ":" : ", of which one was", describe_termination(shown, text));
+    check_add(checks, "Sessions",
+              json_object_size(evidence->sessions) == 0 ? "NOT_NEEDED"
+              : open == 0                               ? (exposure_is_attested(shown) ? "ATTESTED" : "PRESENT")
+              : evidence->end == NULL                   ? "OPEN"
+                                                        : "MISSING",
+              json_object_size(evidence->sessions) == 0 ? "no enforcement point reported one" : detail);
+}
+
+/* Returns true if the records have the resolution of the session's exposure. */
+static bool is_resolved(const struct evidence *evidence, const json_t *session)
+{
+    const char *id;
+    json_t *exposure;
+    json_object_foreach (evidence_exposures(evidence), id, exposure)
+        if (audit_member(exposure, "resolution") != NULL &&
+            json_equal(audit_member(exposure, "session.id"), audit_member(session, "id")))
+            return true;
+    return false;
+}
+
+/* Also of a grant that has expired, for which no barrier speaks. */
+static void check_calls(struct checks *checks, const struct evidence *evidence)
+{
+    struct call_sum sum = {0};
+    const char *id;
+    json_t *session;
+    char detail[DETAIL];
+    bool may_be_running = false;
+    json_object_foreach (evidence->sessions, id, session) {
+        call_sum_add(&sum, session);
+        may_be_running |= call_may_go_on(session) && !is_resolved(evidence, session);
+    }
+    if (sum.ended + sum.asked > 0)
+        check_add(checks, "Calls", may_be_running ? "NOT_ENDED" : "PRESENT", call_sum_text(&sum, detail));
+    checks->not_ended |= may_be_running;
+    if (sum.advisory == NULL && evidence->advisory == NULL)
+        return;
+    snprintf(detail, sizeof detail, "the agent could get past it, so there may be calls without a record: %s",
+             sum.advisory != NULL ? sum.advisory : audit_text(evidence->advisory, "advisory"));
+    check_add(checks, "Gateway", "ADVISORY", detail);
+}
+
+/* Sessions for which a proxy logged the statements: session.record, written by client/enforce/db/proxy/statement_log.c. */
+static void check_statements(struct checks *checks, const struct evidence *evidence)
+{
+    size_t written = 0, partly = 0;
+    const char *id;
+    json_t *session;
+    char detail[DETAIL];
+    json_object_foreach (evidence->sessions, id, session) {
+        const char *record = audit_text(session, "record");
+        written += strstr(record, "statements=") != NULL;
+        partly += strstr(record, " incomplete") != NULL;
+    }
+    if (written == 0)
+        return;
+    snprintf(detail, sizeof detail, "of %zu sessions they were written down, of %zu of these incompletely", written,
+             partly);
+    check_add(checks, "Statements", partly == 0 ? "PRESENT" : "MISSING", detail);
+}
+
+/* ---- Enforcement */
+
+/* Returns the barrier of the grant's end, or NULL if the records do not contain it. */
+static const json_t *barrier_of(const struct evidence *evidence)
+{
+    char key[32];
+    snprintf(key, sizeof key, "%" PRIu64, evidence->barrier);
+    return json_object_get(evidence->barriers, key);
+}
+
+static bool has_outcome(const struct evidence *evidence, const json_t *barrier, const char *outcome)
+{
+    return strcmp(evidence_outcome(evidence, barrier), outcome) == 0;
+}
+
+/* Without points, the event ENFORCED is omitted only if the command has succeeded. */
+static bool needs_no_confirmation(const struct evidence *evidence, const json_t *barrier)
+{
+    return json_is_true(audit_member(barrier, "done")) && audit_number(barrier, "points") == 0 &&
+           (has_outcome(evidence, barrier, "") ||
+            (has_outcome(evidence, barrier, "OUTCOME_ENFORCED") && audit_number(barrier, "exposures") == 0));
+}
+
+/* Judges a barrier that only a node has reported: no point had to confirm, or the confirmations are still to come. */
+static void check_unrecorded(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
+{
+    bool done = json_is_true(audit_member(barrier, "done")), none = needs_no_confirmation(evidence, barrier);
+    if (done && none && evidence->from_start && evidence->points_in_scope > 0)
+        check_add(checks, "Enforcement", "MISSING",
+                  "a node says that nobody had to confirm, but the records have enforcement points in scope");
+    else if (done && none)
+        check_add(checks, "Enforcement", "NOT_NEEDED",
+                  "a node says that no enforcement point for this resource was registered when it was revoked");
+    else
+        check_add(checks, "Enforcement", "OPEN",
+                  done ? "a node reports that the barrier is complete, but these records do not show that yet"
+                       : "not all enforcement points have confirmed yet");
+}
+
+/* Writes the barrier's points that may keep open sessions, as "edge1, edge2", as many as fit. */
+static void name_not_ended(const struct evidence *evidence, const json_t *barrier, char *names, size_t size)
+{
+    size_t i, len = 0;
+    json_t *receipt;
+    names[0] = '\0';
+    json_array_foreach (evidence->receipts, i, receipt) {
+        const char *point = audit_text(receipt, "point");
+        if (audit_number(receipt, "barrier") != audit_number(barrier, "id") ||
+            !json_is_true(audit_member(receipt, "not_ended")) || len + strlen(point) + 3 > size)
+            continue;
+        len += (size_t)snprintf(names + len, size - len, "%s%s", len == 0 ? "" : ", ", point);
+    }
+}
+
+static void check_not_ended(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
+{
+    char names[DETAIL / 2], detail[DETAIL];
+    name_not_ended(evidence, barrier, names, sizeof names);
+    snprintf(detail, sizeof detail, "ended everywhere but at %s, where existing sessions may be open",
+             names[0] == '\0' ? "some enforcement points" : names);
+    check_add(checks, "Enforcement", "NOT_ENDED", detail);
+    checks->not_ended = true;
+}
+
+static void check_barrier(struct checks *checks, const struct evidence *evidence, const json_t *barrier)
+{
+    char detail[DETAIL];
+    snprintf(detail, sizeof detail,
+             "%" PRId64 " enforcement points were in scope: %" PRId64 " confirmed, %" PRId64
+             " could not end a session, %" PRId64 " had an expired lease, %" PRId64 " had left; outcome: %s",
+             audit_number(barrier, "points"), audit_number(barrier, "enforced"), audit_number(barrier, "failed"),
+             audit_number(barrier, "lapsed"), audit_number(barrier, "left"),
+             has_outcome(evidence, barrier, "") ? "not in these records"
+                                                : schema_short_name(evidence_outcome(evidence, barrier)));
+    check_add(checks, "Enforcement", has_outcome(evidence, barrier, "OUTCOME_ENFORCED") ? "PRESENT" : "MISSING",
+              detail);
+}
+
+static void check_enforcement(struct checks *checks, const struct evidence *evidence)
+{
+    const json_t *barrier = barrier_of(evidence);
+    if (evidence->end == NULL || strcmp(audit_text(evidence->end, "type"), "EVENT_REVOKED") != 0)
+        check_add(checks, "Enforcement", "NOT_NEEDED",
+                  "it was not revoked: enforcement points see such an end themselves");
+    else if (audit_number(evidence->grant, "activated_ms") == 0)
+        check_add(checks, "Enforcement", "NOT_NEEDED", "access never began");
+    else if (json_is_true(audit_member(barrier, "untracked")))
+        check_add(checks, "Enforcement", "MISSING",
+                  "too many revocations were open when it was revoked: nobody kept who has confirmed");
+    else if (json_is_true(audit_member(barrier, "unrecorded")))
+        check_unrecorded(checks, evidence, barrier);
+    else if (has_outcome(evidence, barrier, "OUTCOME_NOT_ENDED"))
+        check_not_ended(checks, evidence, barrier);
+    else if (barrier != NULL && !needs_no_confirmation(evidence, barrier))
+        check_barrier(checks, evidence, barrier);
+    else if (barrier != NULL || (evidence->from_start && evidence->points_in_scope == 0))
+        check_add(checks, "Enforcement", "NOT_NEEDED",
+                  "no enforcement point for this resource was registered when it was revoked");
+    else
+        check_add(checks, "Enforcement", "MISSING",
+                  evidence->from_start
+                      ? "enforcement points were registered, and not all have confirmed in these records"
+                      : "these records don't tell which enforcement points had to confirm");
+}
+
+/* Adds a check for each exposure, whether the grant was revoked or has expired. */
+static void check_exposures(struct checks *checks, const struct evidence *evidence)
+{
+    char detail[EXPOSURE_TEXT_SIZE];
+    const char *id;
+    json_t *exposure;
+    json_object_foreach (evidence_exposures(evidence), id, exposure) {
+        const char *kind = audit_word(exposure, "kind"), *resolution = audit_word(exposure, "resolution");
+        const bool is_failure =
+            strcmp(kind, "SESSION") == 0 || strcmp(kind, "TRUNCATED") == 0 || strcmp(kind, "UNCONFIRMED") == 0;
+        exposure_describe(exposure, detail);
+        if (*resolution == '\0') {
+            check_add(checks, "Exposure", is_failure ? "OPEN" : "NOT_ENDED", detail);
+            checks->complete = false;
+            checks->not_ended = true;
+        } else if (strcmp(resolution, "REPLACED") != 0) {
+            check_add(checks, "Exposure", exposure_is_attested(exposure) ? "ATTESTED" : "PRESENT", detail);
+        }
+    }
+}
+
+/* A document that omits records must say so. */
+static void check_timeline(struct checks *checks, const struct evidence *evidence)
+{
+    char detail[DETAIL];
+    if (evidence->untold == 0)
+        return;
+    snprintf(detail, sizeof detail, "%" PRIu64 " further records are not shown; lapse audit query --grant lists them",
+             evidence->untold);
+    check_add(checks, "Timeline", "MISSING", detail);
+}
+
+static void check_review(struct checks *checks, const struct evidence *evidence)
+{
+    if (!json_is_true(audit_member(evidence->grant, "break_glass")) ||
+        audit_number(evidence->grant, "activated_ms") == 0) {
+        check_add(checks, "Review", "NOT_NEEDED", "this was not break-glass access");
+        return;
+    }
+    if (evidence->review == NULL)
+        check_add(checks, "Review", "MISSING", "break-glass, and no review is recorded");
+    else if (audit_number(evidence->review, "closed_ms") == 0)
+        check_add(checks, "Review", json_is_true(audit_member(evidence->review, "overdue")) ? "MISSING" : "OPEN",
+                  json_is_true(audit_member(evidence->review, "overdue")) ? "overdue" : "it is still open");
+    else
+        check_add(checks, "Review", "PRESENT", audit_word(evidence->review, "verdict"));
+}
+
+/* ---- Parts of the document */
+
+static json_t *approvals_json(const struct evidence *evidence)
+{
+    json_t *approvals = audit_member(evidence->grant, "approvals");
+    return approvals == NULL ? json_array() : json_deep_copy(approvals);
+}
+
+int evidence_compare_sessions(const void *a, const void *b)
+{
+    int64_t x = audit_number(*(json_t *const *)a, "began_ms"), y = audit_number(*(json_t *const *)b, "began_ms");
+    return (x > y) - (x < y);
+}
+
+json_t *evidence_sorted(json_t *array, int (*compare)(const void *, const void *))
+{
+    const size_t n = json_array_size(array);
+    json_t **all = calloc(n + 1, sizeof *all);
+    CHECK(all != NULL);
+    for (size_t i = 0; i < n; i++)
+        all[i] = json_incref(json_array_get(array, i));
+    qsort(all, n, sizeof *all, compare);
+    for (size_t i = 0; i < n; i++)
+        json_array_set_new(array, i, all[i]);
+    free(all);
+    return array;
+}
+
+static json_t *sessions_json(const struct evidence *evidence)
+{
+    json_t *array = json_array(), *session;
+    int64_t ended_ms = audit_number(evidence->end, "time_ms");
+    const char *id;
+    json_object_foreach (evidence->sessions, id, session) {
+        json_t *copy = json_deep_copy(session);
+        const json_t *termination = find_termination(evidence, session);
+        char text[TERMINATION_SIZE];
+        json_object_del(copy, "reported_revision");
+        if (termination != NULL)
+            json_object_set_new(copy, "termination", json_string(describe_termination(termination, text)));
+        int64_t late_ms = session_end_late_ms(evidence->leases, copy, ended_ms);
+        if (late_ms != 0)
+            json_object_set_new(copy, "after_end_ms", json_integer(late_ms));
+        if (*call_verdict(copy) != '\0')
+            json_object_set_new(copy, "verdict", json_string(call_verdict(copy)));
+        if (audit_number(copy, "barrier") != 0 && (uint64_t)audit_number(copy, "barrier") == evidence->barrier)
+            json_object_set_new(copy, "after_ms", json_integer(max_i64(0, audit_number(copy, "ended_ms") - ended_ms)));
+        json_array_append_new(array, copy);
+    }
+    return evidence_sorted(array, evidence_compare_sessions);
+}
+
+/* The receipts for the grant's barrier. */
+static json_t *receipts_json(const struct evidence *evidence)
+{
+    json_t *array = json_array(), *receipt;
+    int64_t from_ms = audit_number(evidence->end, "time_ms");
+    size_t i;
+    json_array_foreach (evidence->receipts, i, receipt) {
+        if ((uint64_t)audit_number(receipt, "barrier") != evidence->barrier)
+            continue;
+        json_t *copy = json_deep_copy(receipt);
+        json_object_set_new(copy, "after_ms", json_integer(audit_number(copy, "time_ms") - from_ms));
+        json_array_append_new(array, copy);
+    }
+    return array;
+}
+
+static const char *via_of(const struct evidence *evidence)
+{
+    if (strcmp(audit_text(evidence->end, "reason"), AUDIT_PARENT_ENDED) == 0)
+        return "the end of a grant above it";
+    /* A bulk revocation's barrier has the revision of its beginning. */
+    return evidence->barrier < evidence->end_revision ? "a revocation of many" : "its own end";
+}
+
+static json_t *enforcement_json(const struct evidence *evidence)
+{
+    const json_t *barrier = barrier_of(evidence);
+    json_t *receipts = receipts_json(evidence);
+    if (barrier == NULL && json_array_size(receipts) == 0) {
+        json_decref(receipts);
+        return json_null();
+    }
+    json_t *json = barrier == NULL ? json_object() : json_deep_copy(barrier);
+    json_object_del(json, "exposures_followed");
+    if (!has_outcome(evidence, barrier, ""))
+        json_object_set_new(json, "current_outcome", json_string(evidence_outcome(evidence, barrier)));
+    json_object_set_new(json, "via", json_string(via_of(evidence)));
+    json_object_set_new(json, "receipts", receipts);
+    return json;
+}
+
+/* An exposure also lists the grants of other subjects, which do not belong in this document. */
+static json_t *exposures_json(const struct evidence *evidence)
+{
+    json_t *array = json_array(), *exposure;
+    const char *id;
+    json_object_foreach (evidence_exposures(evidence), id, exposure) {
+        json_t *copy = json_deep_copy(exposure);
+        json_object_del(copy, "grants");
+        json_array_append_new(array, copy);
+    }
+    return array;
+}
+
+static json_t *policy_json(const struct evidence *evidence)
+{
+    const json_t *grant = evidence->grant;
+    json_t *json =
+        json_pack("{s:s, s:I, s:s, s:b, s:b}", "name", audit_text(grant, "policy"), "version",
+                  (json_int_t)audit_number(grant, "policy_version"), "rule", audit_text(grant, "rule"), "automatic",
+                  json_is_true(audit_member(grant, "automatic")), "built_in", *audit_text(grant, "policy") == '\0');
+    if (evidence->policy != NULL)
+        json_object_update_missing(json, evidence->policy);
+    return json;
+}
+
+static json_t *receipt_entry(const json_t *receipt)
+{
+    char title[512];
+    snprintf(title, sizeof title, "%s: %s, after %" PRId64 " ms", audit_text(receipt, "point"),
+             audit_word(receipt, "level"), audit_number(receipt, "after_ms"));
+    return json_pack("{s:I, s:I, s:I, s:s, s:s, s:s, s:o, s:s, s:s}", "revision",
+                     (json_int_t)audit_number(receipt, "record"), "epoch", (json_int_t)audit_number(receipt, "epoch"),
+                     "time_ms", (json_int_t)audit_number(receipt, "time_ms"), "type", "EVENT_RECEIPTS", "kind",
+                     "enforcement", "actor", "", "title", audit_cut_text(title), "detail",
+                     audit_text(receipt, "reason"), "hash", audit_text(receipt, "hash"));
+}
+
+/* Inserts the receipts into the timeline. */
+static json_t *timeline_json(const struct evidence *evidence)
+{
+    json_t *timeline = json_deep_copy(evidence->timeline), *receipts = receipts_json(evidence), *receipt;
+    size_t i, at = 0;
+    json_array_foreach (receipts, i, receipt) {
+        while (at < json_array_size(timeline) &&
+               audit_number(json_array_get(timeline, at), "revision") <= audit_number(receipt, "record"))
+            at++;
+        json_array_insert_new(timeline, at, receipt_entry(receipt));
+    }
+    json_decref(receipts);
+    return timeline;
+}
+
+static json_t *proof_json(const struct evidence_proof *proof)
+{
+    return json_pack("{s:b, s:s, s:s, s:I, s:I, s:I, s:I}", "verified", proof->verified, "text", proof->text, "cluster",
+                     proof->cluster, "from_revision", (json_int_t)proof->from, "signed_to",
+                     (json_int_t)proof->signed_to, "signed_by", (json_int_t)proof->node_id, "signed_ms",
+                     (json_int_t)proof->signed_ms);
+}
+
+json_t *evidence_document(const struct evidence *evidence, const struct evidence_proof *proof, int64_t made_ms)
+{
+    static void (*const all[])(struct checks *, const struct evidence *) = {
+        check_request, check_policy,     check_decision,    check_access,    check_end,    check_sessions,
+        check_calls,   check_statements, check_enforcement, check_exposures, check_review, check_timeline};
+    struct checks checks = {json_array(), true, false};
+    CHECK(evidence->grant != NULL);
+    for (size_t i = 0; i < ARRAY_LEN(all); i++)
+        all[i](&checks, evidence);
+    check_add(&checks, "Chain", proof->verified ? "PRESENT" : "MISSING", proof->text);
+    json_t *uses = json_pack("{s:I, s:I, s:I}", "count", (json_int_t)audit_number(evidence->grant, "uses"), "first_ms",
+                             (json_int_t)evidence->uses_first_ms, "last_ms", (json_int_t)evidence->uses_last_ms);
+    json_t *document =
+        json_pack("{s:s, s:I, s:b, s:b, s:O, s:o, s:o, s:o, s:o, s:o, s:O, s:O, s:O, s:o, s:o, s:o}", "evidence",
+                  evidence->id, "made_ms", (json_int_t)made_ms, "complete", checks.complete, "not_ended",
+                  checks.not_ended, "grant", evidence->grant, "policy", policy_json(evidence), "approvals",
+                  approvals_json(evidence), "sessions", sessions_json(evidence), "uses", uses, "enforcement",
+                  enforcement_json(evidence), "review", evidence->review == NULL ? json_null() : evidence->review,
+                  "end", evidence->end == NULL ? json_null() : evidence->end, "locks", evidence->locks, "timeline",
+                  timeline_json(evidence), "checks", checks.array, "proof", proof_json(proof));
+    CHECK(document != NULL);
+    json_object_set(document, "use", evidence->use);
+    json_object_set_new(document, "exposures", exposures_json(evidence));
+    if (evidence->task != NULL)
+        task_story_extend(evidence->task, proof, document);
+    return document;
+}

@@ -1,0 +1,55 @@
+#include "client/audit/reports/calls.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "client/audit/auditor/audit_event.h"
+
+static bool is(const json_t *session, const char *call_end)
+{
+    return strcmp(audit_text(session, "call_end"), call_end) == 0;
+}
+
+static bool has_ended(const json_t *session)
+{
+    return is(session, "CALL_ANSWERED") || is(session, "CALL_KILLED") || is(session, "CALL_UNSENT");
+}
+
+/* Also for a verdict of a later release. */
+bool call_may_go_on(const json_t *session)
+{
+    return audit_member(session, "call_end") != NULL && !is(session, "CALL_END_UNSPECIFIED") && !has_ended(session);
+}
+
+const char *call_verdict(const json_t *session)
+{
+    return has_ended(session) ? "ended" : call_may_go_on(session) ? "asked to stop" : "";
+}
+
+const char *call_detail(const json_t *session)
+{
+    const char *record = audit_text(session, "record");
+    return *record != '\0'                ? record
+           : is(session, "CALL_ANSWERED") ? "its result has arrived"
+           : is(session, "CALL_KILLED")   ? "all processes of the server are dead"
+           : is(session, "CALL_UNSENT")   ? "it never reached the server"
+           : call_may_go_on(session)      ? "no result has arrived"
+                                          : "";
+}
+
+void call_sum_add(struct call_sum *sum, const json_t *session)
+{
+    sum->ended += has_ended(session);
+    sum->asked += call_may_go_on(session);
+    if (sum->advisory == NULL && *audit_text(session, "advisory") != '\0')
+        sum->advisory = audit_text(session, "advisory");
+}
+
+const char *call_sum_text(const struct call_sum *sum, char text[CALL_SUM_SIZE])
+{
+    int len = snprintf(text, CALL_SUM_SIZE, "%zu call%s ended", sum->ended, sum->ended == 1 ? " has" : "s have");
+    if (sum->asked > 0)
+        (void)snprintf(text + len, CALL_SUM_SIZE - (size_t)len, ", %zu %s asked to stop and may go on", sum->asked,
+                       sum->asked == 1 ? "was" : "were");
+    return text;
+}

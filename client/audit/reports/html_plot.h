@@ -1,0 +1,35 @@
+/* Plots as inline SVG for html_page.h: bars and timelines. No script, no library. */
+#ifndef LAPSE_CLIENT_AUDIT_REPORTS_HTML_PLOT_H
+#define LAPSE_CLIENT_AUDIT_REPORTS_HTML_PLOT_H
+
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#define PLOT_WIDTH 900
+
+/* Begin and end a plot of `height` pixels, for other kinds of plot. `title` is for screen readers. */
+void plot_begin(FILE *out, const char *title, double height);
+void plot_end(FILE *out);
+/* Draws a label. `anchor` is "start", "middle" or "end". */
+void plot_text(FILE *out, double x, double y, const char *anchor, const char *text);
+
+struct plot_bar {
+    const char *label;
+    int64_t value;
+};
+
+/* Draws bars with their values above and labels below; leaves out labels that would overlap. `title` describes the
+ * plot, also for screen readers. */
+void plot_bars(FILE *out, const char *title, const struct plot_bar *bars, size_t n);
+
+struct plot_span {
+    const char *label;
+    int64_t from_ms, to_ms; /* equal: a moment */
+    const char *tone;       /* "wait", "open", "use", "end" */
+};
+
+/* Draws a timeline: a row for each span. */
+void plot_spans(FILE *out, const char *title, const struct plot_span *spans, size_t n);
+
+#endif

@@ -1,0 +1,237 @@
+/* Standing access beside Lapse: what proxies and provisioners have found at their databases, at the end of the period.
+ *
+ * A record has the changes only, and how many findings there are then. So a list is put together from all records, and
+ * the count shows when some are missing. "Nothing" is said only of a complete scan that is recent. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/html_page.h"
+#include "client/audit/reports/report_internal.h"
+#include "client/lib/text/output_table.h"
+
+#define TITLE "Standing access beside Lapse"
+#define NO_SCANS "Not known: no proxy or provisioner has reported about a database."
+#define FIRST_SEEN "Databases don't keep when something was given: \"first seen\" is when Lapse first found it."
+
+static json_t *finding_json(const json_t *finding)
+{
+    return json_pack("{s:s, s:s, s:s, s:b, s:I}", "kind", audit_text(finding, "kind"), "account",
+                     audit_text(finding, "account"), "detail", audit_text(finding, "detail"), "expected",
+                     json_is_true(audit_member(finding, "expected")), "first_seen_ms",
+                     (json_int_t)audit_number(finding, "first_seen_ms"));
+}
+
+void report_take_standing(struct report *report, const json_t *event)
+{
+    json_t *scan = audit_member(event, "standing"), *change;
+    json_t *entry = report_row_of(report->scans, audit_text(scan, "name"));
+    const int64_t time_ms = audit_number(event, "time_ms");
+    char key[LIMIT_POLICY + LIMIT_STANDING_ACCOUNT + LIMIT_REASON + 3];
+    size_t i;
+    /* The cluster had forgotten the database, and begins a new list. */
+    if (audit_number(entry, "scan.first_ms") != audit_number(scan, "first_ms"))
+        json_object_del(entry, "findings");
+    json_object_set(entry, "scan", scan);
+    json_t *findings = report_row_of(entry, "findings"), *gone = report_row_of(entry, "gone");
+    json_array_foreach (audit_member(scan, "changes"), i, change) {
+        json_t *finding = finding_json(change);
+        snprintf(key, sizeof key, "%s\n%s\n%s", audit_text(change, "kind"), audit_text(change, "account"),
+                 audit_text(change, "detail"));
+        if (!json_is_true(audit_member(change, "gone"))) {
+            json_object_set_new(findings, key, finding);
+            continue;
+        }
+        json_object_del(findings, key);
+        json_object_set_new(finding, "gone_ms", json_integer(time_ms));
+        /* From a list that is cut short a finding may go only to make room. */
+        if (report_in_period(report, time_ms) && *audit_text(scan, "problem") == '\0') {
+            report_count_in(entry, "n_gone");
+            if (json_object_size(gone) < REPORT_LIST)
+                json_object_set(gone, key, finding);
+        }
+        json_decref(finding);
+    }
+}
+
+/* ---- The document */
+
+static size_t rank_of(const json_t *finding)
+{
+    static const char *const kinds[] = {"left", "superuser", "login", "membership", "owner", "default"};
+    size_t i = 0;
+    while (i < ARRAY_LEN(kinds) && strcmp(kinds[i], audit_text(finding, "kind")) != 0)
+        i++;
+    return json_is_true(audit_member(finding, "expected")) ? ARRAY_LEN(kinds) + 1 + i : i;
+}
+
+static int compare_findings(const void *first, const void *second)
+{
+    const json_t *a = *(json_t *const *)first, *b = *(json_t *const *)second;
+    int order = (int)rank_of(a) - (int)rank_of(b);
+    order = order != 0 ? order : strcmp(audit_text(a, "account"), audit_text(b, "account"));
+    return order != 0 ? order : strcmp(audit_text(a, "detail"), audit_text(b, "detail"));
+}
+
+/* The most urgent first, what is expected last. */
+static json_t *sorted(json_t *findings)
+{
+    json_t **all = mem_calloc(json_object_size(findings) + 1, sizeof *all), *array = json_array(), *finding;
+    const char *key;
+    size_t n = 0;
+    json_object_foreach (findings, key, finding)
+        all[n++] = finding;
+    qsort(all, n, sizeof *all, compare_findings);
+    for (size_t i = 0; i < n; i++)
+        json_array_append(array, all[i]);
+    free(all);
+    return array;
+}
+
+/* Returns "COMPLETE", "INCOMPLETE" or "SILENT", and writes why it isn't the first. */
+static const char *judge(const json_t *scan, size_t n_known, int64_t end_ms, char *why, size_t size)
+{
+    char clock[AUDIT_CLOCK_SIZE];
+    if (end_ms - audit_number(scan, "reported_ms") > 2 * audit_number(scan, "every_ms")) {
+        snprintf(why, size, "nothing has been reported since %s",
+                 audit_clock(audit_number(scan, "reported_ms"), clock));
+        return "SILENT";
+    }
+    snprintf(why, size, "%s",
+             *audit_text(scan, "problem") != '\0'       ? audit_text(scan, "problem")
+             : json_is_true(audit_member(scan, "more")) ? "only a part of the changes has been reported"
+             : audit_number(scan, "findings") != (int64_t)n_known
+                 ? "some findings were reported before the first of these records"
+                 : "");
+    return *why == '\0' ? "COMPLETE" : "INCOMPLETE";
+}
+
+static json_t *database_json(const json_t *entry, int64_t end_ms)
+{
+    const json_t *scan = audit_member(entry, "scan");
+    json_t *findings = sorted(audit_member(entry, "findings")), *finding;
+    char why[LIMIT_REASON + 1], clock[AUDIT_CLOCK_SIZE];
+    size_t i, n_expected = 0;
+    json_array_foreach (findings, i, finding)
+        n_expected += json_is_true(audit_member(finding, "expected"));
+    const size_t n = json_array_size(findings) - n_expected;
+    const char *state = judge(scan, json_array_size(findings), end_ms, why, sizeof why);
+    const int64_t complete_ms = audit_number(scan, "complete_ms");
+    json_t *summary =
+        *why == '\0'
+            ? json_sprintf("%zu found, and %zu expected; reported %s", n, n_expected, audit_clock(complete_ms, clock))
+            : json_sprintf("NOT KNOWN: %s. Listed so far: %zu, and %zu expected; last complete: %s", why, n, n_expected,
+                           complete_ms == 0 ? "never" : audit_clock(complete_ms, clock));
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o?, s:I, s:I, s:I, s:I, s:o, s:I, s:o}", "resource",
+                     audit_text(scan, "resource"), "database", audit_text(scan, "database"), "program",
+                     audit_text(scan, "program"), "reported_by", audit_text(scan, "reported_by"), "state", state,
+                     "summary", summary, "reported_ms", (json_int_t)audit_number(scan, "reported_ms"), "complete_ms",
+                     (json_int_t)complete_ms, "found", (json_int_t)n, "expected", (json_int_t)n_expected, "findings",
+                     findings, "gone_count", (json_int_t)audit_number(entry, "n_gone"), "gone",
+                     sorted(audit_member(entry, "gone")));
+}
+
+json_t *report_standing_json(const struct report *report, int64_t from_ms, int64_t end_ms)
+{
+    json_t *array = json_array(), *entry;
+    const char *name;
+    json_object_foreach (report->scans, name, entry) {
+        if (from_ms - audit_number(entry, "scan.reported_ms") < LIMIT_STANDING_KEPT_MS)
+            json_array_append_new(array, database_json(entry, end_ms));
+    }
+    return array;
+}
+
+/* ---- As text, and as a page */
+
+static const char *const titles[] = {"Kind", "Account", "What it has", "First seen", "Gone"};
+
+/* `clocks` holds the last two. */
+static void cells_of(const json_t *finding, const char *cells[5], char clocks[2][AUDIT_CLOCK_SIZE])
+{
+    cells[0] = audit_text(finding, "kind");
+    cells[1] = audit_text(finding, "account");
+    cells[2] = audit_text(finding, "detail");
+    cells[3] = audit_clock(audit_number(finding, "first_seen_ms"), clocks[0]);
+    cells[4] = audit_clock(audit_number(finding, "gone_ms"), clocks[1]);
+}
+
+static void print_lines(FILE *out, const json_t *findings, int64_t n)
+{
+    static const char *const heads[] = {"KIND", "ACCOUNT", "FIRST SEEN", "WHAT IT HAS"};
+    struct output_table *table = output_table_new(4, heads);
+    char clocks[2][AUDIT_CLOCK_SIZE];
+    const char *cells[5];
+    for (size_t i = 0; (int64_t)i < n && i < REPORT_LIST; i++) {
+        cells_of(json_array_get(findings, i), cells, clocks);
+        output_table_texts(table, cells[0], cells[1], cells[3], cells[2], NULL);
+    }
+    if (n > 0)
+        output_table_print(table, out, "");
+    if (n > REPORT_LIST)
+        fprintf(out, "  and %" PRId64 " more: the JSON and the page have all\n", n - REPORT_LIST);
+    output_table_free(table);
+}
+
+void report_print_standing_text(FILE *out, const json_t *databases)
+{
+    size_t i;
+    json_t *database;
+    fprintf(out, "\n" TITLE "\n  %s\n", json_array_size(databases) == 0 ? NO_SCANS : FIRST_SEEN);
+    json_array_foreach (databases, i, database) {
+        fputs("\n  ", out);
+        output_text(out, audit_text(database, "resource"));
+        fputs(", by ", out);
+        output_text(out, audit_text(database, "reported_by"));
+        fputs(": ", out);
+        output_text(out, audit_text(database, "summary"));
+        fprintf(out, "; gone in the period: %" PRId64 "\n", audit_number(database, "gone_count"));
+        print_lines(out, audit_member(database, "findings"), audit_number(database, "found"));
+    }
+}
+
+static void print_table(FILE *out, const char *lead, const json_t *findings, size_t from, size_t to, int n_columns)
+{
+    char clocks[2][AUDIT_CLOCK_SIZE];
+    const char *cells[5];
+    if (from == to)
+        return;
+    if (lead != NULL)
+        html_paragraph(out, lead);
+    html_table(out, n_columns, titles);
+    for (size_t i = from; i < to; i++) {
+        cells_of(json_array_get(findings, i), cells, clocks);
+        html_cells(out, n_columns, cells);
+    }
+    html_table_end(out);
+}
+
+void report_print_standing_html(FILE *out, const json_t *databases)
+{
+    size_t i;
+    json_t *database;
+    html_section(out, TITLE);
+    html_paragraph(out, json_array_size(databases) == 0 ? NO_SCANS : FIRST_SEEN);
+    json_array_foreach (databases, i, database) {
+        const json_t *findings = audit_member(database, "findings"), *gone = audit_member(database, "gone");
+        const size_t n = (size_t)audit_number(database, "found");
+        fputs("<h3>", out);
+        html_text(out, audit_text(database, "resource"));
+        fputs("</h3>\n", out);
+        html_facts(out);
+        html_fact(out, "Result", audit_text(database, "summary"));
+        html_fact(out, "Reported by", audit_text(database, "reported_by"));
+        html_facts_end(out);
+        print_table(out, NULL, findings, 0, n, 4);
+        print_table(out, "Expected, by the settings of the enforcement point:", findings, n, json_array_size(findings),
+                    4);
+        print_table(out,
+                    audit_number(database, "gone_count") > (int64_t)json_array_size(gone)
+                        ? "Some of what has gone in the period:"
+                        : "Gone in the period:",
+                    gone, 0, json_array_size(gone), 5);
+    }
+    html_section_end(out);
+}

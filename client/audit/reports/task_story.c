@@ -1,0 +1,337 @@
+/* Gathers a task's records, and joins its grants' documents.
+ *
+ *   a record about one grant ----------> that grant's evidence; an end also goes to the grants that may lie below it
+ *   about a barrier or a revocation ---> the evidence of each grant that has ended
+ *   about the task --------------------> its own timeline, and its refusals */
+#include "client/audit/reports/task_story.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/audit_evidence_internal.h"
+#include "client/audit/reports/calls.h"
+
+#define DETAIL 1024
+/* Grants whose faults are told one by one. */
+#define FAULTS_SHOWN 20
+
+struct task_story {
+    json_t *task;             /* as of its last record */
+    json_t *timeline;         /* of the task's own records */
+    json_t *refused;          /* what was refused or held, in order */
+    json_t *places;           /* in `grants`, by id */
+    struct evidence **grants; /* all but the first one, in the order of their requests */
+    size_t n, capacity;
+};
+
+void task_story_free(struct task_story *story)
+{
+    if (story == NULL)
+        return;
+    for (size_t i = 0; i < story->n; i++)
+        evidence_free(story->grants[i]);
+    json_t *const all[] = {story->task, story->timeline, story->refused, story->places};
+    for (size_t i = 0; i < ARRAY_LEN(all); i++)
+        json_decref(all[i]);
+    free(story->grants);
+    free(story);
+}
+
+uint64_t task_story_first(const struct task_story *story)
+{
+    return (uint64_t)audit_number(json_array_get(story->timeline, 0), "revision");
+}
+
+/* ---- Gathering */
+
+/* `about` is a refusal or a grant. `what`: "refused" or "held". */
+static void note_refused(struct task_story *story, const json_t *event, const json_t *about, const char *what,
+                         const char *reason)
+{
+    json_array_append_new(story->refused,
+                          json_pack("{s:I, s:I, s:s, s:s, s:s, s:s, s:s}", "revision",
+                                    (json_int_t)audit_number(event, "revision"), "time_ms",
+                                    (json_int_t)audit_number(event, "time_ms"), "what", what, "subject",
+                                    audit_text(about, "subject"), "resource", audit_text(about, "resource"), "by",
+                                    audit_text(about, "by"), "reason", reason));
+}
+
+static void take_task(struct task_story *story, const struct lapse_audit_record *record, const json_t *event)
+{
+    const json_t *task = audit_member(event, "task"), *refusals = audit_member(task, "refusals");
+    const char *type = audit_text(event, "type"), *by = audit_text(task, "ended_by");
+    char title[DETAIL];
+    json_t *entry;
+    json_decref(story->task);
+    story->task = json_deep_copy(task);
+    if (strcmp(type, "EVENT_TASK_BEGAN") == 0) {
+        snprintf(title, sizeof title, "The task of %s began", audit_text(task, "agent"));
+        entry = evidence_entry(record, event, "request", title, audit_text(task, "description"));
+    } else if (strcmp(type, "EVENT_TASK_ENDED") == 0) {
+        snprintf(title, sizeof title, "The task ended: %s%s%s", audit_word(task, "state"), *by == '\0' ? "" : " by ",
+                 by);
+        entry = evidence_entry(record, event, "end", title, audit_text(task, "reason"));
+    } else {
+        const json_t *refusal = json_array_get(refusals, json_array_size(refusals) - 1);
+        note_refused(story, event, refusal, "refused", audit_text(refusal, "reason"));
+        if (*audit_text(refusal, "grant_id") != '\0') /* its grant's own record follows */
+            return;
+        snprintf(title, sizeof title, "%s on %s: Refused", audit_text(refusal, "subject"),
+                 audit_text(refusal, "resource"));
+        entry = evidence_entry(record, event, "decision", title, audit_text(refusal, "reason"));
+    }
+    json_array_append_new(story->timeline, entry);
+}
+
+/* It begins too late to know parents, enforcement points and exposures, so it shares them with the first grant. */
+static void add_grant(const struct evidence *first, const char *id)
+{
+    struct task_story *story = first->task;
+    struct evidence *grant = evidence_new(id, false);
+    json_t **const own[] = {&grant->parents, &grant->points, &grant->leases, &grant->exposures};
+    json_t *const shared[] = {first->parents, first->points, first->leases, first->exposures};
+    for (size_t i = 0; i < ARRAY_LEN(own); i++) {
+        json_decref(*own[i]);
+        *own[i] = json_incref(shared[i]);
+    }
+    json_object_set_new(story->places, id, json_integer((json_int_t)story->n));
+    ARRAY_GROW(story->grants, story->n, story->capacity);
+    story->grants[story->n++] = grant;
+}
+
+static struct evidence *find_grant(const struct task_story *story, const char *id)
+{
+    const json_t *place = json_object_get(story->places, id);
+    return place == NULL ? NULL : story->grants[json_integer_value(place)];
+}
+
+static void take_grant(const struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
+{
+    const json_t *grant = audit_member(event, "grant");
+    const char *id = audit_text(grant, "id"), *task_id = first->id;
+    struct task_story *story = first->task;
+    if (strcmp(audit_text(event, "type"), "EVENT_REQUESTED") == 0 &&
+        strcmp(audit_text(grant, "task_id"), task_id) == 0) {
+        if (strcmp(id, task_id) != 0 && find_grant(story, id) == NULL)
+            add_grant(first, id);
+        if (json_is_true(audit_member(grant, "held")))
+            note_refused(story, event, grant, "held",
+                         *audit_text(grant, "held_reason") != '\0' ? audit_text(grant, "held_reason")
+                                                                   : "its subject has asked for much lately");
+    }
+    struct evidence *own = find_grant(story, id);
+    if (own != NULL)
+        evidence_add(own, record, event);
+    for (size_t i = 0; audit_member(event, "barrier_id") != NULL && i < story->n; i++)
+        if (story->grants[i]->end == NULL && json_object_get(first->parents, story->grants[i]->id) != NULL)
+            evidence_take_family(story->grants[i], event);
+}
+
+void task_story_add(struct evidence *first, const struct lapse_audit_record *record, const json_t *event)
+{
+    static const char *const of_grant[] = {"session.grant_id", "use.grant_id", "review.name"};
+    const char *id = first->id;
+    const bool is_own = strcmp(audit_text(event, "task.id"), id) == 0;
+    if (first->task == NULL && is_own && strcmp(audit_text(event, "type"), "EVENT_TASK_BEGAN") == 0) {
+        first->task = mem_calloc(1, sizeof *first->task);
+        *first->task = (struct task_story){.timeline = json_array(), .refused = json_array(), .places = json_object()};
+    }
+    struct task_story *story = first->task;
+    if (story == NULL)
+        return;
+    if (is_own)
+        take_task(story, record, event);
+    if (audit_member(event, "grant") != NULL)
+        take_grant(first, record, event);
+    for (size_t i = 0; i < ARRAY_LEN(of_grant); i++)
+        if (find_grant(story, audit_text(event, of_grant[i])) != NULL)
+            evidence_add(find_grant(story, audit_text(event, of_grant[i])), record, event);
+    const bool enforces = audit_member(event, "receipts") != NULL || audit_member(event, "barrier") != NULL ||
+                          audit_member(event, "sweep") != NULL;
+    for (size_t i = 0; enforces && i < story->n; i++)
+        if (json_object_size(story->grants[i]->named) > 0)
+            evidence_add(story->grants[i], record, event);
+}
+
+/* ---- Joining */
+
+struct joining {
+    json_t *document;
+    json_t *grants, *timeline, *sessions;
+    json_t *told; /* entries about enforcement, and findings, which many grants have in common */
+    size_t faults;
+    bool complete, not_ended;
+};
+
+static void add_check(struct joining *joining, const char *what, const char *standing, const char *detail)
+{
+    json_t *checks = audit_member(joining->document, "checks");
+    /* The chain stays the last one. */
+    json_array_insert_new(
+        checks, json_array_size(checks) - 1,
+        json_pack("{s:s, s:s, s:o}", "what", what, "standing", standing, "detail", audit_cut_text(detail)));
+    joining->complete = joining->complete && strcmp(standing, "MISSING") != 0 && strcmp(standing, "OPEN") != 0;
+}
+
+/* Calls have a table of their own, and what a rule allows at once is one step. */
+static void join_timeline(struct joining *joining, const json_t *of_grant)
+{
+    const json_t *grant = audit_member(of_grant, "grant");
+    const bool automatic = json_is_true(audit_member(grant, "automatic"));
+    char title[DETAIL];
+    size_t i;
+    json_t *entry;
+    json_array_foreach (audit_member(of_grant, "timeline"), i, entry) {
+        const char *kind = audit_text(entry, "kind"), *type = audit_text(entry, "type");
+        if (strcmp(kind, "enforcement") == 0) {
+            snprintf(title, sizeof title, "%" PRId64 " %.*s", audit_number(entry, "revision"),
+                     (int)strcspn(audit_text(entry, "title"), ","), audit_text(entry, "title"));
+            if (json_object_get(joining->told, title) == NULL)
+                json_array_append(joining->timeline, entry);
+            json_object_set_new_nocheck(joining->told, title, json_true());
+        } else if (strcmp(type, "EVENT_TOKEN_SET") == 0 ||
+                   (strcmp(kind, "access") != 0 && !(automatic && strcmp(type, "EVENT_APPROVED") == 0))) {
+            snprintf(title, sizeof title, "%s on %s: %s", audit_text(grant, "subject"), audit_text(grant, "resource"),
+                     audit_text(entry, "title"));
+            json_object_set_new(entry, "title", audit_cut_text(title));
+            json_object_set(entry, "grant_id", audit_member(grant, "id"));
+            json_array_append(joining->timeline, entry);
+        }
+    }
+}
+
+static void join_grant(struct joining *joining, const json_t *of_grant)
+{
+    const json_t *grant = audit_member(of_grant, "grant");
+    json_t *row = json_deep_copy(grant), *session;
+    size_t i;
+    json_object_set_new(row, "sessions", json_integer((json_int_t)json_array_size(audit_member(of_grant, "sessions"))));
+    json_array_append_new(joining->grants, row);
+    json_array_foreach (audit_member(of_grant, "sessions"), i, session) {
+        json_object_set(session, "subject", audit_member(grant, "subject"));
+        json_object_set(session, "resource", audit_member(grant, "resource"));
+        json_array_append(joining->sessions, session);
+    }
+    join_timeline(joining, of_grant);
+}
+
+/* Whether the same has been found of another grant. */
+static bool is_told(struct joining *joining, const json_t *check)
+{
+    const bool told = json_object_get(joining->told, audit_text(check, "detail")) != NULL;
+    json_object_set_new(joining->told, audit_text(check, "detail"), json_true());
+    return told;
+}
+
+static void join_checks(struct joining *joining, const json_t *of_grant)
+{
+    char detail[DETAIL];
+    size_t i;
+    json_t *check;
+    const bool goes_on = json_is_null(audit_member(of_grant, "end"));
+    joining->complete = joining->complete && json_is_true(audit_member(of_grant, "complete"));
+    joining->not_ended = joining->not_ended || json_is_true(audit_member(of_grant, "not_ended"));
+    json_array_foreach (audit_member(of_grant, "checks"), i, check) {
+        const char *standing = audit_text(check, "standing"), *what = audit_text(check, "what");
+        if ((strcmp(standing, "PRESENT") == 0 && strcmp(what, "Enforcement") != 0) ||
+            strcmp(standing, "NOT_NEEDED") == 0 || strcmp(what, "Calls") == 0 ||
+            (goes_on && strcmp(standing, "OPEN") == 0) || is_told(joining, check) || ++joining->faults > FAULTS_SHOWN)
+            continue;
+        snprintf(detail, sizeof detail, "grant %s: %s", audit_text(of_grant, "evidence"), audit_text(check, "detail"));
+        add_check(joining, what, standing, detail);
+    }
+}
+
+/* Keeps the first grant's checks that say something of the task, and notes that they are told. */
+static void begin_checks(struct joining *joining)
+{
+    json_t *checks = audit_member(joining->document, "checks");
+    for (size_t i = json_array_size(checks); i-- > 0;) {
+        const json_t *check = json_array_get(checks, i);
+        if (strcmp(audit_text(check, "standing"), "NOT_NEEDED") == 0 || strcmp(audit_text(check, "what"), "Calls") == 0)
+            json_array_remove(checks, i);
+        else
+            (void)is_told(joining, check);
+    }
+}
+
+/* The task's last record counts its requests. So a grant that is left out, or that the reader may not see, is noticed. */
+static void check_task(struct joining *joining, const struct task_story *story)
+{
+    const size_t found = story->n + 1, counted = (size_t)audit_number(story->task, "requests") + 1;
+    const bool ended = audit_number(story->task, "ended_ms") != 0;
+    char detail[DETAIL];
+    size_t i, live = 0;
+    json_t *grant, *session;
+    json_array_foreach (joining->grants, i, grant)
+        live += audit_number(grant, "ended_ms") == 0;
+    struct call_sum calls = {0};
+    json_array_foreach (joining->sessions, i, session)
+        call_sum_add(&calls, session);
+    if (calls.ended + calls.asked > 0)
+        add_check(joining, "Calls", calls.asked > 0 && joining->not_ended ? "NOT_ENDED" : "PRESENT",
+                  call_sum_text(&calls, detail));
+    if (joining->faults > FAULTS_SHOWN) {
+        snprintf(detail, sizeof detail, "%zu more findings; `lapse evidence` tells each grant's by its id",
+                 joining->faults - FAULTS_SHOWN);
+        add_check(joining, "Other grants",
+                  !joining->complete   ? "MISSING"
+                  : joining->not_ended ? "NOT_ENDED"
+                                       : "PRESENT",
+                  detail);
+    }
+    if (found < counted)
+        snprintf(detail, sizeof detail, "it has %zu grants, and only %zu of them are among the records at hand",
+                 counted, found);
+    else
+        snprintf(detail, sizeof detail, "%zu grants, %zu of them without an end; %s", found, live,
+                 ended ? "its own end is recorded" : "no end of the task is recorded");
+    add_check(joining, "Task", found < counted ? "MISSING" : ended && live == 0 ? "PRESENT" : "OPEN", detail);
+}
+
+static int by_revision(const void *a, const void *b)
+{
+    const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
+    const int64_t first = audit_number(x, "revision"), second = audit_number(y, "revision");
+    return first != second ? (first > second) - (first < second)
+                           : strcmp(audit_text(x, "title"), audit_text(y, "title"));
+}
+
+void task_story_extend(const struct task_story *story, const struct evidence_proof *proof, json_t *document)
+{
+    struct joining joining = {.document = document,
+                              .grants = json_array(),
+                              .timeline = json_deep_copy(story->timeline),
+                              .sessions = json_array(),
+                              .told = json_object(),
+                              .complete = json_is_true(audit_member(document, "complete")),
+                              .not_ended = json_is_true(audit_member(document, "not_ended"))};
+    begin_checks(&joining);
+    join_grant(&joining, document);
+    for (size_t i = 0; i < story->n; i++) {
+        json_t *of_grant = evidence_document(story->grants[i], proof, audit_number(document, "made_ms"));
+        join_grant(&joining, of_grant);
+        join_checks(&joining, of_grant);
+        /* The first grant may have ended long before the task. */
+        if (audit_number(of_grant, "enforcement.id") != 0 &&
+            audit_number(of_grant, "enforcement.id") == audit_number(story->task, "barrier_id"))
+            json_object_set(document, "enforcement", audit_member(of_grant, "enforcement"));
+        json_decref(of_grant);
+    }
+    check_task(&joining, story);
+
+    json_t *task = json_deep_copy(story->task);
+    json_object_del(task, "refusals"); /* only the last ones */
+    json_object_set_new(task, "grants", joining.grants);
+    json_object_set(task, "refused", story->refused);
+    json_object_set_new(document, "task", task);
+    json_object_set_new(document, "timeline", evidence_sorted(joining.timeline, by_revision));
+    json_object_set_new(document, "sessions", evidence_sorted(joining.sessions, evidence_compare_sessions));
+    json_object_set_new(document, "complete", json_boolean(joining.complete));
+    json_object_set_new(document, "not_ended", json_boolean(joining.not_ended));
+    json_decref(joining.told);
+}

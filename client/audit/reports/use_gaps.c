@@ -1,0 +1,198 @@
+#include "client/audit/reports/use_gaps.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/limits.h"
+#include "proto/grant/grant.h"
+#include "proto/policy/power.h"
+
+/* A point that has said nothing for so long has missed its word that there is nothing to say. */
+#define SILENT_MS (3LL * LIMIT_USE_QUIET_MS)
+
+struct place {
+    char *id, *scope; /* patterns, a space between each */
+    int64_t registered_ms, lost_ms, through_ms;
+    int64_t ended_ms; /* 0: it is registered */
+    uint32_t lease_ms;
+    bool is_complete;
+};
+
+struct use_gaps {
+    struct place *places;
+    size_t n, capacity;
+    json_t *by_instance; /* index in `places` */
+    bool has_all, is_listed;
+    int64_t since_ms, until_ms;
+    const char *before; /* what is wrong with the time before `since_ms`; static */
+    /* The places that matter for the resource that was asked about last: of those that are registered and report, only the
+     * one that is furthest behind. */
+    char *resource;
+    const struct place **near, *slowest;
+    size_t n_near;
+    uint32_t longest_lease_ms;
+};
+
+struct use_gaps *use_gaps_new(void)
+{
+    struct use_gaps *gaps = mem_calloc(1, sizeof *gaps);
+    gaps->by_instance = json_object();
+    return gaps;
+}
+
+void use_gaps_free(struct use_gaps *gaps)
+{
+    if (gaps == NULL)
+        return;
+    for (size_t i = 0; i < gaps->n; i++) {
+        free(gaps->places[i].id);
+        free(gaps->places[i].scope);
+    }
+    json_decref(gaps->by_instance);
+    free(gaps->places);
+    free(gaps->resource);
+    free(gaps->near);
+    free(gaps);
+}
+
+/* ---- Gathering */
+
+static void put_point(struct use_gaps *gaps, const struct lapse_point *point, int64_t ended_ms)
+{
+    char instance[2 * sizeof(struct random_id) + 1] = "", scope[LIMIT_SCOPE_PATTERNS * (LIMIT_RESOURCE + 1) + 1] = "";
+    if (point->instance.len == sizeof(struct random_id))
+        slice_to_hex(slice_of(point->instance.data, point->instance.len), instance);
+    const json_t *index = json_object_get(gaps->by_instance, instance);
+    if (index == NULL) {
+        for (size_t i = 0; i < point->n_scope; i++)
+            snprintf(scope + strlen(scope), sizeof scope - strlen(scope), "%s%s", i == 0 ? "" : " ", point->scope[i]);
+        ARRAY_GROW(gaps->places, gaps->n, gaps->capacity);
+        json_object_set_new(gaps->by_instance, instance, json_integer((json_int_t)gaps->n));
+        gaps->places[gaps->n++] = (struct place){.id = mem_strdup(point->id), .scope = mem_strdup(scope)};
+    }
+    struct place *place = &gaps->places[index == NULL ? gaps->n - 1 : (size_t)json_integer_value(index)];
+    place->registered_ms = point->registered_ms;
+    place->lease_ms = point->lease_ms;
+    place->lost_ms = point->use_lost_ms;
+    place->through_ms = point->use_through_ms;
+    place->is_complete = point->use_complete;
+    place->ended_ms = ended_ms;
+    free(gaps->resource);
+    gaps->resource = NULL;
+}
+
+void use_gaps_add_point(struct use_gaps *gaps, const struct lapse_point *point)
+{
+    /* The entry of an absent point has no use reports. Its event POINT_ENDED has them. */
+    if (point->gone_ms == 0)
+        put_point(gaps, point, 0);
+}
+
+static void begin_at(struct use_gaps *gaps, int64_t time_ms, const char *before)
+{
+    if (time_ms <= gaps->since_ms)
+        return;
+    gaps->since_ms = time_ms;
+    gaps->before = before;
+}
+
+void use_gaps_add_event(struct use_gaps *gaps, const struct lapse_event *event)
+{
+    if (!gaps->is_listed)
+        gaps->until_ms = max_i64(gaps->until_ms, event->time_ms);
+    if (event->type == LAPSE_EVENT_POINT_ENDED) {
+        put_point(gaps, &event->point, event->time_ms);
+    } else if (event->type == LAPSE_EVENT_POINT_REGISTERED && !gaps->is_listed) {
+        put_point(gaps, &event->point, 0);
+    } else if (event->type == LAPSE_EVENT_EPOCH_BEGAN) {
+        begin_at(gaps, event->time_ms, "the cluster was restored since it began");
+    } else if (event->type == LAPSE_EVENT_INITIALIZED && !gaps->is_listed) {
+        gaps->has_all = true;
+    }
+}
+
+void use_gaps_listed(struct use_gaps *gaps, int64_t since_ms, int64_t now_ms)
+{
+    gaps->has_all = gaps->is_listed = true;
+    gaps->until_ms = now_ms;
+    begin_at(gaps, since_ms, "it began before the oldest record");
+}
+
+/* ---- Asking */
+
+static void narrow(struct use_gaps *gaps, const char *resource)
+{
+    if (gaps->resource != NULL && strcmp(gaps->resource, resource) == 0)
+        return;
+    free(gaps->resource);
+    gaps->resource = mem_strdup(resource);
+    gaps->near = mem_realloc(gaps->near, (gaps->n + 1) * sizeof *gaps->near);
+    gaps->n_near = gaps->longest_lease_ms = 0;
+    gaps->slowest = NULL;
+    for (const struct place *place = gaps->places; place < ARRAY_END(gaps->places, gaps->n); place++) {
+        if ((place->is_complete && place->lost_ms == 0) ||
+            !scope_overlaps(slice_str(place->scope), slice_str(resource)))
+            continue;
+        bool reports = place->ended_ms == 0 && place->through_ms != 0 && !place->is_complete;
+        if (reports && (gaps->slowest == NULL || place->through_ms < gaps->slowest->through_ms))
+            gaps->slowest = place;
+        if (!reports || place->lost_ms != 0)
+            gaps->near[gaps->n_near++] = place;
+        if (place->lease_ms > gaps->longest_lease_ms)
+            gaps->longest_lease_ms = place->lease_ms;
+    }
+}
+
+/* What this point lacks of the time from `from_ms` to `to_ms`, beside what it is still to report; NULL: nothing. */
+static const char *lack_of(const struct place *place, int64_t from_ms, int64_t to_ms)
+{
+    if (place->registered_ms > to_ms || (place->ended_ms != 0 && place->ended_ms < from_ms))
+        return NULL;
+    if (place->lost_ms >= from_ms)
+        return "has dropped uses";
+    if (place->is_complete || place->through_ms >= to_ms)
+        return NULL;
+    if (place->through_ms == 0)
+        return "has not said that it reports all use";
+    return place->ended_ms != 0 ? "ended without its last report" : NULL;
+}
+
+int64_t use_gaps_known_until(struct use_gaps *gaps, const struct use_span *span, char why[USE_WHY_SIZE])
+{
+    char clock[AUDIT_CLOCK_SIZE];
+    const char *lack = power_role_of(slice_str(span->resource)) != 0 ? "a role at Lapse itself passes no door"
+                       : !gaps->has_all                              ? "the enforcement points are not all known here"
+                       : span->activated_ms < gaps->since_ms         ? gaps->before
+                                                                     : NULL;
+    if (lack != NULL) {
+        snprintf(why, USE_WHY_SIZE, "%s", lack);
+        return 0;
+    }
+    narrow(gaps, span->resource);
+    /* A point that hasn't heard of a revocation lets people in until its lease is over. */
+    const bool is_active = span->ended_ms == 0;
+    const int64_t to_ms =
+        is_active ? span->deadline_ms : min_i64(span->ended_ms + gaps->longest_lease_ms, span->deadline_ms);
+    for (size_t i = 0; i < gaps->n_near; i++)
+        if ((lack = lack_of(gaps->near[i], span->activated_ms, to_ms)) != NULL) {
+            snprintf(why, USE_WHY_SIZE, "%s %s", gaps->near[i]->id, lack);
+            return 0;
+        }
+    /* Nodes report the checks that they answer within the shortest pause. */
+    int64_t until_ms = gaps->until_ms - LIMIT_USE_PAUSE_MS_MIN;
+    const bool waits_for_point = gaps->slowest != NULL && gaps->slowest->through_ms < until_ms;
+    until_ms = waits_for_point ? gaps->slowest->through_ms : until_ms;
+    if (!is_active && until_ms >= to_ms)
+        return INT64_MAX;
+    if (is_active && until_ms > span->activated_ms && until_ms > gaps->until_ms - SILENT_MS)
+        return until_ms;
+    if (waits_for_point)
+        snprintf(why, USE_WHY_SIZE, "%s has not reported since %s", gaps->slowest->id, audit_clock(until_ms, clock));
+    else
+        snprintf(why, USE_WHY_SIZE, "its last use may be still to come on record");
+    return 0;
+}

@@ -1,0 +1,53 @@
+#include "client/audit/reports/use_sum.h"
+
+#include <inttypes.h>
+
+#include "base/limits.h"
+#include "base/minmax.h"
+#include "client/audit/auditor/audit_event.h"
+
+json_t *use_sum_new(void)
+{
+    return json_pack("{s:i, s:i, s:i, s:{}}", "count", 0, "first_ms", 0, "last_ms", 0, "points");
+}
+
+static void add_to(json_t *sum, const json_t *use)
+{
+    int64_t count = audit_number(sum, "count"), first_ms = audit_number(use, "first_ms");
+    json_object_set_new(sum, "first_ms",
+                        json_integer(count == 0 ? first_ms : min_i64(first_ms, audit_number(sum, "first_ms"))));
+    json_object_set_new(sum, "last_ms",
+                        json_integer(max_i64(audit_number(use, "last_ms"), audit_number(sum, "last_ms"))));
+    json_object_set_new(sum, "count", json_integer(count + (uint32_t)audit_number(use, "count")));
+}
+
+bool use_sum_add(json_t *sum, const json_t *event)
+{
+    const json_t *use = audit_member(event, "use");
+    json_t *points = json_object_get(sum, "points");
+    const bool is_first = json_object_get(points, audit_text(use, "point")) == NULL;
+    if (is_first)
+        json_object_set_new(points, audit_text(use, "point"), json_object());
+    add_to(json_object_get(points, audit_text(use, "point")), use);
+    add_to(sum, use);
+    return is_first;
+}
+
+void use_sum_tell(FILE *out, void (*fact)(FILE *out, const char *name, const char *text), const char *name,
+                  const json_t *sum, const char *none)
+{
+    char text[LIMIT_POINT_ID + 2 * AUDIT_CLOCK_SIZE + 64], first[AUDIT_CLOCK_SIZE], last[AUDIT_CLOCK_SIZE];
+    const char *point;
+    json_t *there;
+    if (audit_number(sum, "count") == 0)
+        fact(out, name, none);
+    json_object_foreach (audit_member(sum, "points"), point, there) {
+        audit_clock(audit_number(there, "first_ms"), first);
+        if (audit_number(there, "count") == 1)
+            snprintf(text, sizeof text, "once at %s, %s", point, first);
+        else
+            snprintf(text, sizeof text, "%" PRId64 " times at %s, from %s to %s", audit_number(there, "count"), point,
+                     first, audit_clock(audit_number(there, "last_ms"), last));
+        fact(out, name, text);
+    }
+}

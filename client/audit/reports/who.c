@@ -1,0 +1,298 @@
+#include "client/audit/reports/who.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "base/limits.h"
+#include "client/audit/auditor/audit_event.h"
+#include "client/audit/reports/use_sum.h"
+#include "proto/grant/grant.h"
+
+struct who {
+    char *resource;
+    int64_t from_ms, to_ms;
+    bool knows_live;
+    json_t *grants;   /* by id: its last event */
+    json_t *sessions; /* sessions of the period, by grant and session */
+    json_t
+        *barriers; /* barriers of the revocations by id: lapse.v1.Barrier as far as known, with "receipts" by point */
+    json_t *uses;  /* by grant: use_sum.h, with the "revision" of the last record */
+};
+
+struct who *who_new(const char *resource, int64_t from_ms, int64_t to_ms)
+{
+    struct who *who = mem_calloc(1, sizeof *who);
+    *who = (struct who){mem_strdup(resource), from_ms,       to_ms,         false,
+                        json_object(),        json_object(), json_object(), json_object()};
+    return who;
+}
+
+void who_free(struct who *who)
+{
+    if (who == NULL)
+        return;
+    json_decref(who->grants);
+    json_decref(who->sessions);
+    json_decref(who->barriers);
+    json_decref(who->uses);
+    free(who->resource);
+    free(who);
+}
+
+static bool touches(const struct who *who, int64_t began_ms, int64_t ended_ms)
+{
+    return began_ms != 0 && began_ms < who->to_ms && ended_ms > who->from_ms;
+}
+
+/* ---- Grants */
+
+/* Active access ends at its deadline at the latest. */
+static int64_t end_of(const json_t *grant)
+{
+    int64_t ended_ms = audit_number(grant, "ended_ms");
+    return ended_ms != 0 ? ended_ms : audit_number(grant, "deadline_ms");
+}
+
+/* Writes the id of the barrier of the grant's end, or "". A descendant that a later command revoked has no barrier in
+ * its record. It gets the record's revision, so that it is not shown as needing no confirmation. */
+static void barrier_key(const json_t *event, char key[32])
+{
+    int64_t id = audit_number(event, "barrier_id");
+    if (id == 0 && strcmp(audit_text(event, "type"), "EVENT_REVOKED") == 0)
+        id = audit_number(event, "revision");
+    *key = '\0';
+    if (id != 0)
+        snprintf(key, 32, "%" PRId64, id);
+}
+
+static json_t *barrier_of(const struct who *who, int64_t id)
+{
+    char key[32];
+    snprintf(key, sizeof key, "%" PRId64, id);
+    return json_object_get(who->barriers, key);
+}
+
+/* Takes the number of points that a barrier waits for, from the end of a grant or of a bulk revocation. */
+static void take_points(struct who *who, const json_t *event)
+{
+    json_t *barrier = barrier_of(who, audit_number(event, "barrier_id")),
+           *points = audit_member(event, "barrier_points");
+    if (barrier != NULL && points != NULL)
+        json_object_set(barrier, "points", points);
+}
+
+static void take_grant(struct who *who, const json_t *event)
+{
+    const json_t *grant = audit_member(event, "grant");
+    const char *id = audit_text(grant, "id");
+    char key[32];
+    if (!touches(who, audit_number(grant, "activated_ms"), end_of(grant)) ||
+        !resource_overlaps(slice_str(who->resource), slice_str(audit_text(grant, "resource")))) {
+        (void)json_object_del(who->grants, id);
+        return;
+    }
+    json_object_set(who->grants, id, (json_t *)(uintptr_t)event);
+    barrier_key(event, key);
+    if (*key != '\0' && json_object_get(who->barriers, key) == NULL)
+        json_object_set_new(who->barriers, key, json_pack("{s:{}}", "receipts"));
+    take_points(who, event);
+}
+
+/* ---- What is around them */
+
+/* The grant may come later, with its end, if the first records are missing. */
+static void take_session(struct who *who, const json_t *event)
+{
+    json_t *session = audit_member(event, "session"), *all;
+    const char *grant = audit_text(session, "grant_id");
+    int64_t ended_ms = audit_number(session, "ended_ms");
+    char key[512];
+    snprintf(key, sizeof key, "%s %s", audit_text(session, "id"), audit_text(session, "point"));
+    all = json_object_get(who->sessions, grant);
+    if (touches(who, audit_number(session, "began_ms"), ended_ms == 0 ? INT64_MAX : ended_ms)) {
+        if (all == NULL)
+            json_object_set_new(who->sessions, grant, all = json_object());
+        json_object_set(all, key, session);
+    } else if (all != NULL) {
+        (void)json_object_del(all, key);
+        if (json_object_size(all) == 0)
+            (void)json_object_del(who->sessions, grant);
+    }
+}
+
+/* All of the grant's use, also outside of the period. */
+static void take_use(struct who *who, const json_t *event)
+{
+    const char *grant = audit_text(event, "use.grant_id");
+    json_t *sum = json_object_get(who->uses, grant);
+    if (!resource_overlaps(slice_str(who->resource), slice_str(audit_text(event, "use.resource"))) ||
+        audit_number(event, "revision") <= audit_number(sum, "revision"))
+        return;
+    if (sum == NULL)
+        json_object_set_new(who->uses, grant, sum = use_sum_new());
+    json_object_set_new(sum, "revision", json_integer(audit_number(event, "revision")));
+    (void)use_sum_add(sum, event);
+}
+
+static void take_receipts(struct who *who, const json_t *event)
+{
+    size_t i;
+    json_t *receipt;
+    json_array_foreach (audit_member(event, "receipts"), i, receipt) {
+        json_t *receipts = json_object_get(barrier_of(who, audit_number(receipt, "barrier")), "receipts");
+        if (receipts != NULL)
+            json_object_set(receipts, audit_text(receipt, "instance"), receipt);
+    }
+}
+
+static void take_enforced(struct who *who, const json_t *event)
+{
+    json_t *barrier = barrier_of(who, audit_number(event, "barrier.id"));
+    if (barrier != NULL)
+        json_object_update(barrier, audit_member(event, "barrier"));
+}
+
+void who_add(void *arg, const struct lapse_audit_record *record, const json_t *event)
+{
+    struct who *who = arg;
+    const char *type = audit_text(event, "type");
+    (void)record;
+    if (strcmp(type, "EVENT_RECEIPTS") == 0)
+        take_receipts(who, event);
+    else if (strcmp(type, "EVENT_ENFORCED") == 0)
+        take_enforced(who, event);
+    else if (strcmp(type, "EVENT_SESSION_BEGAN") == 0 || strcmp(type, "EVENT_SESSION_ENDED") == 0)
+        take_session(who, event);
+    else if (strcmp(type, "EVENT_USE_RECORDED") == 0)
+        take_use(who, event);
+    else if (strcmp(type, "EVENT_SWEEP_ENDED") == 0)
+        take_points(who, event);
+    else if (audit_member(event, "grant") != NULL)
+        take_grant(who, event);
+}
+
+void who_knows_live(struct who *who)
+{
+    who->knows_live = true;
+}
+
+json_t *who_grants(const struct who *who)
+{
+    json_t *ids = json_array(), *event;
+    const char *id;
+    json_object_foreach (who->grants, id, event) {
+        json_array_append_new(ids, json_string(id));
+    }
+    return ids;
+}
+
+uint64_t who_first(const struct who *who)
+{
+    uint64_t first = 0;
+    const char *id;
+    json_t *event;
+    json_object_foreach (who->grants, id, event) {
+        uint64_t revision = (uint64_t)audit_number(event, "grant.activated_revision");
+        first = first == 0 || revision < first ? revision : first;
+    }
+    return first;
+}
+
+/* ---- The document */
+
+/* Sorts by subject, then by time. */
+static int compare(const void *a, const void *b)
+{
+    const json_t *x = audit_member(*(json_t *const *)a, "grant"), *y = audit_member(*(json_t *const *)b, "grant");
+    int order = strcmp(audit_text(x, "subject"), audit_text(y, "subject"));
+    int64_t began_x = audit_number(x, "activated_ms"), began_y = audit_number(y, "activated_ms");
+    return order != 0           ? order
+           : began_x != began_y ? (began_x > began_y) - (began_x < began_y)
+                                : strcmp(audit_text(x, "id"), audit_text(y, "id"));
+}
+
+static json_t *values_of(json_t *object)
+{
+    json_t *array = json_array(), *value;
+    const char *key;
+    json_object_foreach (object, key, value) {
+        json_array_append(array, value);
+    }
+    return array;
+}
+
+/* null: no point had to confirm, since the grant expired or is active. */
+static json_t *enforcement_of(const struct who *who, const json_t *event)
+{
+    char key[32];
+    barrier_key(event, key);
+    json_t *barrier = json_object_get(who->barriers, key);
+    if (barrier == NULL)
+        return json_null();
+    json_t *json = json_copy(barrier);
+    json_object_set_new(json, "receipts", values_of(json_object_get(barrier, "receipts")));
+    return json;
+}
+
+static json_t *access_of(const struct who *who, const json_t *event)
+{
+    const json_t *grant = audit_member(event, "grant");
+    return json_pack("{s:I, s:I, s:b, s:O, s:o, s:o, s:O?}", "began_ms",
+                     (json_int_t)audit_number(grant, "activated_ms"), "ended_ms", (json_int_t)end_of(grant), "live",
+                     audit_number(grant, "ended_ms") == 0, "grant", grant, "sessions",
+                     values_of(json_object_get(who->sessions, audit_text(grant, "id"))), "enforcement",
+                     enforcement_of(who, event), "use", json_object_get(who->uses, audit_text(grant, "id")));
+}
+
+static json_t *all_access(const struct who *who, json_int_t *subjects)
+{
+    size_t n = json_object_size(who->grants), at = 0;
+    json_t **events = mem_calloc(n + 1, sizeof *events), *array = json_array(), *event;
+    const char *id, *subject = "";
+    json_object_foreach (who->grants, id, event) {
+        events[at++] = event;
+    }
+    qsort(events, n, sizeof *events, compare);
+    for (size_t i = 0; i < n; i++) {
+        *subjects += strcmp(subject, audit_text(events[i], "grant.subject")) != 0;
+        subject = audit_text(events[i], "grant.subject");
+        json_array_append_new(array, access_of(who, events[i]));
+    }
+    free(events);
+    return array;
+}
+
+/* A grant is found by its beginning or its end. Both may be missing when the records don't begin with revision 1. */
+static json_t *missing_of(const struct who *who, const struct record_range *records)
+{
+    char first[AUDIT_CLOCK_SIZE], until[AUDIT_CLOCK_SIZE];
+    json_t *missing = json_array();
+    audit_clock(records->first_ms, first);
+    audit_clock(records->until_ms, until);
+    if (records->first > 1 && records->first_ms > who->from_ms)
+        json_array_append_new(missing, json_sprintf("access that ended before %s: these records begin then", first));
+    if (records->first > 1 && !who->knows_live && records->first_ms > who->from_ms - LIMIT_DURATION_MS_MAX &&
+        records->until_ms - records->first_ms < LIMIT_DURATION_MS_MAX)
+        json_array_append_new(missing,
+                              json_sprintf("access that began before %s and had not ended by %s", first, until));
+    if (who->to_ms != INT64_MAX && records->until_ms < who->to_ms)
+        json_array_append_new(missing, json_sprintf("access that began after %s: these records end then", until));
+    return missing;
+}
+
+json_t *who_document(const struct who *who, const struct record_range *records, int64_t made_ms)
+{
+    json_int_t subjects = 0;
+    json_t *access = all_access(who, &subjects);
+    json_t *document = json_pack(
+        "{s:{s:s, s:I, s:I, s:I, s:s, s:s, s:I, s:I}, s:o, s:I, s:o}", "who", "resource", who->resource, "from_ms",
+        (json_int_t)who->from_ms, "to_ms", (json_int_t)(who->to_ms == INT64_MAX ? records->until_ms : who->to_ms),
+        "made_ms", (json_int_t)made_ms, "cluster", records->cluster, "proof", records->proof, "first_revision",
+        (json_int_t)records->first, "last_revision", (json_int_t)records->last, "missing", missing_of(who, records),
+        "subjects", subjects, "access", access);
+    CHECK(document != NULL);
+    return document;
+}

@@ -1,0 +1,754 @@
+/* Logging in, and staying logged in.
+ *
+ *   prepare: which issuers has the cluster? which one is meant? a key
+ *      --> finish_browser, by_token or by_device: the issuer says who it is, the cluster signs a certificate for the key
+ *      --> finish: all of it into the login's directory (login.h)
+ *
+ * login_keep renews the certificate when half of its time is over. While a command goes on, the keeper's thread does
+ * so: it has a thread of its own because an issuer may take its time. */
+#include "client/cli/login/login.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <curl/curl.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+
+#include "base/arena.h"
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/random.h"
+#include "base/replace_file.h"
+#include "base/sha256.h"
+#include "base/thread.h"
+#include "client/lib/membership.h"
+#include "client/cli/login/login_call.h"
+#include "net/pki/pki_file.h"
+#include "net/tls/certificate.h"
+
+#define URL_MAX 8192
+#define SLOWER_MS 5000 /* RFC 8628, section 3.5 */
+#define SECRET_SIZE 44 /* 32 bytes in base64url, without padding, and a NUL */
+/* The keeper looks so often whether the certificate is due, and pauses longer after each failure. */
+#define LOOK_MS 1000
+#define PAUSE_MS_MAX 60000
+#define TOKEN_LOST "the provider rejected the refresh token after a renewal was interrupted; log in again (lapse login)"
+
+struct login_attempt {
+    struct login_options options; /* its texts are in `strings`, and those of the login port in `port` */
+    struct login_port port;
+    struct arena strings;
+    int lock; /* on the directory, with a workload's token; 0: none */
+    EVP_PKEY *key;
+    bool has_old_key;  /* the token was shown for it before, or may have been */
+    bool is_key_kept;  /* it is in key.pem, not in key.new.pem */
+    const char *usual; /* the issuer of the login before; NULL: none is known */
+    /* With a browser: what it brings back, and to where. */
+    const char *redirect_uri;
+    char state[SECRET_SIZE], verifier[SECRET_SIZE];
+    struct buf url;
+    json_t *described; /* the cluster */
+    json_t *issuer;    /* in the above */
+    json_t *answer;    /* a LogInResponse */
+};
+
+const char *login_file(const char *directory, const char *name, char path[LOGIN_PATH_SIZE])
+{
+    (void)snprintf(path, LOGIN_PATH_SIZE, "%s/%s", directory, name);
+    return path;
+}
+
+static const char *text_of(const json_t *object, const char *name)
+{
+    const char *text = json_string_value(json_object_get(object, name));
+    return text == NULL ? "" : text;
+}
+
+/* 64-bit numbers are texts in protobuf's JSON. */
+static int64_t number_of(const json_t *object, const char *name)
+{
+    const json_t *value = json_object_get(object, name);
+    return json_is_string(value) ? strtoll(json_string_value(value), NULL, 10) : json_integer_value(value);
+}
+
+/* --- the key, and secrets ----------------------------------------------------------------------------------------- */
+
+/* RFC 4648, section 5, without padding. */
+static void base64url(const uint8_t bytes[SHA256_BYTES], char out[SECRET_SIZE])
+{
+    uint8_t text[SECRET_SIZE + 1];
+    (void)EVP_EncodeBlock(text, bytes, SHA256_BYTES);
+    for (size_t i = 0; i < SECRET_SIZE - 1; i++)
+        out[i] = (char)(text[i] == '+' ? '-' : text[i] == '/' ? '_' : text[i]);
+    out[SECRET_SIZE - 1] = '\0';
+}
+
+static void hash_secret(const char *secret, char hash[SECRET_SIZE])
+{
+    uint8_t bytes[SHA256_BYTES];
+    const struct slice text = slice_str(secret);
+    sha256_of(&text, 1, bytes);
+    base64url(bytes, hash);
+}
+
+static void hash_key(EVP_PKEY *key, uint8_t hash[SHA256_BYTES])
+{
+    uint8_t *der = NULL;
+    int len = i2d_PUBKEY(key, &der);
+    CHECK(len > 0);
+    sha256_of(&(struct slice){der, (size_t)len}, 1, hash);
+    OPENSSL_free(der);
+}
+
+static lapse_result read_key(const char *path, EVP_PKEY **key, struct lapse_error *error)
+{
+    BIO *file = BIO_new_file(path, "r");
+    EVP_PKEY *found = file == NULL ? NULL : PEM_read_bio_PrivateKey(file, NULL, NULL, NULL);
+    BIO_free(file);
+    ERR_clear_error();
+    if (found == NULL)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s has no private key: log in again (lapse login)", path);
+    *key = found;
+    return lapse_ok();
+}
+
+/* Into key.new.pem. */
+static lapse_result make_key(struct login_attempt *attempt, struct lapse_error *error)
+{
+    char path[LOGIN_PATH_SIZE];
+    EVP_PKEY_free(attempt->key);
+    attempt->has_old_key = attempt->is_key_kept = false;
+    attempt->key = EVP_EC_gen("P-256");
+    if (attempt->key == NULL)
+        return pki_failed(error, "no key can be made");
+    (void)unlink(login_file(attempt->options.directory, "key.new.pem", path));
+    return pki_key_write(path, attempt->key, NULL, error);
+}
+
+/* A certificate request for the key: PKCS #10, DER, in base64. The caller frees it. */
+static char *request_certificate(EVP_PKEY *key)
+{
+    uint8_t *der = NULL;
+    X509_REQ *request = X509_REQ_new();
+    CHECK(request != NULL && X509_REQ_set_version(request, X509_REQ_VERSION_1) == 1 &&
+          X509_REQ_set_pubkey(request, key) == 1 && X509_REQ_sign(request, key, EVP_sha256()) > 0);
+    int len = i2d_X509_REQ(request, &der);
+    CHECK(len > 0);
+    char *text = mem_alloc(((size_t)len + 2) / 3 * 4 + 1);
+    (void)EVP_EncodeBlock((uint8_t *)text, der, len);
+    OPENSSL_free(der);
+    X509_REQ_free(request);
+    return text;
+}
+
+/* --- before anybody is asked who they are ------------------------------------------------------------------------- */
+
+static const char *copy(struct login_attempt *attempt, const char *text)
+{
+    return text == NULL ? NULL : (const char *)arena_copy(&attempt->strings, slice_of(text, strlen(text) + 1)).data;
+}
+
+/* The login before, in the same directory, tells which authorities were trusted for this address, and by which issuer
+ * the person logged in: both hold again, unless the options say otherwise. */
+static struct login_attempt *attempt_new(const struct login_options *options, const char *redirect_uri)
+{
+    struct login_attempt *attempt = mem_calloc(1, sizeof *attempt);
+    char path[LOGIN_PATH_SIZE];
+    char *ca_file = options->ca_file == NULL ? NULL : realpath(options->ca_file, NULL);
+    json_t *before = json_load_file(login_file(options->directory, "login.json", path), 0, NULL);
+    attempt->options = *options;
+    attempt->options.issuer = copy(attempt, options->issuer);
+    attempt->options.token = copy(attempt, options->token);
+    attempt->options.by = copy(attempt, options->by);
+    attempt->options.directory = copy(attempt, options->directory);
+    attempt->redirect_uri = copy(attempt, redirect_uri);
+    attempt->port.waits_for_quorum = true;
+    attempt->port.address = copy(attempt, options->address);
+    attempt->port.ca_file = copy(attempt, ca_file == NULL ? options->ca_file : ca_file);
+    if (strcmp(text_of(before, "address"), options->address) == 0) {
+        attempt->port.directory = attempt->options.directory;
+        attempt->usual = copy(attempt, json_string_value(json_object_get(before, "issuer")));
+        if (options->ca_file == NULL)
+            attempt->port.ca_file = copy(attempt, json_string_value(json_object_get(before, "ca_file")));
+    }
+    if (options->nodes != NULL)
+        attempt->port.nodes = json_deep_copy(options->nodes);
+    else if (strcmp(text_of(before, "address"), options->address) == 0)
+        attempt->port.nodes = json_incref(json_object_get(before, "nodes"));
+    buf_init(&attempt->url, URL_MAX);
+    json_decref(before);
+    free(ca_file);
+    return attempt;
+}
+
+void login_close(struct login_attempt *attempt)
+{
+    if (attempt == NULL)
+        return;
+    buf_free(&attempt->url);
+    EVP_PKEY_free(attempt->key);
+    if (attempt->lock > 0)
+        (void)close(attempt->lock);
+    json_decref(attempt->described);
+    json_decref(attempt->answer);
+    json_decref(attempt->port.nodes);
+    arena_free(&attempt->strings);
+    free(attempt);
+}
+
+/* The one that was asked for, or the only one for people, or for workloads; of several the usual one. */
+static lapse_result choose_issuer(struct login_attempt *attempt, struct lapse_error *error)
+{
+    const char *wanted = attempt->options.issuer;
+    char names[300] = "";
+    size_t i, n = 0, len = 0;
+    json_t *issuer, *usual = NULL;
+    json_array_foreach (json_object_get(attempt->described, "issuers"), i, issuer) {
+        const char *name = text_of(issuer, "name");
+        bool for_workloads = json_is_true(json_object_get(issuer, "workloads"));
+        if (wanted != NULL ? strcmp(wanted, name) != 0 : for_workloads != (attempt->options.token != NULL))
+            continue;
+        attempt->issuer = issuer;
+        if (attempt->usual != NULL && strcmp(attempt->usual, name) == 0)
+            usual = issuer;
+        if (len < sizeof names)
+            len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", n > 0 ? ", " : "", name);
+        n++;
+    }
+    if (usual != NULL)
+        attempt->issuer = usual;
+    if (n == 1 || usual != NULL)
+        return lapse_ok();
+    if (n > 1)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "say by whom to log in: --issuer NAME, one of %s", names);
+    return lapse_fail(error, LAPSE_NOT_FOUND,
+                      "nobody can log in that way here: an operator adds an issuer with `lapse issuer "
+                      "apply`");
+}
+
+/* A workload's token counts for one key only. A container that starts again shows the token of before, so it needs the
+ * key of before: that of its login, or of an attempt whose answer never came, because the cluster may have taken the
+ * token then. Containers that share the directory log in one after the other. */
+static void find_old_key(struct login_attempt *attempt)
+{
+    const char *directory = attempt->options.directory;
+    char path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
+    int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (lock > 0 && flock(lock, LOCK_EX) == 0)
+        attempt->lock = lock;
+    else if (lock > 0)
+        (void)close(lock);
+    attempt->has_old_key = lapse_is_ok(read_key(login_file(directory, "key.new.pem", path), &attempt->key, NULL));
+    if (attempt->has_old_key)
+        return;
+    hash_secret(attempt->options.token, shown);
+    json_t *before = json_load_file(login_file(directory, "login.json", path), 0, NULL);
+    attempt->has_old_key = attempt->is_key_kept =
+        strcmp(text_of(before, "shown"), shown) == 0 &&
+        lapse_is_ok(read_key(login_file(directory, "key.pem", path), &attempt->key, NULL));
+    json_decref(before);
+}
+
+static lapse_result prepare(struct login_attempt *attempt, struct lapse_error *error)
+{
+    const struct login_options *options = &attempt->options;
+    uint8_t key[SHA256_BYTES];
+    if (mkdir(options->directory, 0700) != 0 && errno != EEXIST)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: can't be made: %s", options->directory,
+                          strerror(errno));
+    if (options->token != NULL)
+        find_old_key(attempt);
+    lapse_result result = login_describe(&attempt->port, &attempt->described, error);
+    if (lapse_is_ok(result))
+        result = choose_issuer(attempt, error);
+    if (lapse_is_ok(result) && !attempt->has_old_key)
+        result = make_key(attempt, error);
+    if (!lapse_is_ok(result) || options->announce == NULL)
+        return result;
+    hash_key(attempt->key, key);
+    const struct login_announced announced = {text_of(attempt->described, "endpoints"),
+                                              text_of(attempt->described, "authorities"), key};
+    return options->announce(options->arg, &announced, error);
+}
+
+/* --- who is it? --------------------------------------------------------------------------------------------------- */
+
+/* A LogInRequest, to which each way adds its proof. */
+static json_t *request_of(const struct login_attempt *attempt)
+{
+    char *request = request_certificate(attempt->key);
+    json_t *object = json_pack("{s:s, s:s}", "issuer", text_of(attempt->issuer, "name"), "request", request);
+    free(request);
+    CHECK(object != NULL);
+    return object;
+}
+
+/* Where the browser goes: OpenID Connect Core, section 3.1.2.1, with RFC 7636. The issuer gives the identity token for
+ * our key alone, since that is the nonce. */
+static void make_url(struct login_attempt *attempt)
+{
+    const struct login_options *options = &attempt->options;
+    struct buf *url = &attempt->url;
+    uint8_t key[SHA256_BYTES];
+    char nonce[SECRET_SIZE], challenge[SECRET_SIZE];
+    CURL *escaper = curl_easy_init();
+    bool consent = json_is_true(json_object_get(attempt->issuer, "consent"));
+    hash_key(attempt->key, key);
+    base64url(key, nonce);
+    hash_secret(attempt->verifier, challenge);
+    const char *const parameters[][2] = {
+        {"response_type", "code"},
+        {"client_id", text_of(attempt->issuer, "client_id")},
+        {"redirect_uri", attempt->redirect_uri},
+        {"scope", text_of(attempt->issuer, "scopes")},
+        {"state", attempt->state},
+        {"nonce", nonce},
+        {"code_challenge", challenge},
+        {"code_challenge_method", "S256"},
+        {"prompt", !consent         ? (options->again ? "login" : NULL)
+                   : options->again ? "login consent"
+                                    : "consent"},
+        {"max_age", options->again ? "0" : NULL}, /* some tell when somebody proved who they are only if asked for it */
+        {"acr_values", options->by},
+    };
+    CHECK(escaper != NULL && lapse_is_ok(buf_printf(url, "%s", text_of(attempt->issuer, "authorization_endpoint"))));
+    for (size_t i = 0; i < ARRAY_LEN(parameters); i++) {
+        char *escaped = parameters[i][1] == NULL ? NULL : curl_easy_escape(escaper, parameters[i][1], 0);
+        const char *before = memchr(url->data, '?', url->len) == NULL ? "?" : "&";
+        CHECK(escaped != NULL || parameters[i][1] == NULL);
+        if (escaped != NULL)
+            CHECK(lapse_is_ok(buf_printf(url, "%s%s=%s", before, parameters[i][0], escaped)));
+        curl_free(escaped);
+    }
+    CHECK(lapse_is_ok(buf_append(url, "", 1)));
+    curl_easy_cleanup(escaper);
+}
+
+/* The cluster knows the issuer's address only after it has asked the issuer: so only the chosen one is described in
+ * full. */
+static lapse_result begin_browser(struct login_attempt *attempt, struct lapse_error *error)
+{
+    uint8_t secrets[2][SHA256_BYTES];
+    json_t *described, *request = json_pack("{s:s}", "issuer", text_of(attempt->issuer, "name"));
+    lapse_result result =
+        login_call(&attempt->port, &(struct login_request){.method = "Describe", .body = request}, &described, error);
+    if (!lapse_is_ok(result))
+        return result;
+    json_decref(attempt->described);
+    attempt->described = described;
+    result = choose_issuer(attempt, error);
+    random_bytes(secrets, sizeof secrets);
+    base64url(secrets[0], attempt->state);
+    base64url(secrets[1], attempt->verifier);
+    if (lapse_is_ok(result))
+        make_url(attempt);
+    return result;
+}
+
+/* Sends a LogInRequest with an authorization code or a device code. A provider that sees a code twice may revoke the
+ * tokens that it issued for it (RFC 6749, section 4.1.2). */
+static lapse_result send_code(struct login_attempt *attempt, json_t *body, struct lapse_error *error)
+{
+    const struct login_request request = {.method = "LogIn", .body = body, .is_single_use = true};
+    return login_call(&attempt->port, &request, &attempt->answer, error);
+}
+
+static lapse_result finish_browser(struct login_attempt *attempt, const char *code, struct lapse_error *error)
+{
+    json_t *request = request_of(attempt);
+    CHECK(json_object_set_new(request, "code", json_string(code)) == 0 &&
+          json_object_set_new(request, "code_verifier", json_string(attempt->verifier)) == 0 &&
+          json_object_set_new(request, "redirect_uri", json_string(attempt->redirect_uri)) == 0);
+    return send_code(attempt, request, error);
+}
+
+/* Who was logged out needs a new key. The cluster says whether the token is good for that. */
+static lapse_result by_token(struct login_attempt *attempt, struct lapse_error *error)
+{
+    char path[LOGIN_PATH_SIZE];
+    for (;;) {
+        json_t *request = request_of(attempt);
+        CHECK(json_object_set_new(request, "token", json_string(attempt->options.token)) == 0);
+        lapse_result result = login_call(&attempt->port, &(struct login_request){.method = "LogIn", .body = request},
+                                         &attempt->answer, error);
+        if (result.code != LAPSE_PERMISSION_DENIED && result.code != LAPSE_ALREADY_EXISTS)
+            return result;
+        if (attempt->has_old_key)
+            result = make_key(attempt, error);
+        else
+            (void)unlink(login_file(attempt->options.directory, "key.new.pem", path));
+        if (!lapse_is_ok(result))
+            return result;
+    }
+}
+
+/* The person types a code in, in a browser anywhere. The cluster is asked again and again until they have. */
+static lapse_result by_device(struct login_attempt *attempt, struct lapse_error *error)
+{
+    json_t *device;
+    const struct login_request begin = {.method = "BeginDevice", .body = request_of(attempt)};
+    lapse_result result = login_call(&attempt->port, &begin, &device, error);
+    if (!lapse_is_ok(result))
+        return result;
+    fprintf(stderr, "Open %s and type in the code %s\n", text_of(device, "verification_uri"),
+            text_of(device, "user_code"));
+    int64_t until_ms = clock_boot_ms() + number_of(device, "expires_ms");
+    int64_t pause_ms = number_of(device, "interval_ms") > 0 ? number_of(device, "interval_ms") : SLOWER_MS;
+    result = lapse_failed(LAPSE_UNAVAILABLE);
+    while ((result.code == LAPSE_UNAVAILABLE || result.code == LAPSE_RESOURCE_EXHAUSTED) &&
+           clock_boot_ms() < until_ms) {
+        (void)usleep((useconds_t)(pause_ms * 1000));
+        json_t *request = request_of(attempt);
+        CHECK(json_object_set_new(request, "device_code", json_string(text_of(device, "device_code"))) == 0);
+        result = send_code(attempt, request, error);
+        pause_ms += result.code == LAPSE_RESOURCE_EXHAUSTED ? SLOWER_MS : 0;
+    }
+    json_decref(device);
+    return result;
+}
+
+/* --- what is kept ------------------------------------------------------------------------------------------------- */
+
+static lapse_result keep_text(const char *directory, const char *name, const char *text, struct lapse_error *error)
+{
+    char path[LOGIN_PATH_SIZE];
+    return replace_file(login_file(directory, name, path), slice_str(text), error);
+}
+
+static lapse_result write_state(const char *directory, const json_t *state, struct lapse_error *error)
+{
+    char *text = json_dumps(state, JSON_INDENT(2));
+    CHECK(text != NULL);
+    lapse_result result = keep_text(directory, "login.json", text, error);
+    explicit_bzero(text, strlen(text));
+    free(text);
+    return result;
+}
+
+/* `shown`: the hash of a workload's token; NULL: a person's login. */
+static lapse_result keep_state(const struct login_attempt *attempt, const char *shown, struct lapse_error *error)
+{
+    const struct login_port *port = &attempt->port;
+    const json_t *login = json_object_get(attempt->answer, "login");
+    json_t *state = json_pack("{s:s, s:s*, s:O*, s:s, s:s, s:s, s:I, s:s*}", "address", port->address, "ca_file",
+                              port->ca_file, "nodes", port->nodes, "issuer", text_of(login, "issuer"), "login",
+                              text_of(login, "name"), "refresh_token", text_of(attempt->answer, "refresh_token"),
+                              "until_ms", (json_int_t)number_of(login, "until_ms"), "shown", shown);
+    lapse_result result = write_state(attempt->options.directory, state, error);
+    json_decref(state);
+    return result;
+}
+
+/* The certificate is written last: until then the old login is whole, or there is none. */
+static lapse_result finish(const struct login_attempt *attempt, struct login_done *done, struct lapse_error *error)
+{
+    const char *directory = attempt->options.directory, *token = attempt->options.token;
+    const json_t *login = json_object_get(attempt->answer, "login");
+    json_t *group;
+    size_t i, len = 0;
+    char fresh[LOGIN_PATH_SIZE], path[LOGIN_PATH_SIZE], shown[SECRET_SIZE];
+    if (token != NULL)
+        hash_secret(token, shown);
+    (void)unlink(login_file(directory, LOGIN_MEMBERS_FILE, path)); /* This may be another cluster. */
+    lapse_result result = keep_text(directory, "authorities.pem", text_of(attempt->described, "authorities"), error);
+    if (lapse_is_ok(result))
+        result = keep_state(attempt, token != NULL ? shown : NULL, error);
+    if (lapse_is_ok(result) && !attempt->is_key_kept &&
+        rename(login_file(directory, "key.new.pem", fresh), login_file(directory, "key.pem", path)) != 0)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be written: %s", path, strerror(errno));
+    if (lapse_is_ok(result))
+        result = keep_text(directory, "certificate.pem", text_of(attempt->answer, "certificate"), error);
+    if (!lapse_is_ok(result))
+        return result;
+    *done = (struct login_done){.until_ms = number_of(login, "until_ms"),
+                                .groups_left_out = (uint32_t)number_of(attempt->answer, "groups_left_out")};
+    (void)snprintf(done->endpoints, sizeof done->endpoints, "%s", text_of(attempt->described, "endpoints"));
+    (void)snprintf(done->subject, sizeof done->subject, "%s", text_of(login, "subject"));
+    json_array_foreach (json_object_get(login, "groups"), i, group)
+        if (len < sizeof done->groups)
+            len += (size_t)snprintf(done->groups + len, sizeof done->groups - len, "%s%s", i > 0 ? " " : "",
+                                    json_string_value(group));
+    return lapse_ok();
+}
+
+/* --- all of it, or in two steps ----------------------------------------------------------------------------------- */
+
+lapse_result login_without_browser(const struct login_options *options, struct login_done *done,
+                                   struct lapse_error *error)
+{
+    struct login_attempt *attempt = attempt_new(options, NULL);
+    lapse_result result = prepare(attempt, error);
+    if (lapse_is_ok(result))
+        result = options->token != NULL ? by_token(attempt, error) : by_device(attempt, error);
+    if (lapse_is_ok(result))
+        result = finish(attempt, done, error);
+    login_close(attempt);
+    return result;
+}
+
+lapse_result login_open(const struct login_options *options, const char *redirect_uri, struct login_attempt **out,
+                        struct lapse_error *error)
+{
+    struct login_attempt *attempt = attempt_new(options, redirect_uri);
+    lapse_result result = prepare(attempt, error);
+    if (lapse_is_ok(result))
+        result = begin_browser(attempt, error);
+    if (lapse_is_ok(result))
+        *out = attempt;
+    else
+        login_close(attempt);
+    return result;
+}
+
+const char *login_url(const struct login_attempt *attempt)
+{
+    return (const char *)attempt->url.data;
+}
+
+json_t *login_copy_nodes(const struct login_attempt *attempt)
+{
+    return json_deep_copy(attempt->port.nodes);
+}
+
+const char *login_state(const struct login_attempt *attempt)
+{
+    return attempt->state;
+}
+
+bool login_has_state(const struct login_attempt *attempt, const char *state)
+{
+    return strcmp(attempt->state, state) == 0;
+}
+
+lapse_result login_finish(struct login_attempt *attempt, const char *code, struct login_done *done,
+                          struct lapse_error *error)
+{
+    lapse_result result = finish_browser(attempt, code, error);
+    return lapse_is_ok(result) ? finish(attempt, done, error) : result;
+}
+
+/* --- staying logged in -------------------------------------------------------------------------------------------- */
+
+/* Returns NULL if there is no certificate. The caller frees it. */
+static X509 *read_certificate(const char *directory)
+{
+    char path[LOGIN_PATH_SIZE];
+    BIO *file = BIO_new_file(login_file(directory, "certificate.pem", path), "r");
+    X509 *certificate = file == NULL ? NULL : PEM_read_bio_X509(file, NULL, NULL, NULL);
+    BIO_free(file);
+    return certificate;
+}
+
+/* Zeros when there is no certificate. */
+static struct validity times_of(const char *directory)
+{
+    X509 *certificate = read_certificate(directory);
+    const struct validity times = certificate != NULL ? certificate_validity(certificate) : (struct validity){0, 0};
+    X509_free(certificate);
+    return times;
+}
+
+/* Returns the file's modification time in nanoseconds, or 0 if it is missing. */
+static int64_t modified_ns(const char *directory, const char *name)
+{
+    char path[LOGIN_PATH_SIZE];
+    struct stat status;
+    if (stat(login_file(directory, name, path), &status) != 0)
+        return 0;
+    return status.st_mtim.tv_sec * 1000000000LL + status.st_mtim.tv_nsec;
+}
+
+bool login_is_signer_removed(const char *directory)
+{
+    char path[LOGIN_PATH_SIZE];
+    struct membership membership;
+    /* A membership that is older than the certificate may lack a signer that has just joined. */
+    if (modified_ns(directory, LOGIN_MEMBERS_FILE) < modified_ns(directory, "certificate.pem"))
+        return false;
+    membership_load(login_file(directory, LOGIN_MEMBERS_FILE, path), &membership);
+    X509 *certificate = read_certificate(directory);
+    const bool is_removed =
+        certificate != NULL && membership.n_nodes > 0 &&
+        membership_find(&membership, certificate_signer_node(X509_get_issuer_name(certificate))) == NULL;
+    X509_free(certificate);
+    return is_removed;
+}
+
+static bool is_fresh(const char *directory)
+{
+    struct validity times = times_of(directory);
+    return clock_wall_ms() / 1000 < times.from_s + (times.until_s - times.from_s) / 2 &&
+           !login_is_signer_removed(directory);
+}
+
+static bool is_valid(const char *directory)
+{
+    return clock_wall_ms() / 1000 < times_of(directory).until_s;
+}
+
+struct renewal {
+    const char *directory;
+    json_t *state; /* The contents of login.json. */
+    struct login_port port;
+    bool is_sent;
+};
+
+/* `is_unanswered`: a node may have exchanged the stored refresh token for one that this client has not received. */
+static lapse_result write_renewal(const struct renewal *renewal, bool is_unanswered, struct lapse_error *error)
+{
+    (void)json_object_set(renewal->state, "nodes", renewal->port.nodes);
+    CHECK(json_object_set_new(renewal->state, "is_unanswered", json_boolean(is_unanswered)) == 0);
+    return write_state(renewal->directory, renewal->state, error);
+}
+
+/* Records the node that receives the refresh token, so that a retry goes there first even if this process is killed. */
+static lapse_result before_renewal(void *arg, json_t *body, struct lapse_error *error)
+{
+    struct renewal *renewal = arg;
+    renewal->is_sent = true;
+    CHECK(json_object_set_new(body, "is_retry", json_boolean(renewal->port.is_unanswered)) == 0);
+    return write_renewal(renewal, true, error);
+}
+
+/* The refresh token is written before the certificate: an issuer may take each one only once. */
+static lapse_result store_renewal(struct renewal *renewal, const json_t *answer, struct lapse_error *error)
+{
+    const char *token = text_of(answer, "refresh_token");
+    bool is_token_valid = *token != '\0' || !json_is_true(json_object_get(answer, "unconfirmed"));
+    if (*token != '\0')
+        CHECK(json_object_set_new(renewal->state, "refresh_token", json_string(token)) == 0);
+    lapse_result result = write_renewal(renewal, renewal->port.is_unanswered && !is_token_valid, error);
+    return lapse_is_ok(result) ? keep_text(renewal->directory, "certificate.pem", text_of(answer, "certificate"), error)
+                               : result;
+}
+
+/* Returns ABORTED if the refresh token was lost. The current certificate then stays valid until it expires. */
+static lapse_result renew(const char *directory, json_t *state, struct lapse_error *error)
+{
+    char path[LOGIN_PATH_SIZE];
+    EVP_PKEY *key;
+    json_t *answer = NULL;
+    if (json_is_true(json_object_get(state, "is_token_lost")))
+        return lapse_fail(error, LAPSE_ABORTED, TOKEN_LOST);
+    lapse_result result = read_key(login_file(directory, "key.pem", path), &key, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct renewal renewal = {.directory = directory,
+                              .state = state,
+                              .port = {.address = text_of(state, "address"),
+                                       .directory = directory,
+                                       .ca_file = json_string_value(json_object_get(state, "ca_file")),
+                                       .nodes = json_incref(json_object_get(state, "nodes")),
+                                       .waits_for_quorum = !is_valid(directory),
+                                       .is_unanswered = json_is_true(json_object_get(state, "is_unanswered"))}};
+    char *csr = request_certificate(key);
+    const struct login_request request = {.method = "Renew",
+                                          .body =
+                                              json_pack("{s:s, s:s, s:s}", "login", text_of(state, "login"), "request",
+                                                        csr, "refresh_token", text_of(state, "refresh_token")),
+                                          .before_send = before_renewal,
+                                          .arg = &renewal};
+    result = login_call(&renewal.port, &request, &answer, error);
+    if (result.code == LAPSE_ABORTED)
+        CHECK(json_object_set_new(state, "is_token_lost", json_true()) == 0);
+    if (lapse_is_ok(result))
+        result = store_renewal(&renewal, answer, error);
+    else if (renewal.is_sent) /* If this write fails, the next renewal counts as a retry, which is safe. */
+        (void)lapse_is_ok(write_renewal(&renewal, renewal.port.is_unanswered, NULL));
+    free(csr);
+    json_decref(answer);
+    json_decref(renewal.port.nodes);
+    EVP_PKEY_free(key);
+    return result;
+}
+
+lapse_result login_keep(const char *directory, struct lapse_error *error)
+{
+    char path[LOGIN_PATH_SIZE];
+    lapse_result result = lapse_ok();
+    if (is_fresh(directory))
+        return result;
+    int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (lock < 0 || flock(lock, LOCK_EX) != 0)
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in (%s: %s): lapse login", directory,
+                          strerror(errno));
+    if (!is_fresh(directory)) { /* no other command has renewed it meanwhile */
+        json_t *state = json_load_file(login_file(directory, "login.json", path), 0, NULL);
+        result = state == NULL ? lapse_fail(error, LAPSE_UNAUTHENTICATED, "you are not logged in: lapse login")
+                               : renew(directory, state, error);
+        json_decref(state);
+    }
+    (void)close(lock);
+    bool still_good = is_valid(directory);
+    if (result.code == LAPSE_ABORTED && !still_good)
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED, "your certificate has expired and cannot be renewed: %s",
+                          TOKEN_LOST);
+    return result.code != LAPSE_UNAUTHENTICATED && still_good ? lapse_ok() : result;
+}
+
+struct login_keeper {
+    pthread_t thread;
+    pthread_mutex_t lock; /* guards `stop` */
+    pthread_cond_t stopped;
+    bool stop;
+    char *directory;
+};
+
+/* It says nothing of a failure: the next call that needs another certificate does. */
+static void *run_keeper(void *arg)
+{
+    struct login_keeper *keeper = arg;
+    uint32_t pause_ms = LOOK_MS;
+    thread_set_name("lapse-login");
+    for (;;) {
+        const struct timespec until = clock_moment_after(pause_ms);
+        pthread_mutex_lock(&keeper->lock);
+        while (!keeper->stop && pthread_cond_timedwait(&keeper->stopped, &keeper->lock, &until) == 0)
+            ;
+        bool stops = keeper->stop;
+        pthread_mutex_unlock(&keeper->lock);
+        if (stops)
+            return NULL;
+        bool kept = lapse_is_ok(login_keep(keeper->directory, NULL));
+        pause_ms = kept ? LOOK_MS : pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
+    }
+}
+
+static void free_keeper(struct login_keeper *keeper)
+{
+    pthread_cond_destroy(&keeper->stopped);
+    pthread_mutex_destroy(&keeper->lock);
+    free(keeper->directory);
+    free(keeper);
+}
+
+struct login_keeper *login_keeper_start(const char *directory)
+{
+    struct login_keeper *keeper = mem_calloc(1, sizeof *keeper);
+    keeper->directory = mem_strdup(directory);
+    CHECK(pthread_mutex_init(&keeper->lock, NULL) == 0);
+    clock_condition_init(&keeper->stopped);
+    if (thread_start(&keeper->thread, run_keeper, keeper) == 0)
+        return keeper;
+    free_keeper(keeper);
+    return NULL;
+}
+
+void login_keeper_stop(struct login_keeper *keeper)
+{
+    if (keeper == NULL)
+        return;
+    pthread_mutex_lock(&keeper->lock);
+    keeper->stop = true;
+    pthread_cond_signal(&keeper->stopped);
+    pthread_mutex_unlock(&keeper->lock);
+    CHECK(pthread_join(keeper->thread, NULL) == 0);
+    free_keeper(keeper);
+}

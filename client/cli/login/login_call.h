@@ -1,0 +1,46 @@
+/* Calls to a cluster's login ports: lapse.v1.Authentication in JSON, with failover between nodes.
+ *
+ *   probe the first address --(fails, or is slow)--> also probe the next one --> ...
+ *        `--> the first node that responds receives the request, on the same connection
+ *
+ * A probe is a Describe call. It carries no credential, and it succeeds only at a node that has a quorum. Credentials
+ * therefore go to one healthy node at a time. See docs/login.md, "When a node fails". */
+#ifndef LAPSE_CLIENT_CLI_LOGIN_LOGIN_CALL_H
+#define LAPSE_CLIENT_CLI_LOGIN_LOGIN_CALL_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#include "base/result.h"
+
+struct login_port {
+    const char *address;   /* "login.example.com", "HOST:PORT", or several of these separated by commas. */
+    const char *ca_file;   /* CA certificates to trust for `address`; NULL: the system's. */
+    const char *directory; /* The login's directory, whose stored membership lists the removed nodes; may be NULL. */
+    /* What earlier calls learned about the nodes, or NULL. Each successful probe replaces it. The caller may store it
+     * for later calls, and releases it. */
+    json_t *nodes;
+    /* Set when a node received a request and did not respond, so that the outcome is unknown. That node gets more time
+     * to respond to the next probe. */
+    bool is_unanswered;
+    bool waits_for_quorum; /* Probe a node without a quorum again, for up to LIMIT_LOGIN_ELECTION_MS. */
+};
+
+struct login_request {
+    const char *method;
+    json_t *body;       /* Released by login_call. */
+    bool is_single_use; /* The body holds a code that the provider accepts once, so it is never sent twice. */
+    /* Called before each time that the request is sent; may be NULL. It may change the body. A failure aborts the call. */
+    lapse_result (*before_send)(void *arg, json_t *body, struct lapse_error *error);
+    void *arg;
+};
+
+/* Returns the DescribeLoginResponse of the first healthy node; the caller releases it. Fails with UNAVAILABLE and a
+ * message that lists each address and why it failed. */
+lapse_result login_describe(struct login_port *port, json_t **response, struct lapse_error *error) LAPSE_MUST_USE;
+/* Sends the request to the first healthy node, and again if that node fails meanwhile. The caller releases the
+ * response. Fails with the node's code and message, or as login_describe does. */
+lapse_result login_call(struct login_port *port, const struct login_request *request, json_t **response,
+                        struct lapse_error *error) LAPSE_MUST_USE;
+
+#endif

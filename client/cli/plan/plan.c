@@ -1,0 +1,221 @@
+#include "client/cli/plan/plan.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/limits.h"
+#include "base/settings.h"
+
+#define LETTERS "abcdefghijklmnopqrstuvwxyz"
+#define DIGITS "0123456789"
+#define NODE_ID_MAX 1000000
+
+/* A kind of value. It begins with one of `first`, so that no program takes it for a flag. */
+struct form {
+    const char *first, *others, *accepted;
+};
+static const struct form host_form = {LETTERS DIGITS, ".-", "a host's name in lower case, or an IPv4 address"};
+static const struct form domain_form = {LETTERS DIGITS, ".-", "a domain in lower case, such as example.org"};
+static const struct form name_form = {LETTERS DIGITS, "-", "a name of a-z, 0-9 and '-'"};
+static const struct form database_form = {LETTERS, DIGITS "_", "a database's name of a-z, 0-9 and '_'"};
+static const struct form networks_form = {DIGITS "abcdef:", "./,",
+                                          "addresses or networks, such as 192.0.2.10,10.0.0.0/8"};
+static const struct form path_form = {"/", LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZ" DIGITS " ._+-@~",
+                                      "a full path of letters, digits, spaces and ._+-@~"};
+
+static lapse_result take(const struct form *form, struct slice value, char *out, size_t size, struct lapse_error *error)
+{
+    bool fits = value.len > 0;
+    for (size_t i = 0; i < value.len; i++)
+        fits &= strchr(form->first, value.data[i]) != NULL || (i > 0 && strchr(form->others, value.data[i]) != NULL);
+    if (!fits || !slice_to_cstr(value, out, size))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%.*s\" is not accepted: use %s, at most %zu characters",
+                          (int)value.len, (const char *)value.data, form->accepted, size - 1);
+    return lapse_ok();
+}
+
+static const struct plan_machine *find_host(const struct plan_machines *list, const char *host)
+{
+    for (uint32_t i = 0; i < list->n; i++)
+        if (strcmp(list->at[i].host, host) == 0)
+            return &list->at[i];
+    return NULL;
+}
+
+static lapse_result append(struct plan_machines *list, const struct plan_machine *machine, uint32_t max,
+                           struct lapse_error *error)
+{
+    if (list->n >= max)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "no room for %s: a plan has at most %u of its kind",
+                          machine->host, max);
+    list->at[list->n++] = *machine;
+    return lapse_ok();
+}
+
+/* "1=lapse1.example.org" */
+static lapse_result add_numbered(struct plan_machines *list, const char *item, struct lapse_error *error)
+{
+    struct plan_machine node = {0};
+    char *end;
+    unsigned long id = strtoul(item, &end, 10);
+    if (*end != '=' || id == 0 || id > NODE_ID_MAX)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not accepted: use NUMBER=HOST", item);
+    node.id = (uint32_t)id;
+    lapse_result result = take(&host_form, slice_str(end + 1), node.host, sizeof node.host, error);
+    return lapse_is_ok(result) ? append(list, &node, PLAN_MACHINES_MAX, error) : result;
+}
+
+/* "db1.example.org/orders" */
+static lapse_result add_database(struct plan_machines *list, const char *item, struct lapse_error *error)
+{
+    struct plan_machine new = {0};
+    const char *slash = strchr(item, '/');
+    if (slash == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not accepted: use HOST/DATABASE", item);
+    lapse_result result = take(&host_form, slice_of(item, (size_t)(slash - item)), new.host, sizeof new.host, error);
+    if (lapse_is_ok(result))
+        result = take(&database_form, slice_str(slash + 1), new.database, sizeof new.database, error);
+    for (uint32_t i = 0; i < list->n && lapse_is_ok(result); i++) {
+        const struct plan_machine *there = &list->at[i];
+        bool same_host = strcmp(there->host, new.host) == 0, same_name = strcmp(there->database, new.database) == 0;
+        if (same_host && same_name)
+            return lapse_ok();
+        if (same_host || same_name)
+            return lapse_fail(
+                error, LAPSE_INVALID_ARGUMENT,
+                "the plan has %s/%s, and one proxy for each host and each name: add %s to %s-db/proxy.conf by hand",
+                there->host, there->database, item, there->database);
+    }
+    return lapse_is_ok(result) ? append(list, &new, PLAN_MACHINES_MAX, error) : result;
+}
+
+lapse_result plan_set(struct plan *plan, const char *key, const char *value, struct lapse_error *error)
+{
+    const struct {
+        const char *key;
+        const struct form *form; /* NULL: a list */
+        size_t offset, size;
+    } keys[] = {
+#define KEY(member, form) {#member, form, SETTING_MEMBER(struct plan, member)}
+        KEY(name, &name_form),
+        KEY(domain, &domain_form),
+        KEY(token, &name_form),
+        KEY(authority, &name_form),
+        KEY(packages, &path_form),
+        KEY(backup, &host_form),
+        KEY(metrics_from, &networks_form),
+        KEY(first, NULL),
+        KEY(nodes, NULL),
+        KEY(removed, NULL),
+        KEY(databases, NULL),
+#undef KEY
+    };
+    size_t i = 0, n = sizeof keys / sizeof *keys;
+    while (i < n && strcmp(keys[i].key, key) != 0)
+        i++;
+    if (i == n)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a plan has no setting \"%s\": take it out", key);
+    void *member = (char *)plan + keys[i].offset;
+    if (keys[i].form != NULL)
+        return take(keys[i].form, slice_str(value), member, keys[i].size, error);
+
+    lapse_result result = lapse_ok();
+    char *items = mem_strdup(value), *rest = items;
+    while (rest != NULL && lapse_is_ok(result))
+        result = (member == &plan->databases ? add_database : add_numbered)(member, strsep(&rest, ","), error);
+    free(items);
+    return result;
+}
+
+static uint32_t last_id(const struct plan *plan)
+{
+    uint32_t id = 0;
+    const struct plan_machines *lists[] = {&plan->first, &plan->nodes, &plan->removed};
+    for (size_t k = 0; k < sizeof lists / sizeof *lists; k++)
+        for (uint32_t i = 0; i < lists[k]->n; i++)
+            id = lists[k]->at[i].id > id ? lists[k]->at[i].id : id;
+    return id;
+}
+
+lapse_result plan_add_node(struct plan *plan, const char *host, struct lapse_error *error)
+{
+    struct plan_machine node = {.id = last_id(plan) + 1};
+    lapse_result result = take(&host_form, slice_str(host), node.host, sizeof node.host, error);
+    if (!lapse_is_ok(result) || find_host(&plan->nodes, host) != NULL)
+        return result;
+    return append(&plan->nodes, &node, LIMIT_PEERS, error);
+}
+
+lapse_result plan_replace_node(struct plan *plan, const char *dir, const char *old, const char *host,
+                               struct lapse_error *error)
+{
+    char mark[PATH_MAX];
+    struct plan_machines *nodes = &plan->nodes;
+    const struct plan_machine *leaves = find_host(nodes, old), *there = find_host(nodes, host);
+    if (there != NULL && find_host(&plan->removed, old) != NULL) {
+        (void)snprintf(mark, sizeof mark, "%s/node%u/initialised", dir, there->id);
+        if (leaves == NULL || (leaves == there && access(mark, F_OK) != 0))
+            return lapse_ok();
+    }
+    if (leaves == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the plan has no node on %s: see `nodes` in %s/plan.conf", old,
+                          dir);
+    if (there != NULL && there != leaves)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s has node %u already: name another machine", host,
+                          there->id);
+    if (nodes->n < 3)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "without this node the others are no majority: see the runbook \"Bring a cluster back\"");
+    lapse_result result = append(&plan->removed, leaves, PLAN_MACHINES_MAX, error);
+    if (!lapse_is_ok(result))
+        return result;
+    size_t at = (size_t)(leaves - nodes->at);
+    memmove(&nodes->at[at], &nodes->at[at + 1], (--nodes->n - at) * sizeof *leaves);
+    return plan_add_node(plan, host, error);
+}
+
+/* KEY=VALUE or KEY='VALUE', as a shell reads it. */
+static lapse_result read_line(struct plan *plan, char *line, struct lapse_error *error)
+{
+    line[strcspn(line, "\n")] = '\0';
+    if (*line == '#' || *line == '\0')
+        return lapse_ok();
+    char *value = line;
+    const char *key = strsep(&value, "=");
+    if (value == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "write KEY=VALUE, or # before a comment");
+    size_t len = strlen(value);
+    if (len >= 2 && value[0] == '\'' && value[len - 1] == '\'') {
+        value[len - 1] = '\0';
+        value++;
+    }
+    return *value == '\0' ? lapse_ok() : plan_set(plan, key, value, error);
+}
+
+lapse_result plan_read(const char *dir, struct plan *plan, struct lapse_error *error)
+{
+    char path[PATH_MAX], *line = NULL;
+    size_t size = 0;
+    unsigned number = 0;
+    struct lapse_error inner;
+    (void)snprintf(path, sizeof path, "%s/plan.conf", dir);
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return lapse_fail(error, errno == ENOENT ? LAPSE_NOT_FOUND : LAPSE_FAILED_PRECONDITION, "cannot read %s: %s",
+                          path, strerror(errno));
+    lapse_result result = lapse_ok();
+    while (lapse_is_ok(result) && getline(&line, &size, file) >= 0) {
+        number++;
+        if (!lapse_is_ok(read_line(plan, line, &inner)))
+            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: %s", path, number, inner.message);
+    }
+    free(line);
+    (void)fclose(file);
+    if (lapse_is_ok(result) && (*plan->name == '\0' || *plan->domain == '\0' || *plan->token == '\0' ||
+                                plan->first.n == 0 || plan->nodes.n == 0))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s lacks name, domain, token, first or nodes: take it from a copy of the plan", path);
+    return result;
+}

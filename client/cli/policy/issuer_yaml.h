@@ -1,0 +1,31 @@
+/* Reads issuers from YAML files (docs/login.md), one in each file. Faults are reported with line and column, as for
+ * policies (policy_yaml.h).
+ *
+ * A pattern for claims or groups is a literal string, or a prefix followed by an asterisk. The cluster stores it as a
+ * regular expression (TextRule.pattern). A file that contains a regular expression is rejected, because reading it
+ * literally would silently change which tokens match.
+ *
+ *   in the file      in the cluster
+ *   shop/web-*       shop/web-.*
+ *   CORP\dba         CORP\\dba
+ *   refs/tags/v.*    rejected */
+#ifndef LAPSE_CLIENT_CLI_POLICY_ISSUER_YAML_H
+#define LAPSE_CLIENT_CLI_POLICY_ISSUER_YAML_H
+
+#include "client/cli/policy/yaml_keys.h"
+#include "proto/policy/issuer.h"
+
+/* An issuer, whose texts belong to the tree of its file. */
+struct issuer_file {
+    struct yaml_tree *tree;
+    struct issuer issuer;
+};
+
+/* INVALID_ARGUMENT with "FILE:LINE:COLUMN: ..."; NOT_FOUND: no such file. `file` is unchanged on failure. */
+lapse_result issuer_yaml_read(const char *path, struct issuer_file *file, struct lapse_error *error) LAPSE_MUST_USE;
+void issuer_file_free(struct issuer_file *file); /* accepts a zeroed one */
+
+/* Appends the issuer as a file. RESOURCE_EXHAUSTED: at the buffer's bound, or it has more rules than a file may. */
+lapse_result issuer_yaml_put(const struct issuer *issuer, struct buf *out) LAPSE_MUST_USE;
+
+#endif

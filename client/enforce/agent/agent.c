@@ -1,0 +1,343 @@
+#include "client/enforce/agent/agent.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "client/enforce/agent/http/ext_authz.h"
+#include "client/enforce/agent/http/http.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/agent/sessions/local.h"
+#include "client/enforce/agent/sessions/pam_services.h"
+#include "client/enforce/common/location.h"
+#include "client/enforce/common/own_directory.h"
+#include "client/enforce/common/point.h"
+
+struct agent {
+    struct point point;
+    const char *file;
+    struct agent_config *config;
+    struct agent_decider *decider;
+    struct worker_pool *pool; /* for decisions that wait for the cluster */
+    struct agent_http *http;
+    struct ext_authz *ext_authz;
+    struct closer *closer; /* until `connections` has it; NULL: connections are not closed */
+    /* An agent has at most one of these three kinds of work. Other threads may read them before they are set. */
+    _Atomic(struct agent_local *) local;
+    _Atomic(struct connections *) connections;
+    _Atomic(struct programs *) programs;
+    _Atomic(bool) is_scan_requested;
+    /* The directory for programs or connections, below point.state-directory; "" if there is none. */
+    char directory[AGENT_PATH_SIZE + sizeof "/connections"];
+    int directory_lock; /* an agent that closes connections holds it until the process exits; otherwise -1 */
+    bool stopping;
+    bool closer_died; /* so what the cluster was promised can't be kept */
+};
+
+/* ---- What the point calls back */
+
+/* On the guard's thread. An agent has sessions of one kind. */
+static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    const struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    if (agent->connections != NULL)
+        connections_on_end_session(session, ending);
+    else if (agent->programs != NULL)
+        programs_on_end_session(session, ending);
+    else
+        agent_local_on_end_session(point, session, ending);
+}
+
+/* Passes the guard's request on. It may arrive before the agent has opened its work, so both threads call this. */
+static void start_scan(struct agent *agent)
+{
+    const bool is_open = agent->connections != NULL || agent->programs != NULL || agent->local != NULL;
+    if (!is_open || !atomic_exchange(&agent->is_scan_requested, false))
+        return;
+    if (agent->programs != NULL) {
+        programs_scan(agent->programs);
+    } else if (agent->local != NULL) {
+        agent_local_scan(agent->local);
+    } else {
+        /* connections_open has closed every connection on the ports. No other instance at this location has admitted one
+         * since, because this process has held `directory_lock` throughout. */
+        lapse_guard_scan_complete(agent->point.guard);
+    }
+}
+
+static void on_scan(void *point)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    agent->is_scan_requested = true;
+    start_scan(agent);
+}
+
+/* Maps are always taken over: whether they differ nobody needs to know. */
+static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    struct agent_config *fresh = mem_calloc(1, sizeof *fresh);
+    lapse_result result = agent_config_load(agent->file, fresh, error);
+    if (lapse_is_ok(result))
+        result = point_config_check(&fresh->point, error);
+    if (lapse_is_ok(result)) {
+        agent_config_take_live(agent->config, fresh, changed, held);
+        log_setup(agent->config->point.log_level, agent->config->point.log_format, STDERR_FILENO);
+        agent_decider_set_maps(agent->decider, &fresh->maps);
+    }
+    agent_config_free(fresh);
+    free(fresh);
+    return result;
+}
+
+static void on_stop(struct point *point, int signal)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    if (agent->stopping)
+        _exit(128 + signal);
+    agent->stopping = true;
+    log_info("stopping");
+    uv_stop(&point->loop);
+}
+
+/* When another agent has taken its id, this one ends: then whoever supervises it notices, and proxies get no more "no"
+ * from it. An agent with sessions stays, to end them in time. */
+static void on_tick(struct point *point)
+{
+    struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    programs_tick(agent->programs);
+    agent->closer_died = agent->connections != NULL && !connections_can_close(agent->connections);
+    if (agent->closer_died || (point->put_out && agent->local == NULL && agent->programs == NULL))
+        uv_stop(&point->loop);
+}
+
+static void write_metrics(void *point, struct exposition *page)
+{
+    const struct agent *agent = CONTAINER_OF(point, struct agent, point);
+    struct programs_status programs;
+    programs_get_status(agent->programs, &programs);
+    exposition_number(page, "lapse_agent_programs", "gauge", "Programs that end their connections, with an open stream",
+                      programs.connected);
+    exposition_number(page, "lapse_agent_programs_silent", "gauge", "Those without one: what they hold counts as open",
+                      programs.silent);
+    exposition_number(page, "lapse_agent_connections_unconfirmed", "gauge",
+                      "Connections that programs have to end, and have not said that they did", programs.unconfirmed);
+}
+
+/* ---- Beginning */
+
+static void name_directory(struct agent *agent, const char *kind)
+{
+    const char *parent = agent->config->point.state_directory;
+    (void)own_directory_make(parent); /* a failure is reported when the directory is used */
+    (void)snprintf(agent->directory, sizeof agent->directory, "%s/%s", parent, kind);
+}
+
+static lapse_result locate_connections(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
+{
+    const struct closer_ports *ports = &agent->config->ports;
+    char detail[sizeof "net:18446744073709551615" + LIMIT_AGENT_PORTS * sizeof ",65535"];
+    if (agent->config->point.state_directory[0] == '\0') {
+        log_warn("point.state-directory is not set, so the next agent cannot resolve this agent's exposures");
+        return lapse_ok();
+    }
+    name_directory(agent, "connections");
+    if (own_directory_make(agent->directory))
+        agent->directory_lock = open(agent->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (agent->directory_lock < 0 || flock(agent->directory_lock, LOCK_EX | LOCK_NB) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: cannot lock %s: %s", agent->directory,
+                          errno == EWOULDBLOCK ? "another agent is using it. Stop that agent, or use another directory"
+                                               : strerror(errno));
+    int len = sprintf(detail, "net:%" PRIu64, point_namespace("net"));
+    for (uint32_t i = 0; i < ports->n; i++)
+        len += sprintf(detail + len, ",%u", ports->ports[i]);
+    return point_location(agent->directory, detail, name, error);
+}
+
+/* Names the location of this agent's work. Leaves `name` empty if no later agent could find that work. */
+static lapse_result locate_work(struct agent *agent, char name[POINT_LOCATION_SIZE], struct lapse_error *error)
+{
+    const struct agent_config *config = agent->config;
+    char detail[sizeof config->local_state + sizeof ",pid:18446744073709551615"];
+    if (agent->closer != NULL)
+        return locate_connections(agent, name, error);
+    if (config->ends == LAPSE_POINT_ENDS_NOTHING)
+        return lapse_ok();
+    if (agent_config_has_programs(config)) {
+        name_directory(agent, "programs");
+        return point_location(config->point.state_directory, "programs", name, error);
+    }
+    /* The directory gets no ID. A reboot empties it and terminates all sessions, which the next scan must be able to report. */
+    (void)snprintf(detail, sizeof detail, "%s,pid:%" PRIu64, config->local_state, point_namespace("pid"));
+    return point_location("", detail, name, error);
+}
+
+static lapse_result begin(struct agent *agent, bool accept_new_history, struct lapse_error *error)
+{
+    const struct agent_config *config = agent->config;
+    /* Only sessions on this machine have a terminal, where people can be told something. */
+    bool has_terminals = config->local[0] != '\0';
+    uint32_t most_ms = config->point.lease_ms * 5 / 6;
+    uint32_t end_ms = LOCAL_SESSION_END_MS < most_ms ? LOCAL_SESSION_END_MS : most_ms;
+    const char *scope[LIMIT_SCOPE_PATTERNS];
+    struct lapse_guard_location locations[LIMIT_SCOPE_PATTERNS];
+    char location[POINT_LOCATION_SIZE] = "";
+    lapse_result result = locate_work(agent, location, error);
+    if (!lapse_is_ok(result))
+        return result;
+    for (uint32_t i = 0; i < config->n_scope; i++) {
+        scope[i] = config->scope[i];
+        locations[i] = (struct lapse_guard_location){scope[i], location};
+    }
+    const struct point_options options = {
+        .config = &config->point,
+        .accept_new_history = accept_new_history,
+        .guard = {.scope = scope,
+                  .n_scope = config->n_scope,
+                  .locations = locations,
+                  .n_locations = location[0] == '\0' ? 0 : config->n_scope,
+                  .ends = agent->closer != NULL ? LAPSE_POINT_ENDS_SESSIONS : config->ends,
+                  .use_share = config->use_share,
+                  .session_end_ms = end_ms + end_ms / 10,
+                  /* so that our own reason comes first */},
+        .callbacks = {.guard = {.on_end_session = on_end_session,
+                                .on_scan = on_scan,
+                                .on_move_session = has_terminals ? agent_local_on_move_session : NULL,
+                                .on_warn_session = has_terminals ? agent_local_on_warn_session : NULL},
+                      .reload = reload,
+                      .stop = on_stop,
+                      .tick = on_tick,
+                      .tick_ms = 500,
+                      .metrics = write_metrics}};
+    return point_begin(&agent->point, &options, error);
+}
+
+static lapse_result open_connections(struct agent *agent, struct lapse_error *error)
+{
+    struct closer *closer = agent->closer;
+    agent->closer = NULL;
+    if (closer == NULL)
+        return lapse_ok();
+    struct connections *connections = NULL;
+    lapse_result result =
+        connections_open(closer, &agent->config->ports, agent->directory, agent->point.guard, &connections, error);
+    agent->connections = connections;
+    agent_decider_set_connections(agent->decider, connections);
+    return result;
+}
+
+static lapse_result open_programs(struct agent *agent, struct lapse_error *error)
+{
+    if (!agent_config_has_programs(agent->config))
+        return lapse_ok();
+    struct programs *programs = NULL;
+    lapse_result result = programs_open(agent->directory, agent->point.guard, &programs, error);
+    agent->programs = programs;
+    agent_decider_set_programs(agent->decider, programs);
+    return result;
+}
+
+static lapse_result start_listeners(struct agent *agent, struct lapse_error *error)
+{
+    const struct agent_config *config = agent->config;
+    struct agent_decider *decider = agent->decider;
+    const struct agent_http_options http = {
+        .address = config->http, .config = config, .decider = decider, .pool = agent->pool};
+    const struct agent_local_options local = {.config = config, .decider = decider, .pool = agent->pool};
+    lapse_result result = lapse_ok();
+    if (config->http[0] != '\0') {
+        result = agent_http_start(&http, &agent->http, error);
+        if (lapse_is_ok(result))
+            log_info("listening for checks", LOG_STR("address", config->http),
+                     LOG_U64("port", agent_http_port(agent->http)));
+    }
+    if (lapse_is_ok(result) && config->local[0] != '\0') {
+        struct agent_local *started = NULL;
+        result = agent_local_start(&local, &started, error);
+        agent->local = started;
+        if (lapse_is_ok(result))
+            log_info("listening for local programs", LOG_STR("address", config->local));
+    }
+    if (lapse_is_ok(result) && config->ext_authz[0] != '\0') {
+        result = ext_authz_start(&agent->point.loop, config->ext_authz, &config->ext_authz_callers, decider,
+                                 agent->pool, &agent->ext_authz, error);
+        if (lapse_is_ok(result))
+            log_info("listening for ext_authz", LOG_STR("address", config->ext_authz),
+                     LOG_U64("port", ext_authz_port(agent->ext_authz)));
+    }
+    return result;
+}
+
+/* ---- From beginning to end */
+
+/* Listeners first, then what waits, then connections; the point last, so that its goodbye speaks for all of them. */
+static void stop(struct agent *agent)
+{
+    agent_http_quiesce(agent->http);
+    ext_authz_shutdown(agent->ext_authz);
+    while (agent->ext_authz != NULL && !ext_authz_is_idle(agent->ext_authz))
+        (void)uv_run(&agent->point.loop, UV_RUN_ONCE);
+    worker_pool_end(agent->pool);
+    programs_stop(agent->programs);
+    agent_http_stop(agent->http);
+    agent_local_stop(agent->local);
+    connections_stop(agent->connections);
+    ext_authz_free(agent->ext_authz);
+    point_end(&agent->point);
+    worker_pool_free(agent->pool);
+    agent_local_free(agent->local);
+    connections_free(agent->connections);
+    programs_free(agent->programs);
+    agent_decider_free(agent->decider);
+}
+
+lapse_result agent_run(const char *file, struct agent_config *config, bool accept_new_history,
+                       struct lapse_error *error)
+{
+    struct agent agent = {.file = file, .config = config, .directory_lock = -1};
+    log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    (void)umask(0117); /* sockets: their owner and its group */
+    /* Before there are threads, and before anything is read from outside. Without the capability the agent works all
+     * the same, and tells the cluster what it doesn't end. */
+    const struct closer_ports *ports = &agent.config->ports;
+    if (ports->n > 0 && !lapse_is_ok(closer_start(ports, &agent.closer, error)))
+        log_warn("connections stay open when access ends", LOG_STR("reason", error->message));
+    lapse_result result = closer_renounce(error);
+    if (lapse_is_ok(result))
+        result = begin(&agent, accept_new_history, error);
+    if (!lapse_is_ok(result)) {
+        closer_stop(agent.closer);
+        return result;
+    }
+    agent.decider = agent_decider_new(agent.point.guard, &agent.point.counters, &config->maps);
+    agent.pool = worker_pool_new(LIMIT_AGENT_WORKERS);
+    result = open_connections(&agent, error);
+    if (lapse_is_ok(result))
+        result = open_programs(&agent, error);
+    if (lapse_is_ok(result))
+        result = start_listeners(&agent, error);
+    if (lapse_is_ok(result)) {
+        start_scan(&agent);
+        result = point_serve(&agent.point, error);
+    }
+    stop(&agent);
+    if (agent.closer_died)
+        return lapse_fail(error, LAPSE_INTERNAL,
+                          "the process that closes connections has ended: start the agent again");
+    return result;
+}
+
+uint32_t agent_check(const struct agent_config *config, void (*each)(void *arg, const char *where, const char *fault),
+                     void *arg)
+{
+    static const char *const services[] = {"/etc/pam.d", "/usr/lib/pam.d", NULL};
+    return config->local[0] == '\0' ? 0 : pam_services_check(services, each, arg);
+}

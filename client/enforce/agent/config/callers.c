@@ -1,0 +1,30 @@
+#include "client/enforce/agent/config/callers.h"
+
+#include <unistd.h>
+
+#include "net/peer_user.h"
+
+/* Where people's accounts begin: UID_MIN in login.defs(5) of Debian, Ubuntu and Red Hat. */
+#define FIRST_PERSON 1000
+
+bool agent_callers_have(const struct agent_callers *callers, uid_t uid)
+{
+    for (uint32_t i = 0; i < callers->n; i++)
+        if (callers->uids[i] == uid)
+            return true;
+    return callers->system && uid < FIRST_PERSON;
+}
+
+lapse_result agent_callers_check(const struct agent_callers *callers, int fd, struct lapse_error *error)
+{
+    uid_t uid;
+    if (!peer_user_find(fd, &uid))
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                          "the kernel doesn't say which user asks at this port: let the proxy ask at a Unix socket");
+    if (uid == 0 || uid == geteuid() || agent_callers_have(callers, uid))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_PERMISSION_DENIED,
+                      "user %u of this machine may not ask: if that is your proxy or program, add %u to `uids`, or let "
+                      "it ask at a Unix socket",
+                      (unsigned)uid, (unsigned)uid);
+}

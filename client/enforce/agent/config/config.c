@@ -1,0 +1,294 @@
+/* The agent's settings: lapse-agent(5). */
+#include "client/enforce/agent/config/config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/enforce/agent/limits.h"
+#include "proto/grant/grant.h"
+#include "proto/grant/identifiers.h"
+
+#define SYSTEM_ACCOUNTS "system"
+
+/* ---- Values */
+
+/* Nobody who connects is authenticated, so only this machine may. */
+static lapse_result set_local_address(const struct setting *setting, const char *value, void *config,
+                                      struct lapse_error *error)
+{
+    bool local;
+    return point_address_parse(value, &local) && local ? setting_text(setting, value, config, error)
+                                                       : setting_refuse(setting, value, error);
+}
+
+static lapse_result set_header(const struct setting *setting, const char *value, void *config,
+                               struct lapse_error *error)
+{
+    static const char accepted[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
+    return strspn(value, accepted) == strlen(value) ? setting_text(setting, value, config, error)
+                                                    : setting_refuse(setting, value, error);
+}
+
+static lapse_result set_hosts(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
+{
+    lapse_result result = local_http_hosts_validate(value, error);
+    return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
+}
+
+static lapse_result add_scope(const struct setting *setting, const char *value, void *arg, struct lapse_error *error)
+{
+    struct agent_config *config = arg;
+    struct lapse_error inner;
+    (void)setting;
+    if (config->n_scope == LIMIT_SCOPE_PATTERNS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %d lines", LIMIT_SCOPE_PATTERNS);
+    if (!lapse_is_ok(resource_validate(slice_str(value), true, &inner)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\": %s", value, inner.message);
+    return setting_take_text(value, config->scope[config->n_scope++], sizeof config->scope[0], error);
+}
+
+/* "1, 2, 3"; false when one is not accepted. */
+static bool parse_list(const char *value, uint32_t max, uint32_t *numbers, uint32_t n_max, uint32_t *n)
+{
+    char text[12];
+    uint64_t number;
+    const char *at = value;
+    *n = 0;
+    do {
+        size_t len = strcspn(at, ", ");
+        if (*n == n_max || !slice_to_cstr(slice_of(at, len), text, sizeof text) ||
+            !setting_take_number(text, 0, max, &number))
+            return false;
+        numbers[(*n)++] = (uint32_t)number;
+        at += len;
+        at += strspn(at, ", ");
+    } while (*at != '\0');
+    return true;
+}
+
+static lapse_result set_uids(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
+{
+    struct agent_callers callers = {.system = strncmp(value, SYSTEM_ACCOUNTS, strlen(SYSTEM_ACCOUNTS)) == 0};
+    const char *numbers = callers.system ? value + strlen(SYSTEM_ACCOUNTS) : value;
+    if (callers.system)
+        numbers += strspn(numbers, ", ");
+    if ((!callers.system || *numbers != '\0') &&
+        !parse_list(numbers, UINT32_MAX, callers.uids, LIMIT_LOCAL_UIDS, &callers.n))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "\"%s\"; accepted: " SYSTEM_ACCOUNTS " and up to %u numbers of users, with commas between",
+                          value, LIMIT_LOCAL_UIDS);
+    *(struct agent_callers *)setting_member(setting, config) = callers;
+    return lapse_ok();
+}
+
+static lapse_result set_ports(const struct setting *setting, const char *value, void *config, struct lapse_error *error)
+{
+    struct closer_ports *member = setting_member(setting, config);
+    uint32_t ports[LIMIT_AGENT_PORTS], n;
+    if (!parse_list(value, UINT16_MAX, ports, LIMIT_AGENT_PORTS, &n))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\"; accepted: up to %u ports, with commas between", value,
+                          LIMIT_AGENT_PORTS);
+    for (uint32_t i = 0; i < n; i++)
+        member->ports[i] = (uint16_t)ports[i];
+    member->n = n;
+    return lapse_ok();
+}
+
+/* ---- All of them */
+
+static const char *const ends[] = {"nothing", "sessions", NULL};
+
+/* Those that only have a name here are every point's (client/enforce/common/config.c). */
+static const struct setting rows[] = {
+#define MEMBER(name) SETTING_MEMBER(struct agent_config, name)
+#define LOCAL(name)                                                                                                    \
+    set_local_address, MEMBER(name),                                                                                   \
+        .fallback = "",                                                                                                \
+        .accepted = "127.0.0.1:PORT, [::1]:PORT or unix:/PATH, since who connects is not authenticated"
+#define HEADER(name, standard) set_header, MEMBER(name), .fallback = standard, .accepted = "the name of a header"
+    {"cluster", "endpoints"},
+    {"cluster", "discover-endpoints"},
+    {"cluster", "certificate"},
+    {"cluster", "key"},
+    {"cluster", "authorities"},
+    {"point", "id"},
+    {"point", "scope", add_scope, MEMBER(scope), .repeats = true, .example = "web/*",
+     .help = "a resource that it guards, or a subtree; up to 8 such lines"},
+    {"point", "lease-ms"},
+    {"point", "pause-ms"},
+    {"point", "max-work-ms"},
+    {"point", "end-when-stale"},
+    {"point", "max-stale-ms"},
+    {"point", "ends", setting_word, MEMBER(ends), .fallback = "nothing", .words = ends,
+     .help = "of what it lets in, when access ends: nothing, or all sessions, when nobody gets in without one"},
+    {"point", "grants-max"},
+    {"point", "use-share", setting_number, MEMBER(use_share), .fallback = "1", .min = 1, .max = 1000000,
+     .help = "uses of a grant that counts them, taken at a time"},
+    {"point", "state-directory"},
+    {"http", "listen", LOCAL(http), .example = "unix:/run/lapse-agent/http.sock",
+     .help = "for nginx, HAProxy and programs"},
+    {"http", "uri-header", HEADER(uri_header, "X-Original-URI"), .help = "where the proxy puts the target"},
+    {"http", "method-header", HEADER(method_header, "X-Original-Method"), .help = "the method"},
+    {"http", "host-header", HEADER(host_header, "X-Original-Host"), .help = "the host"},
+    {"http", "address-header", HEADER(address_header, "X-Real-IP"), .help = "the client's address"},
+    {"http", "certificate-header", HEADER(certificate_header, "X-Client-Certificate"),
+     .help = "the client's certificate, PEM, percent-encoded"},
+    {"http", "connection-header", HEADER(connection_header, "X-Client-Connection"),
+     .help = "the client's TCP connection: ADDRESS PORT, the proxy's own ADDRESS PORT on it, and PROTOCOL"},
+    {"http", "hosts", set_hosts, MEMBER(hosts), .fallback = "", .example = "#agent.example.org",
+     .help = "names by which programs call this port, beside localhost; with commas between"},
+    {"http", "uids", set_uids, MEMBER(http_callers), .fallback = SYSTEM_ACCOUNTS,
+     .help = "which users may ask at a port, with commas between; system: those of services, below 1000"},
+    {"connections", "ports", set_ports, MEMBER(ports), .fallback = "", .example = "#443",
+     .help = "the proxy's ports, with commas between: clients' connections there are closed when their access ends"},
+    {"ext_authz", "listen", LOCAL(ext_authz), .example = "unix:/run/lapse-agent/ext_authz.sock",
+     .help = "for Envoy: gRPC"},
+    {"ext_authz", "uids", set_uids, MEMBER(ext_authz_callers), .fallback = SYSTEM_ACCOUNTS, .help = "as http.uids"},
+    {"local", "listen", LOCAL(local), .example = "#unix:/run/lapse/local.sock", .help = "for pam_lapse: unix:/PATH"},
+    {"local", "state", setting_text, MEMBER(local_state), .fallback = "/run/lapse/sessions",
+     .help = "a directory that remembers sessions over restarts of the agent"},
+    {"local", "uids", set_uids, MEMBER(local_callers), .fallback = "0", .help = "who may ask, with commas between"},
+    {"metrics", "listen"},
+    {"metrics", "allow"},
+    {"log", "level"},
+    {"log", "format"},
+    {.key = NULL},
+#undef MEMBER
+};
+
+_Static_assert(offsetof(struct agent_config, point) == 0,
+               "the settings of every point are members of the agent's, too");
+
+static const struct setting *settings(void)
+{
+    static struct setting all[ARRAY_LEN(rows)];
+    for (size_t i = 0; all[0].key == NULL && i < ARRAY_LEN(rows); i++) {
+        size_t place = ARRAY_LEN(rows) - 1 - i; /* the first one last: it says that all are there */
+        bool is_own = rows[place].parse != NULL || rows[place].key == NULL;
+        all[place] = is_own ? rows[place] : *settings_find(point_settings, rows[place].section, rows[place].key);
+    }
+    return all;
+}
+
+/* ---- The file */
+
+static lapse_result get_map(void *config, const char *name, uint32_t line, void **item, struct lapse_error *error)
+{
+    if (*name == '\0' || strlen(name) >= AGENT_MAP_NAME_SIZE)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a map's name has 1 to %d bytes", AGENT_MAP_NAME_SIZE - 1);
+    struct agent_map *map = agent_maps_get(&((struct agent_config *)config)->maps, name);
+    if (map == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u maps", LIMIT_AGENT_MAPS);
+    map->line = map->line == 0 ? line : map->line;
+    *item = map;
+    return lapse_ok();
+}
+
+/* Whoever is let in has a session that ends: PAM's, or a connection of a program that has opened a stream. */
+static lapse_result check_ends(const char *file, const struct agent_config *config, struct lapse_error *error)
+{
+    if (config->ext_authz[0] != '\0' || config->ports.n > 0)
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s: point.ends = sessions is for PAM and for programs that end their connections: run another "
+            "agent for ext_authz.listen or connections.ports, with its own id",
+            file);
+    if (config->http[0] != '\0' && config->local[0] != '\0')
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s: with point.ends = sessions http.listen and local.listen are for different agents, each with "
+            "its own id (metrics.listen has /readyz, too)",
+            file);
+    if (config->http[0] != '\0' && config->point.state_directory[0] == '\0')
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s: with point.ends = sessions and http.listen set point.state-directory: the next agent has "
+            "to know which programs hold connections",
+            file);
+    return lapse_ok();
+}
+
+/* What settings must be to one another. */
+static lapse_result check_agent(const char *file, const struct agent_config *config, struct lapse_error *error)
+{
+    struct lapse_error inner;
+    for (uint32_t i = 0; i < config->maps.n; i++)
+        if (!lapse_is_ok(agent_map_check(config->maps.maps[i], &inner)))
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: map %s: %s", file, config->maps.maps[i]->line,
+                              config->maps.maps[i]->name, inner.message);
+    if (config->http[0] == '\0' && config->ext_authz[0] == '\0' && config->local[0] == '\0')
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: none of http.listen, ext_authz.listen and local.listen is set: nobody could ask", file);
+    if (config->local[0] != '\0' && config->ports.n > 0)
+        return lapse_fail(
+            error, LAPSE_FAILED_PRECONDITION,
+            "%s: connections.ports and local.listen are for different agents: one beside a proxy, one for "
+            "PAM, each with a point.id of its own",
+            file);
+    if (config->local[0] != '\0' && *config->local != 'u')
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: local.listen must be unix:/PATH", file);
+    return config->ends == LAPSE_POINT_ENDS_NOTHING ? lapse_ok() : check_ends(file, config, error);
+}
+
+lapse_result agent_config_load(const char *file, struct agent_config *config, struct lapse_error *error)
+{
+    struct agent_config *made = mem_calloc(1, sizeof *made);
+    const struct settings_part parts[] = {
+        {settings(), made}, {agent_map_settings, made, .prefix = "map ", .get = get_map, .last_counts = true}};
+    settings_set_defaults(settings(), made);
+    lapse_result result = settings_read(file, parts, ARRAY_LEN(parts), error);
+    if (lapse_is_ok(result))
+        result = point_config_finish(file, &made->point, error);
+    if (lapse_is_ok(result))
+        result = point_config_resolve_stale(
+            file, &made->point, agent_config_has_programs(made) ? END_WHEN_STALE_YES : END_WHEN_STALE_NO, error);
+    if (lapse_is_ok(result))
+        result = check_agent(file, made, error);
+    if (lapse_is_ok(result))
+        *config = *made;
+    else
+        agent_maps_free(&made->maps);
+    free(made);
+    return result;
+}
+
+void agent_config_free(struct agent_config *config)
+{
+    agent_maps_free(&config->maps);
+}
+
+void agent_config_take_live(struct agent_config *config, const struct agent_config *fresh, struct buf *changed,
+                            struct buf *held)
+{
+    settings_take_live(settings(), NULL, config, fresh, changed, held);
+}
+
+/* ---- The example */
+
+static const char example_maps[] = "\n# The first map that matches decides what is asked; none: denied.\n"
+                                   "[map reports]\n"
+                                   "match.path = /reports/*\n"
+                                   "subject = user:${header:X-Forwarded-User}\n"
+                                   "resource = web/reports/${path:2}\n"
+                                   "action.GET = read\n"
+                                   "action.HEAD = read\n"
+                                   "action.* = write\n";
+
+lapse_result agent_config_example(struct buf *out)
+{
+    const char *section = "";
+    lapse_result result = buf_printf(out, "# lapse agent --config FILE; see lapse-agent(5).\n");
+    for (const struct setting *setting = settings(); setting->key != NULL && lapse_is_ok(result); setting++) {
+        const char *example = setting->example;
+        /* Those who let people in with PAM run an agent of its own, as root. */
+        bool optional = example == NULL || *example == '#';
+        if (strcmp(section, setting->section) != 0)
+            result = buf_printf(out, "\n[%s]\n", setting->section);
+        section = setting->section;
+        if (lapse_is_ok(result))
+            result = buf_printf(out, "# %s\n%s%s = %s\n", setting->help, optional ? "#" : "", setting->key,
+                                example == NULL ? setting->fallback : example + optional);
+    }
+    return lapse_is_ok(result) ? buf_append(out, example_maps, sizeof example_maps - 1) : result;
+}

@@ -1,0 +1,209 @@
+#include "client/enforce/agent/connections/closer.h"
+
+#include <errno.h>
+#include <linux/capability.h>
+#include <netinet/in.h>
+#include <seccomp.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "client/enforce/agent/connections/sockets.h"
+
+struct closer {
+    int fd;
+    pid_t pid;
+};
+
+struct order {
+    struct agent_connection connection;
+    uint64_t cookie;
+};
+
+/* ---- Capabilities: those of the calling thread */
+
+/* Gives up those that are not in `kept`. */
+static bool keep_capabilities(uint64_t kept)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3];
+    bool has_others = false;
+    if (syscall(SYS_capget, &header, sets) != 0)
+        return false;
+    for (uint32_t i = 0; i < _LINUX_CAPABILITY_U32S_3; i++) {
+        uint32_t these = (uint32_t)(kept >> 32 * i);
+        has_others = has_others || ((sets[i].permitted | sets[i].inheritable) & ~these) != 0;
+        sets[i].permitted &= these;
+        sets[i].effective &= these;
+        sets[i].inheritable &= these;
+    }
+    return !has_others || syscall(SYS_capset, &header, sets) == 0; /* not allowed everywhere, nor needed */
+}
+
+lapse_result closer_renounce(struct lapse_error *error)
+{
+    if (keep_capabilities(~(1ULL << CAP_NET_ADMIN)))
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the capability CAP_NET_ADMIN can't be given up: %s",
+                      strerror(errno));
+}
+
+/* ---- The closer's own process */
+
+/* A listener of our own, which nobody else knows of: 0 when it could be closed, or an errno. */
+static int try_closing(struct sockets *sockets)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof address;
+    uint64_t cookie = 0;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0 || bind(fd, (struct sockaddr *)&address, len) != 0 || listen(fd, 1) != 0 ||
+        getsockname(fd, (struct sockaddr *)&address, &len) != 0 ||
+        getsockopt(fd, SOL_SOCKET, SO_COOKIE, &cookie, &(socklen_t){sizeof cookie}) != 0)
+        return errno;
+    struct agent_connection listener = {.family = AF_INET, .server_port = ntohs(address.sin_port)};
+    memcpy(listener.server, &address.sin_addr, sizeof address.sin_addr);
+    int failed = sockets_destroy(sockets, &listener, cookie);
+    (void)close(fd);
+    return failed;
+}
+
+/* From here on nothing but reading, writing and ending. */
+static bool confine(void)
+{
+    static const int calls[] = {SCMP_SYS(read), SCMP_SYS(write), SCMP_SYS(exit_group)};
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_KILL_PROCESS);
+    bool good = filter != NULL && keep_capabilities(1ULL << CAP_NET_ADMIN) && prctl(PR_SET_DUMPABLE, 0) == 0;
+    for (size_t i = 0; i < ARRAY_LEN(calls) && good; i++)
+        good = seccomp_rule_add(filter, SCMP_ACT_ALLOW, calls[i], 0) == 0;
+    return good && seccomp_load(filter) == 0; /* which sets no_new_privs */
+}
+
+bool closer_has_port(const struct closer_ports *ports, uint16_t port)
+{
+    for (uint32_t i = 0; i < ports->n; i++)
+        if (ports->ports[i] == port)
+            return true;
+    return false;
+}
+
+/* 0: it is gone. Otherwise an errno. Nothing that the agent says is believed: it may not be ours any more. */
+static int carry_out(struct sockets *sockets, const struct closer_ports *ports, const struct order *order)
+{
+    const struct agent_connection *connection = &order->connection;
+    struct socket_found found;
+    if (!closer_has_port(ports, connection->server_port))
+        return EACCES;
+    if (sockets_is_gone(sockets, connection, order->cookie))
+        return 0;
+    if (sockets_look(sockets, connection, &found) != SOCKET_OPEN)
+        return EBUSY;
+    int failed = sockets_destroy(sockets, connection, order->cookie);
+    if (failed != 0 && failed != ENOENT)
+        return failed;
+    return sockets_is_gone(sockets, connection, order->cookie) ? 0 : EBUSY;
+}
+
+/* The socket's other end is the agent's alone, so its end is the end of this process. */
+static _Noreturn void run(int fd, const struct closer_ports *ports)
+{
+    struct sockets sockets;
+    struct order order;
+    (void)signal(SIGTERM, SIG_IGN); /* systemd tells all processes; the agent still has to end connections */
+    (void)signal(SIGINT, SIG_IGN);
+    int said = !sockets_open(&sockets) ? errno : try_closing(&sockets);
+    if (said == 0 && !confine())
+        said = ENOSYS;
+    bool heard = write(fd, &said, sizeof said) == (ssize_t)sizeof said && said == 0;
+    while (heard && read(fd, &order, sizeof order) == (ssize_t)sizeof order) {
+        said = carry_out(&sockets, ports, &order);
+        heard = write(fd, &said, sizeof said) == (ssize_t)sizeof said;
+    }
+    _exit(0);
+}
+
+/* ---- The agent's side */
+
+/* What the closer says; an errno when it is gone. */
+static int listen_to(const struct closer *closer)
+{
+    int said = 0;
+    ssize_t n;
+    do
+        n = read(closer->fd, &said, sizeof said);
+    while (n < 0 && errno == EINTR);
+    return n == (ssize_t)sizeof said ? said : ESRCH;
+}
+
+static const char *what_is_missing(int fault)
+{
+    switch (fault) {
+    case EPERM:
+        return "the capability CAP_NET_ADMIN is missing";
+    case EOPNOTSUPP:
+        return "the kernel was built without CONFIG_INET_DIAG_DESTROY";
+    case EACCES:
+        return "its port is not in connections.ports";
+    case EBUSY:
+        return "the kernel has kept it";
+    case ENOSYS:
+        return "the process that would do it can't be confined (seccomp)";
+    default:
+        return strerror(fault);
+    }
+}
+
+lapse_result closer_start(const struct closer_ports *ports, struct closer **out, struct lapse_error *error)
+{
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "no socket: %s", strerror(errno));
+    pid_t pid = fork();
+    if (pid == 0) {
+        (void)close(pair[0]);
+        run(pair[1], ports);
+    }
+    (void)close(pair[1]);
+    struct closer *closer = mem_calloc(1, sizeof *closer);
+    *closer = (struct closer){.fd = pair[0], .pid = pid};
+    int fault = pid < 0 ? errno : listen_to(closer);
+    if (fault == 0) {
+        *out = closer;
+        return lapse_ok();
+    }
+    closer_stop(closer);
+    return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", what_is_missing(fault));
+}
+
+void closer_stop(struct closer *closer)
+{
+    if (closer == NULL)
+        return;
+    (void)close(closer->fd);
+    if (closer->pid > 0)
+        (void)waitpid(closer->pid, NULL, 0);
+    free(closer);
+}
+
+bool closer_is_there(const struct closer *closer)
+{
+    return waitpid(closer->pid, NULL, WNOHANG) == 0;
+}
+
+lapse_result closer_end(struct closer *closer, const struct agent_connection *connection, uint64_t cookie,
+                        struct lapse_error *error)
+{
+    const struct order order = {*connection, cookie};
+    int fault = send(closer->fd, &order, sizeof order, MSG_NOSIGNAL) < 0 ? errno : listen_to(closer);
+    if (fault == 0)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "the client's connection could not be closed: %s",
+                      fault == ESRCH || fault == EPIPE ? "the process that closes connections is gone"
+                                                       : what_is_missing(fault));
+}

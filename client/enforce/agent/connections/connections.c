@@ -1,0 +1,512 @@
+#include "client/enforce/agent/connections/connections.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "client/enforce/agent/connections/sockets.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/common/location.h"
+#include "proto/grant/hash.h"
+
+#define BUCKETS 16384u
+/* With two looked at for each that comes, there are never more dead ones than living and a second's. */
+#define LOOKED_AT 2
+#define OLD_US 1000000
+/* Interval between attempts to verify that a connection is closed. */
+#define RETRY_MS 500
+
+#define SEVERAL 0 /* questions */
+#define LAST_USE "the grant's last use may still be under way"
+#define NOT_KNOWN "let in by a request whose connection the agent can't know"
+
+struct connection;
+TAILQ_HEAD(tie_queue, tie);
+
+struct tie {
+    LIST_ENTRY(tie) in_connection;
+    struct connections *owner;
+    struct connection *connection;
+    struct lapse_guard_session *session;
+    char grant[27];
+    uint64_t asked; /* the question's hash, or SEVERAL */
+    /* Under `ending_lock`. */
+    struct tie_queue *queue; /* `ending`, `retrying`, or NULL */
+    bool is_used_up;
+    bool has_failed; /* under `lock`: an attempt to close its connection has failed */
+    TAILQ_ENTRY(tie) in_ending;
+};
+
+struct connection {
+    struct connection *next; /* in its bucket */
+    TAILQ_ENTRY(connection) by_age;
+    struct agent_connection where; /* no family: not known; then there is one for each grant */
+    uint64_t cookie;
+    int64_t looked_us;
+    uint32_t n_ties;
+    LIST_HEAD(, tie) ties;
+};
+
+struct connections {
+    struct lapse_guard *guard;
+    struct closer *closer;
+    pthread_mutex_t lock;  /* the four below, and all that they lead to */
+    const char *directory; /* of the location; "" if there is none, or if it has been discarded */
+    struct sockets sockets;
+    struct connection *buckets[BUCKETS];
+    TAILQ_HEAD(, connection) by_age; /* known ones; what was looked at longest ago comes first */
+    /* Taken last, and never while the guard is called: its callback takes it, too. */
+    pthread_mutex_t ending_lock;
+    pthread_cond_t wake;
+    struct tie_queue ending, retrying;
+    int64_t retry_ms; /* when `retrying` is appended to `ending` */
+    bool stopping;
+    pthread_t thread;
+};
+
+/* ---- Ties */
+
+/* Moves the tie to the end of `queue`, or out of its queue if that is NULL. The caller holds `ending_lock`. */
+static void tie_enqueue(struct tie *tie, struct tie_queue *queue)
+{
+    if (tie->queue != NULL)
+        TAILQ_REMOVE(tie->queue, tie, in_ending);
+    tie->queue = queue;
+    if (queue != NULL)
+        TAILQ_INSERT_TAIL(queue, tie, in_ending);
+}
+
+/* Reports the tie as an exposure, and schedules another attempt. Only the thread that closes connections calls this. */
+static void tie_fail(struct tie *tie, const char *reason)
+{
+    struct connections *connections = tie->owner;
+    tie->has_failed = true;
+    lapse_guard_session_failed(tie->session, reason);
+    pthread_mutex_lock(&connections->ending_lock);
+    if (TAILQ_EMPTY(&connections->retrying))
+        connections->retry_ms = clock_boot_ms() + RETRY_MS;
+    tie_enqueue(tie, &connections->retrying);
+    pthread_mutex_unlock(&connections->ending_lock);
+}
+
+/* Frees the tie. `failure` is NULL if data no longer flows, and otherwise the reason for abandoning the session. */
+static void tie_drop(struct tie *tie, const char *failure)
+{
+    struct connections *connections = tie->owner;
+    const struct lapse_guard_session_end end = {.failure = failure};
+    lapse_guard_session_ended(tie->session, &end);
+    pthread_mutex_lock(&connections->ending_lock);
+    tie_enqueue(tie, NULL);
+    pthread_mutex_unlock(&connections->ending_lock);
+    LIST_REMOVE(tie, in_connection);
+    tie->connection->n_ties--;
+    free(tie);
+}
+
+static struct tie *find_tie(const struct connection *connection, const char *grant)
+{
+    struct tie *tie;
+    LIST_FOREACH (tie, &connection->ties, in_connection)
+        if (strcmp(tie->grant, grant) == 0)
+            return tie;
+    return NULL;
+}
+
+/* ---- Connections */
+
+static struct connection **place_of(struct connections *connections, int family, uint64_t cookie)
+{
+    struct connection **place = &connections->buckets[hash_chain(0, &cookie, sizeof cookie) % BUCKETS];
+    while (*place != NULL && ((*place)->cookie != cookie || (*place)->where.family != family))
+        place = &(*place)->next;
+    return place;
+}
+
+static bool is_known(const struct connection *connection)
+{
+    return connection->where.family != 0;
+}
+
+static void drop_if_unused(struct connections *connections, struct connection *connection)
+{
+    if (!LIST_EMPTY(&connection->ties))
+        return;
+    if (is_known(connection))
+        TAILQ_REMOVE(&connections->by_age, connection, by_age);
+    *place_of(connections, connection->where.family, connection->cookie) = connection->next;
+    free(connection);
+}
+
+/* Frees a connection that is verified as closed. */
+static void drop_all(struct connections *connections, struct connection *connection)
+{
+    while (!LIST_EMPTY(&connection->ties))
+        tie_drop(LIST_FIRST(&connection->ties), NULL);
+    drop_if_unused(connections, connection);
+}
+
+static void was_looked_at(struct connections *connections, struct connection *connection)
+{
+    connection->looked_us = clock_boot_us();
+    TAILQ_REMOVE(&connections->by_age, connection, by_age);
+    TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
+}
+
+static void look_at_oldest(struct connections *connections)
+{
+    struct connection *oldest;
+    for (int i = 0; i < LOOKED_AT && (oldest = TAILQ_FIRST(&connections->by_age)) != NULL; i++) {
+        if (oldest->looked_us + OLD_US > clock_boot_us())
+            return;
+        if (sockets_is_gone(&connections->sockets, &oldest->where, oldest->cookie))
+            drop_all(connections, oldest);
+        else
+            was_looked_at(connections, oldest);
+    }
+}
+
+static struct connection *get(struct connections *connections, const struct agent_connection *where, uint64_t cookie)
+{
+    struct connection *connection = *place_of(connections, where->family, cookie);
+    if (connection != NULL) {
+        if (is_known(connection))
+            was_looked_at(connections, connection);
+        return connection;
+    }
+    look_at_oldest(connections);
+    connection = mem_calloc(1, sizeof *connection);
+    *connection = (struct connection){.where = *where, .cookie = cookie, .looked_us = clock_boot_us()};
+    LIST_INIT(&connection->ties);
+    *place_of(connections, where->family, cookie) = connection; /* the end of its bucket */
+    if (is_known(connection))
+        TAILQ_INSERT_TAIL(&connections->by_age, connection, by_age);
+    return connection;
+}
+
+/* No scan can find such a request, so a successor must not share this agent's location. Returns NULL if that fails. */
+static struct connection *get_unknown(struct connections *connections, const char *grant)
+{
+    static const struct agent_connection unknown = {.family = 0};
+    if (connections->directory[0] != '\0' && !point_location_discard(connections->directory)) {
+        log_error("cannot record a request without a known connection, so it is denied",
+                  LOG_STR("directory", connections->directory), LOG_STR("error", strerror(errno)));
+        return NULL;
+    }
+    connections->directory = "";
+    return get(connections, &unknown, hash_chain_text(0, slice_str(grant)));
+}
+
+/* Where it will flow; NULL: nowhere. `*others_over`: nothing that was let in there before flows any more. */
+static struct connection *find(struct connections *connections, const struct agent_connection *told, const char *grant,
+                               bool *others_over)
+{
+    struct socket_found found;
+    *others_over = false;
+    switch (told->family == 0 ? SOCKET_ELSEWHERE : sockets_look(&connections->sockets, told, &found)) {
+    case SOCKET_GONE:
+        return NULL;
+    case SOCKET_OPEN:
+        *others_over = told->in_turn && found.unconfirmed == 0;
+        break;
+    default:
+        return get_unknown(connections, grant);
+    }
+    struct connection *connection = get(connections, told, found.cookie);
+    return connection->n_ties < LIMIT_AGENT_TIES || *others_over ? connection : get_unknown(connections, grant);
+}
+
+/* ---- Letting in */
+
+/* `only`: the grant under which it stays; NULL: the guard may move it to another that allows the same. */
+static bool tie_begin(struct connections *connections, struct connection *connection,
+                      const struct lapse_guard_query *query, const char *only, struct tie *tie,
+                      struct lapse_guard_decision *decision)
+{
+    struct lapse_error error;
+    struct lapse_guard_session_options options = {
+        .query = *query, .grant = only, .data = tie, .stays = only != NULL, .unrecorded = true};
+    options.query.only_asks = true; /* the check before it was the use */
+    if (!lapse_is_ok(lapse_guard_session_begin(connections->guard, &options, decision, &tie->session, &error))) {
+        decision->permit = false;
+        decision->verdict = "BUSY";
+    }
+    if (tie->session == NULL) {
+        free(tie);
+        return false;
+    }
+    memcpy(tie->grant, decision->grant, sizeof tie->grant);
+    tie->connection = connection;
+    connection->n_ties++;
+    LIST_INSERT_HEAD(&connection->ties, tie, in_connection);
+    return true;
+}
+
+static bool ends_for(const struct tie *tie, const char *grant, uint64_t asked)
+{
+    return strcmp(tie->grant, grant) == 0 && (tie->asked == asked || tie->asked == SEVERAL);
+}
+
+/* What was asked under one grant before may still flow, too, and another grant may allow one of both only: then the
+ * connection stays with this one. */
+static bool tie_up(struct connections *connections, struct connection *connection, uint64_t asked,
+                   const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
+{
+    char grant[sizeof decision->grant];
+    memcpy(grant, decision->grant, sizeof grant);
+    struct tie *old = find_tie(connection, grant);
+    if (old != NULL && ends_for(old, grant, asked))
+        return true;
+    bool stays = counted || old != NULL || !is_known(connection);
+    struct tie *tie = mem_calloc(1, sizeof *tie);
+    *tie = (struct tie){.owner = connections, .asked = stays ? SEVERAL : asked};
+    bool permit = tie_begin(connections, connection, query, stays ? grant : NULL, tie, decision);
+    if (permit && old != NULL)
+        tie_drop(old, NULL);
+    return permit;
+}
+
+static bool let_in(struct connections *connections, const struct agent_question *question,
+                   const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
+{
+    bool others_over;
+    uint64_t asked = hash_chain(0, question, offsetof(struct agent_question, connection));
+    struct connection *connection = find(connections, &question->connection, decision->grant, &others_over);
+    if (connection == NULL) {
+        decision->permit = false;
+        decision->verdict = "NO_CONNECTION";
+        return false;
+    }
+    if (others_over) {
+        struct tie *tie = LIST_FIRST(&connection->ties), *next;
+        for (; tie != NULL; tie = next) {
+            next = LIST_NEXT(tie, in_connection);
+            if (!ends_for(tie, decision->grant, asked))
+                tie_drop(tie, NULL);
+        }
+    }
+    bool permit = tie_up(connections, connection, asked, query, counted, decision);
+    drop_if_unused(connections, connection);
+    return permit;
+}
+
+bool connections_let_in(struct connections *connections, const struct agent_question *question,
+                        const struct lapse_guard_query *query, bool counted, struct lapse_guard_decision *decision)
+{
+    pthread_mutex_lock(&connections->lock);
+    bool permit = let_in(connections, question, query, counted, decision);
+    pthread_mutex_unlock(&connections->lock);
+    return permit;
+}
+
+/* ---- Ending */
+
+void connections_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    struct tie *tie = lapse_guard_session_data(session);
+    struct connections *connections = tie->owner;
+    pthread_mutex_lock(&connections->ending_lock);
+    tie->is_used_up = strcmp(ending->reason, "EXHAUSTED") == 0;
+    tie_enqueue(tie, &connections->ending);
+    pthread_cond_signal(&connections->wake);
+    pthread_mutex_unlock(&connections->ending_lock);
+}
+
+static bool wait_for_ending(struct connections *connections)
+{
+    pthread_mutex_lock(&connections->ending_lock);
+    while (TAILQ_EMPTY(&connections->ending) && !connections->stopping) {
+        const int64_t left_ms = connections->retry_ms - clock_boot_ms();
+        if (TAILQ_EMPTY(&connections->retrying)) {
+            pthread_cond_wait(&connections->wake, &connections->ending_lock);
+        } else if (left_ms > 0) {
+            const struct timespec until = clock_moment_after((uint32_t)left_ms);
+            (void)pthread_cond_timedwait(&connections->wake, &connections->ending_lock, &until);
+        } else {
+            while (!TAILQ_EMPTY(&connections->retrying))
+                tie_enqueue(TAILQ_FIRST(&connections->retrying), &connections->ending);
+        }
+    }
+    bool stopping = connections->stopping;
+    pthread_mutex_unlock(&connections->ending_lock);
+    return !stopping;
+}
+
+/* Returns true if the tie's connection must be closed. Otherwise it handles the tie: an unknown connection is abandoned,
+ * and the last use of a grant may run until its connection is closed or carries the next request. */
+static bool must_close(struct tie *tie)
+{
+    struct connections *connections = tie->owner;
+    struct connection *connection = tie->connection;
+    if (!is_known(connection)) {
+        tie_drop(tie, NOT_KNOWN);
+        drop_if_unused(connections, connection);
+    } else if (!tie->is_used_up) {
+        return true;
+    } else if (sockets_is_gone(&connections->sockets, &connection->where, connection->cookie)) {
+        drop_all(connections, connection);
+    } else {
+        tie_fail(tie, LAST_USE);
+    }
+    return false;
+}
+
+/* Copied: requests come and go while it is closed. */
+struct target {
+    struct agent_connection where;
+    uint64_t cookie;
+    char grant[27];
+};
+
+static void close_target(struct connections *connections, const struct target *target)
+{
+    struct lapse_error error;
+    bool closed = lapse_is_ok(closer_end(connections->closer, &target->where, target->cookie, &error));
+    pthread_mutex_lock(&connections->lock);
+    struct connection *connection = *place_of(connections, target->where.family, target->cookie);
+    struct tie *tie = connection == NULL ? NULL : find_tie(connection, target->grant);
+    if (closed && connection != NULL) {
+        drop_all(connections, connection);
+    } else if (tie != NULL) {
+        if (!tie->has_failed)
+            log_error("access has ended, but not its connection", LOG_STR("grant", target->grant),
+                      LOG_STR("reason", error.message));
+        tie_fail(tie, error.message);
+    }
+    pthread_mutex_unlock(&connections->lock);
+}
+
+static void *run(void *arg)
+{
+    struct connections *connections = arg;
+    struct target target;
+    thread_set_name("connections");
+    while (wait_for_ending(connections)) {
+        pthread_mutex_lock(&connections->lock);
+        /* There may be none: its request was over in time. */
+        pthread_mutex_lock(&connections->ending_lock);
+        struct tie *tie = TAILQ_FIRST(&connections->ending);
+        if (tie != NULL)
+            tie_enqueue(tie, NULL);
+        pthread_mutex_unlock(&connections->ending_lock);
+        bool closes = tie != NULL && must_close(tie);
+        if (closes) {
+            target = (struct target){.where = tie->connection->where, .cookie = tie->connection->cookie};
+            memcpy(target.grant, tie->grant, sizeof target.grant);
+        }
+        pthread_mutex_unlock(&connections->lock);
+        if (closes)
+            close_target(connections, &target);
+    }
+    return NULL;
+}
+
+/* ---- Beginning and end */
+
+struct left_behind {
+    const struct closer_ports *ports;
+    struct target *targets;
+    size_t n, capacity;
+};
+
+static void on_left_behind(void *arg, const struct agent_connection *where, uint64_t cookie)
+{
+    struct left_behind *left = arg;
+    if (!closer_has_port(left->ports, where->server_port))
+        return;
+    ARRAY_GROW(left->targets, left->n, left->capacity);
+    left->targets[left->n++] = (struct target){.where = *where, .cookie = cookie};
+}
+
+static lapse_result close_left_behind(struct connections *connections, const struct closer_ports *ports,
+                                      struct lapse_error *error)
+{
+    struct left_behind left = {.ports = ports};
+    lapse_result result = lapse_ok();
+    int failed = sockets_each(&connections->sockets, on_left_behind, &left);
+    if (failed != 0)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "open connections can't be listed: %s", strerror(failed));
+    for (size_t i = 0; i < left.n && lapse_is_ok(result); i++)
+        result = closer_end(connections->closer, &left.targets[i].where, left.targets[i].cookie, error);
+    if (left.n > 0 && lapse_is_ok(result))
+        log_info("closed connections that were open before", LOG_U64("connections", left.n));
+    free(left.targets);
+    return result;
+}
+
+lapse_result connections_open(struct closer *closer, const struct closer_ports *ports, const char *directory,
+                              struct lapse_guard *guard, struct connections **out, struct lapse_error *error)
+{
+    struct connections *connections = mem_calloc(1, sizeof *connections);
+    connections->closer = closer;
+    connections->guard = guard;
+    connections->directory = directory;
+    CHECK(pthread_mutex_init(&connections->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&connections->ending_lock, NULL) == 0);
+    clock_condition_init(&connections->wake);
+    TAILQ_INIT(&connections->by_age);
+    TAILQ_INIT(&connections->ending);
+    TAILQ_INIT(&connections->retrying);
+    CHECK(sockets_open(&connections->sockets));
+    CHECK(pthread_create(&connections->thread, NULL, run, connections) == 0);
+    lapse_result result = close_left_behind(connections, ports, error);
+    if (lapse_is_ok(result)) {
+        *out = connections;
+        return result;
+    }
+    connections_stop(connections);
+    connections_free(connections);
+    return result;
+}
+
+bool connections_can_close(const struct connections *connections)
+{
+    return closer_is_there(connections->closer);
+}
+
+void connections_stop(struct connections *connections)
+{
+    if (connections == NULL)
+        return;
+    pthread_mutex_lock(&connections->ending_lock);
+    connections->stopping = true;
+    pthread_cond_signal(&connections->wake);
+    pthread_mutex_unlock(&connections->ending_lock);
+    CHECK(pthread_join(connections->thread, NULL) == 0);
+    /* A connection that stays open keeps its sessions, so the cluster opens an exposure that the next agent can resolve. */
+    for (struct connection *next, *connection = TAILQ_FIRST(&connections->by_age); connection != NULL;
+         connection = next) {
+        struct lapse_error error;
+        next = TAILQ_NEXT(connection, by_age);
+        if (lapse_is_ok(closer_end(connections->closer, &connection->where, connection->cookie, &error)))
+            drop_all(connections, connection);
+    }
+}
+
+void connections_free(struct connections *connections)
+{
+    if (connections == NULL)
+        return;
+    for (uint32_t i = 0; i < BUCKETS; i++)
+        while (connections->buckets[i] != NULL) {
+            struct connection *connection = connections->buckets[i];
+            connections->buckets[i] = connection->next;
+            /* The guard's end has freed the sessions. */
+            while (!LIST_EMPTY(&connection->ties)) {
+                struct tie *tie = LIST_FIRST(&connection->ties);
+                LIST_REMOVE(tie, in_connection);
+                free(tie);
+            }
+            free(connection);
+        }
+    sockets_close(&connections->sockets);
+    closer_stop(connections->closer);
+    CHECK(pthread_cond_destroy(&connections->wake) == 0);
+    CHECK(pthread_mutex_destroy(&connections->ending_lock) == 0);
+    CHECK(pthread_mutex_destroy(&connections->lock) == 0);
+    free(connections);
+}

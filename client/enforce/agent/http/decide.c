@@ -1,0 +1,264 @@
+#include "client/enforce/agent/http/decide.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "client/enforce/agent/limits.h"
+
+struct agent_decider {
+    struct lapse_guard *guard;
+    pthread_rwlock_t lock; /* guards `maps` */
+    struct agent_maps maps;
+    struct connections *connections; /* NULL: what is let in goes on until it ends by itself */
+    struct programs *programs;       /* NULL: there are none */
+    struct counters *counters;
+};
+
+struct agent_decider *agent_decider_new(struct lapse_guard *guard, struct counters *counters, struct agent_maps *maps)
+{
+    struct agent_decider *decider = mem_calloc(1, sizeof *decider);
+    decider->guard = guard;
+    decider->counters = counters;
+    CHECK(pthread_rwlock_init(&decider->lock, NULL) == 0);
+    agent_decider_set_maps(decider, maps);
+    return decider;
+}
+
+void agent_decider_free(struct agent_decider *decider)
+{
+    if (decider == NULL)
+        return;
+    CHECK(pthread_rwlock_destroy(&decider->lock) == 0);
+    agent_maps_free(&decider->maps);
+    free(decider);
+}
+
+void agent_decider_set_maps(struct agent_decider *decider, struct agent_maps *maps)
+{
+    struct agent_maps old;
+    CHECK(pthread_rwlock_wrlock(&decider->lock) == 0);
+    old = decider->maps;
+    decider->maps = *maps;
+    CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
+    *maps = (struct agent_maps){0};
+    agent_maps_free(&old);
+}
+
+void agent_decider_set_connections(struct agent_decider *decider, struct connections *connections)
+{
+    decider->connections = connections;
+}
+
+void agent_decider_set_programs(struct agent_decider *decider, struct programs *programs)
+{
+    decider->programs = programs;
+}
+
+struct programs *agent_decider_programs(const struct agent_decider *decider)
+{
+    return decider->programs;
+}
+
+struct lapse_guard *agent_decider_guard(const struct agent_decider *decider)
+{
+    return decider->guard;
+}
+
+/* ---- Answers */
+
+/* Who has to show another credential hears which one: RFC 6750 for tokens. NULL: nothing would help but another grant.
+ */
+static const char *challenge_of(const struct agent_question *question, const char *reason)
+{
+    bool bad = strcmp(reason, "BAD_TOKEN") == 0 || strcmp(reason, "UNKNOWN_TOKEN") == 0 ||
+               (question->has_token && strcmp(reason, "PAST_DEADLINE") == 0);
+    if (bad)
+        return "Bearer realm=\"lapse\", error=\"invalid_token\"";
+    if (strcmp(reason, "NO_SUBJECT") != 0)
+        return NULL;
+    return question->takes_token ? "Bearer realm=\"lapse\"" : "Lapse realm=\"lapse\"";
+}
+
+/* The one place where an answer becomes final. */
+static void settle(struct agent_decider *decider, const struct agent_question *question, struct agent_answer *answer,
+                   bool permit, const char *reason)
+{
+    int64_t now_us = clock_boot_us();
+    answer->permit = answer->decision.permit = permit;
+    answer->waits = false;
+    answer->reason = reason;
+    answer->challenge = permit ? NULL : challenge_of(question, reason);
+    answer->status = permit ? 200 : answer->challenge != NULL ? 401 : 403;
+    if (!question->has_token)
+        memcpy(answer->decision.subject, question->subject, sizeof answer->decision.subject);
+    if (!permit) {
+        answer->decision.valid_for_ms = 0;
+        (void)reason_explain(reason,
+                             &(struct reason_case){question->resource, question->action, answer->decision.grant},
+                             answer->message);
+    }
+    bool logged = counters_count(decider->counters, reason, now_us - answer->began_us, now_us);
+    if (permit)
+        log_debug("permitted", LOG_STR("subject", answer->decision.subject), LOG_STR("resource", question->resource),
+                  LOG_STR("action", question->action), LOG_STR("grant", answer->decision.grant));
+    else if (logged)
+        log_info("denied", LOG_STR("reason", reason), LOG_STR("detail", answer->detail),
+                 LOG_STR("subject", answer->decision.subject), LOG_STR("resource", question->resource),
+                 LOG_STR("action", question->action), LOG_STR("grant", answer->decision.grant));
+}
+
+static void begin(struct agent_answer *answer)
+{
+    *answer = (struct agent_answer){.reason = "OTHER", .status = 403, .began_us = clock_boot_us()};
+    answer->decision.staleness_ms = -1;
+}
+
+static const char *refusal_name(enum agent_refusal refusal)
+{
+    static const char *const names[] = {"",          "BAD_REQUEST", "NO_MAP", "NO_SUBJECT", "NO_VALUE", "UNCLEAR_VALUE",
+                                        "BAD_VALUE", "NO_ACTION",   "PUBLIC", "BAD_TOKEN"};
+    CHECK(refusal != AGENT_ASKS && (size_t)refusal < ARRAY_LEN(names));
+    return names[refusal];
+}
+
+struct lapse_guard_query agent_query_of(const struct agent_question *question)
+{
+    struct lapse_guard_query query = {.subject = question->subject,
+                                      .resource = question->resource,
+                                      .action = question->action,
+                                      .spiffe_id = question->spiffe_id,
+                                      .address = question->address,
+                                      .login_signer = question->login_signer,
+                                      .only_asks = question->is_repeated};
+    if (question->has_certificate)
+        query.certificate_sha256 =
+            (struct lapse_bytes){question->certificate_sha256, sizeof question->certificate_sha256};
+    if (question->has_key)
+        query.key_sha256 = (struct lapse_bytes){question->key_sha256, sizeof question->key_sha256};
+    if (question->has_token)
+        query.token_sha256 = (struct lapse_bytes){question->token_sha256, sizeof question->token_sha256};
+    return query;
+}
+
+/* Nobody hears of a permit before the connection on which it will flow is tied to the grant. */
+static bool let_in(struct agent_decider *decider, const struct agent_question *question,
+                   const struct lapse_guard_query *query, bool counted, struct agent_answer *answer)
+{
+    if (decider->programs != NULL || question->program[0] != '\0')
+        return programs_let_in(decider->programs, question, query, &answer->decision, answer->detail);
+    if (decider->connections == NULL ||
+        connections_let_in(decider->connections, question, query, counted, &answer->decision))
+        return true;
+    if (strcmp(answer->decision.verdict, "NO_CONNECTION") == 0)
+        (void)snprintf(answer->detail, sizeof answer->detail,
+                       "the client has gone, or the proxy doesn't tell the addresses of its own connection with it");
+    return false;
+}
+
+/* `question` was checked. */
+static void check(struct agent_decider *decider, const struct agent_question *question, struct agent_answer *answer)
+{
+    struct lapse_guard_query query = agent_query_of(question);
+    /* A cache that is behind decides again later, and only that is a use. */
+    query.only_asks = query.only_asks || question->revision > 0;
+    bool permit = lapse_guard_check(decider->guard, &query, &answer->decision);
+    bool behind = answer->decision.revision < question->revision;
+    if (permit && !behind && query.only_asks && !question->is_repeated) {
+        query.only_asks = false;
+        permit = lapse_guard_check(decider->guard, &query, &answer->decision);
+    }
+    bool uses = !permit && strcmp(answer->decision.verdict, "USES") == 0;
+    answer->waits = behind || uses;
+    if (strcmp(answer->decision.verdict, "OUT_OF_SCOPE") == 0)
+        (void)snprintf(answer->detail, sizeof answer->detail,
+                       "this agent doesn't guard that resource, and no grant for it counts here: add it to `scope` in "
+                       "the agent's settings");
+    if (answer->waits)
+        return;
+    permit = permit && let_in(decider, question, &query, false, answer);
+    settle(decider, question, answer, permit, answer->decision.verdict);
+}
+
+void agent_decide(struct agent_decider *decider, const struct agent_request *request, struct agent_question *question,
+                  struct agent_answer *answer)
+{
+    begin(answer);
+    CHECK(pthread_rwlock_rdlock(&decider->lock) == 0);
+    enum agent_refusal refusal = agent_maps_ask(&decider->maps, request, question, answer->detail);
+    CHECK(pthread_rwlock_unlock(&decider->lock) == 0);
+    if (refusal == AGENT_ASKS)
+        check(decider, question, answer);
+    else
+        settle(decider, question, answer, refusal == AGENT_PUBLIC, refusal_name(refusal));
+}
+
+void agent_decide_question(struct agent_decider *decider, const struct agent_question *question,
+                           struct agent_answer *answer)
+{
+    begin(answer);
+    enum agent_refusal refusal = agent_question_check(question, answer->detail);
+    if (refusal == AGENT_ASKS)
+        check(decider, question, answer);
+    else
+        settle(decider, question, answer, false, refusal_name(refusal));
+}
+
+static void deny(struct agent_decider *decider, const struct agent_question *question, struct agent_answer *answer,
+                 const char *reason, const struct lapse_error *why)
+{
+    (void)snprintf(answer->detail, sizeof answer->detail, "%.*s", AGENT_DETAIL_SIZE - 1, why->message);
+    settle(decider, question, answer, false, reason);
+}
+
+/* A use can't be given back, so it is spent when its connection is tied already. */
+static lapse_result use(struct agent_decider *decider, const struct agent_question *question,
+                        struct agent_answer *answer, struct lapse_error *error)
+{
+    struct lapse_guard_query query = agent_query_of(question);
+    struct lapse_guard_decision *decision = &answer->decision;
+    char tied[sizeof decision->grant] = "";
+    struct lapse_guard_query ahead = query;
+    ahead.only_asks = true;
+    if (decider->connections != NULL && !lapse_guard_check(decider->guard, &ahead, decision) &&
+        strcmp(decision->verdict, "USES") == 0) {
+        memcpy(tied, decision->grant, sizeof tied);
+        if (!let_in(decider, question, &query, true, answer))
+            return lapse_ok();
+    }
+    lapse_result result = lapse_guard_use(decider->guard, &query, LIMIT_AGENT_WAIT_MS, decision, error);
+    if (lapse_is_ok(result) && decision->permit && strcmp(tied, decision->grant) != 0)
+        decision->permit = let_in(decider, question, &query, *tied != '\0', answer);
+    return result;
+}
+
+void agent_decide_waiting(struct agent_decider *decider, const struct agent_question *question,
+                          struct agent_answer *answer)
+{
+    struct lapse_error error;
+    if (question->revision > 0 &&
+        !lapse_is_ok(lapse_guard_wait_revision(decider->guard, question->revision, LIMIT_AGENT_WAIT_MS, &error))) {
+        deny(decider, question, answer, "BEHIND", &error);
+        return;
+    }
+    if (lapse_is_ok(use(decider, question, answer, &error)))
+        settle(decider, question, answer, answer->decision.permit, answer->decision.verdict);
+    else
+        deny(decider, question, answer, "NOT_KNOWN", &error);
+}
+
+void agent_decide_busy(struct agent_decider *decider, const struct agent_question *question,
+                       struct agent_answer *answer)
+{
+    settle(decider, question, answer, false, "BUSY");
+}
+
+void agent_decide_foreign(struct agent_decider *decider, const struct lapse_error *why, struct agent_answer *answer)
+{
+    const struct agent_question none = {.revision = 0};
+    begin(answer);
+    deny(decider, &none, answer, "FOREIGN_CALLER", why);
+}

@@ -1,0 +1,319 @@
+/* See http.h. What is asked is recognised here and answered by http_answer.c.
+ *
+ *   headers read --> [body read] --> decided --------------------------> answered
+ *                                       \-- suspended --> worker --> resumed --'
+ *
+ * A request without a body needs no memory of its own until it has to wait. */
+#include "client/enforce/agent/http/http.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "client/enforce/agent/http/http_answer.h"
+#include "client/enforce/agent/http/program_events.h"
+#include "client/enforce/agent/limits.h"
+#include "client/limits.h"
+#include "net/http1/http1_server.h"
+#include "net/listen.h"
+#include "proto/api/authzen.h"
+
+struct agent_http {
+    struct http1_server http;
+    struct agent_http_options options;
+    char address[AGENT_PATH_SIZE];
+    uint16_t port;
+    bool on_unix;
+    int quiesced; /* the listening socket, given back; -1 */
+};
+
+/* A request that has a body or waits. */
+struct exchange {
+    struct agent_job job;
+    struct agent_http *http;
+    struct MHD_Connection *connection;
+    struct agent_question question;
+    struct agent_answer answer;
+    struct buf body;
+    enum http_question { QUESTION_AUTH, QUESTION_CHECK, QUESTION_EVALUATION, QUESTION_ENDED } kind;
+    bool oversize;
+    bool waited;
+};
+
+static char seen; /* the state of a request that needs no exchange */
+
+/* ---- Who asks */
+
+/* Whether a program asks, of a user who may (callers.h), and not a web page (local_http.h); otherwise `*sent` is the
+ * refusal. Proxies may hand the client's own Origin to /auth: there a page can't ask anyway, since the question is in
+ * headers that it can't set. */
+static bool may_ask(struct agent_http *http, struct MHD_Connection *connection, bool by_proxy, enum MHD_Result *sent)
+{
+    struct lapse_error error;
+    struct agent_answer refused;
+    const struct local_http_caller caller = {
+        .host = http1_header(connection, MHD_HTTP_HEADER_HOST),
+        .origin = by_proxy ? NULL : http1_header(connection, MHD_HTTP_HEADER_ORIGIN),
+        .fetch_site = by_proxy ? NULL : http1_header(connection, "Sec-Fetch-Site")};
+    const struct agent_config *config = http->options.config;
+    if (http->on_unix ||
+        (lapse_is_ok(local_http_check(&caller, config->hosts, &error)) &&
+         lapse_is_ok(agent_callers_check(
+             &config->http_callers, MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
+             &error))))
+        return true;
+    agent_decide_foreign(http->options.decider, &error, &refused);
+    *sent = http_answer_auth(connection, &refused);
+    return false;
+}
+
+/* ---- Deciding */
+
+static enum MHD_Result add_header(void *arg, enum MHD_ValueKind kind, const char *name, size_t name_len,
+                                  const char *value, size_t value_len)
+{
+    (void)kind;
+    agent_request_add(arg, slice_of(name, name_len), slice_of(value, value_len));
+    return MHD_YES;
+}
+
+static enum MHD_Result answer(const struct exchange *exchange)
+{
+    switch (exchange->kind) {
+    case QUESTION_CHECK:
+        return http_answer_json(exchange->connection, &exchange->answer);
+    case QUESTION_EVALUATION:
+        return evaluation_answer(exchange->connection, &exchange->answer);
+    default:
+        return http_answer_auth(exchange->connection, &exchange->answer);
+    }
+}
+
+/* On a worker. The connection, and with it the exchange, is the HTTP thread's again from the last line on. */
+static void run_waiting(struct agent_job *job)
+{
+    struct exchange *exchange = CONTAINER_OF(job, struct exchange, job);
+    agent_decide_waiting(exchange->http->options.decider, &exchange->question, &exchange->answer);
+    exchange->waited = true;
+    MHD_resume_connection(exchange->connection);
+}
+
+static enum MHD_Result wait_or_answer(struct exchange *exchange)
+{
+    if (!exchange->answer.waits)
+        return answer(exchange);
+    /* First: the worker may be done before this returns. */
+    MHD_suspend_connection(exchange->connection);
+    if (worker_pool_submit(exchange->http->options.pool, &exchange->job))
+        return MHD_YES;
+    agent_decide_busy(exchange->http->options.decider, &exchange->question, &exchange->answer);
+    exchange->waited = true;
+    MHD_resume_connection(exchange->connection);
+    return MHD_YES;
+}
+
+static struct exchange *exchange_new(struct agent_http *http, struct MHD_Connection *connection)
+{
+    struct exchange *exchange = mem_calloc(1, sizeof *exchange);
+    exchange->job.run = run_waiting;
+    exchange->http = http;
+    exchange->connection = connection;
+    buf_init(&exchange->body, LIMIT_AGENT_BODY);
+    return exchange;
+}
+
+static enum MHD_Result serve_auth(struct agent_http *http, struct MHD_Connection *connection, void **state)
+{
+    struct agent_request request;
+    struct agent_question question;
+    struct agent_answer decided;
+    enum MHD_Result refused = MHD_NO;
+    if (!may_ask(http, connection, true, &refused))
+        return refused;
+    const struct agent_config *config = http->options.config;
+    request.n_headers = 0;
+    request.fault = NULL;
+    (void)MHD_get_connection_values_n(connection, MHD_HEADER_KIND, add_header, &request);
+    request.target = agent_request_told(&request, config->uri_header);
+    request.method = agent_request_told(&request, config->method_header);
+    request.host = agent_request_told(&request, config->host_header);
+    request.address = agent_request_told(&request, config->address_header);
+    request.certificate = agent_request_told(&request, config->certificate_header);
+    request.principal = slice_of(NULL, 0);
+    agent_connection_split(agent_request_told(&request, config->connection_header), &request.connection);
+    agent_decide(http->options.decider, &request, &question, &decided);
+    if (!decided.waits)
+        return http_answer_auth(connection, &decided);
+    struct exchange *exchange = exchange_new(http, connection);
+    exchange->question = question;
+    exchange->answer = decided;
+    *state = exchange;
+    return wait_or_answer(exchange);
+}
+
+/* The question that the body asks. */
+static enum MHD_Result serve_body(struct exchange *exchange)
+{
+    struct lapse_error error;
+    struct slice body = buf_slice(&exchange->body);
+    bool evaluates = exchange->kind == QUESTION_EVALUATION;
+    enum MHD_Result refused = MHD_NO;
+    if (!may_ask(exchange->http, exchange->connection, false, &refused))
+        return refused;
+    if (exchange->oversize)
+        return http_answer_text(exchange->connection, MHD_HTTP_CONTENT_TOO_LARGE, "the question is too long");
+    if (!authzen_is_json(http1_header(exchange->connection, MHD_HTTP_HEADER_CONTENT_TYPE)))
+        return http_answer_text(exchange->connection, MHD_HTTP_UNSUPPORTED_MEDIA_TYPE,
+                                "the Content-Type must be application/json");
+    if (exchange->kind == QUESTION_ENDED)
+        return program_events_ended(exchange->connection, agent_decider_programs(exchange->http->options.decider),
+                                    body);
+    if (!lapse_is_ok(evaluates ? evaluation_parse(body, &exchange->question, &error)
+                               : http_question_parse(body, &exchange->question, &error)))
+        return http_answer_text(exchange->connection, MHD_HTTP_BAD_REQUEST, error.message);
+    agent_decide_question(exchange->http->options.decider, &exchange->question, &exchange->answer);
+    return wait_or_answer(exchange);
+}
+
+/* ---- Routes */
+
+static enum MHD_Result serve_simple(struct agent_http *http, struct MHD_Connection *connection, const char *path,
+                                    const char *method, void **state)
+{
+    if (strcmp(path, "/auth") == 0)
+        return serve_auth(http, connection, state);
+    if (strcmp(path, "/v1/check") == 0 || strcmp(path, AUTHZEN_PATH) == 0)
+        return http_answer_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "POST a question in JSON");
+    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
+        return http_answer_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD");
+    if (strcmp(path, PROGRAM_EVENTS_PATH) == 0 && strcmp(method, MHD_HTTP_METHOD_GET) == 0) {
+        enum MHD_Result refused = MHD_NO;
+        if (!may_ask(http, connection, false, &refused))
+            return refused;
+        return program_events_serve(connection, agent_decider_programs(http->options.decider), &http->http.visitors,
+                                    http1_visitor(connection));
+    }
+    if (strcmp(path, "/healthz") == 0)
+        return http_answer_text(connection, MHD_HTTP_OK, "ok");
+    if (strcmp(path, "/readyz") == 0)
+        return http_answer_readiness(connection, agent_decider_guard(http->options.decider));
+    return http_answer_text(connection, MHD_HTTP_NOT_FOUND,
+                            "there are /auth, /v1/check, " PROGRAM_EVENTS_PATH ", " AUTHZEN_PATH
+                            ", /healthz and /readyz");
+}
+
+/* QUESTION_AUTH: none that comes in a body. */
+static enum http_question body_question(const char *path, const char *method)
+{
+    if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
+        return QUESTION_AUTH;
+    if (strcmp(path, AUTHZEN_PATH) == 0)
+        return QUESTION_EVALUATION;
+    if (strcmp(path, PROGRAM_EVENTS_PATH) == 0)
+        return QUESTION_ENDED;
+    return strcmp(path, "/v1/check") == 0 ? QUESTION_CHECK : QUESTION_AUTH;
+}
+
+/* A body's next part. What is too long is read to its end, since no answer can be given before. */
+static enum MHD_Result take_body(struct exchange *exchange, const char *bytes, size_t *len)
+{
+    exchange->oversize = exchange->oversize || !lapse_is_ok(buf_append(&exchange->body, bytes, *len));
+    *len = 0;
+    return MHD_YES;
+}
+
+/* Called when the headers are there, for each part of a body, when the request is whole, and after a resumption. */
+static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
+                                  const char *version, const char *upload, size_t *upload_size, void **state)
+{
+    struct agent_http *http = arg;
+    (void)version;
+    if (*state == NULL)
+        visitors_heard(&http->http.visitors, http1_visitor(connection));
+    enum http_question kind = body_question(url, method);
+    if (*state == NULL && kind != QUESTION_AUTH) {
+        struct exchange *exchange = exchange_new(http, connection);
+        exchange->kind = kind;
+        *state = exchange;
+        return MHD_YES;
+    }
+    /* An answer right now makes libmicrohttpd close the connection: just right for a body that nobody will read. */
+    if (*state == NULL && !http1_announces_body(connection)) {
+        *state = &seen;
+        return MHD_YES;
+    }
+    if (*state == NULL || *state == &seen)
+        return serve_simple(http, connection, url, method, state);
+    struct exchange *exchange = *state;
+    if (exchange->waited)
+        return answer(exchange);
+    return *upload_size > 0 ? take_body(exchange, upload, upload_size) : serve_body(exchange);
+}
+
+static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
+                         enum MHD_RequestTerminationCode code)
+{
+    struct exchange *exchange = *state;
+    (void)arg, (void)connection, (void)code;
+    if (*state == NULL || *state == &seen)
+        return;
+    buf_free(&exchange->body);
+    free(exchange);
+    *state = NULL;
+}
+
+/* ---- Starting and stopping */
+
+lapse_result agent_http_start(const struct agent_http_options *options, struct agent_http **http,
+                              struct lapse_error *error)
+{
+    int fd = -1;
+    lapse_result result = listen_open(options->address, &fd, error);
+    if (!lapse_is_ok(result))
+        return result;
+    struct agent_http *made = mem_calloc(1, sizeof *made);
+    made->options = *options;
+    made->quiesced = -1;
+    made->port = listen_port(fd);
+    made->on_unix = made->port == 0;
+    CHECK(slice_to_cstr(slice_str(options->address), made->address, sizeof made->address));
+    const struct http1_options server = {.thread = "http",
+                                         .on_request = on_request,
+                                         .on_completed = on_completed,
+                                         .arg = made,
+                                         .connections = LIMIT_AGENT_CONNECTIONS,
+                                         .idle_s = LIMIT_AGENT_IDLE_S,
+                                         .connection_bytes = LIMIT_AGENT_CONNECTION_BYTES};
+    result = http1_start(&made->http, fd, &server, error);
+    if (!lapse_is_ok(result)) {
+        listen_remove(options->address);
+        free(made);
+        return result;
+    }
+    *http = made;
+    return lapse_ok();
+}
+
+uint16_t agent_http_port(const struct agent_http *http)
+{
+    return http->port;
+}
+
+void agent_http_quiesce(struct agent_http *http)
+{
+    if (http == NULL || http->quiesced >= 0)
+        return;
+    listen_remove(http->address);
+    http->quiesced = MHD_quiesce_daemon(http->http.daemon);
+}
+
+void agent_http_stop(struct agent_http *http)
+{
+    if (http == NULL)
+        return;
+    agent_http_quiesce(http);
+    MHD_stop_daemon(http->http.daemon);
+    if (http->quiesced >= 0)
+        (void)close(http->quiesced);
+    free(http);
+}

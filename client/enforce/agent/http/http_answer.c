@@ -1,0 +1,291 @@
+#include "client/enforce/agent/http/http_answer.h"
+
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/common/point.h"
+#include "client/lib/text/value.h"
+#include "net/http1/http1_server.h"
+#include "proto/api/authzen.h"
+#include "proto/grant/identifiers.h"
+#include "proto/grant/network.h"
+#include "proto/grant/token.h"
+
+#define EVENTS_BLOCK 4096
+
+/* ---- Plain answers */
+
+enum MHD_Result http_answer_text(struct MHD_Connection *connection, unsigned status, const char *text)
+{
+    char line[LAPSE_ERROR_MESSAGE_SIZE + 2];
+    int len = snprintf(line, sizeof line, "%.*s\n", LAPSE_ERROR_MESSAGE_SIZE, text);
+    return http1_answer(connection, status, HTTP1_TEXT, NULL, 0, slice_of(line, (size_t)len));
+}
+
+enum MHD_Result http_answer_events(struct MHD_Connection *connection, MHD_ContentReaderCallback reader, void *arg,
+                                   MHD_ContentReaderFreeCallback release)
+{
+    struct MHD_Response *response =
+        MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, EVENTS_BLOCK, reader, arg, release);
+    if (response == NULL)
+        release(arg);
+    return http1_send(connection, MHD_HTTP_OK, "text/event-stream", NULL, 0, response);
+}
+
+enum MHD_Result http_answer_readiness(struct MHD_Connection *connection, struct lapse_guard *guard)
+{
+    char line[METRICS_READINESS_SIZE];
+    bool ready = point_is_ready(guard, line);
+    return http_answer_text(connection, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE, line);
+}
+
+/* ---- Decisions */
+
+enum MHD_Result http_answer_auth(struct MHD_Connection *connection, const struct agent_answer *answer)
+{
+    const struct lapse_guard_decision *decision = &answer->decision;
+    const bool who = answer->permit && decision->subject[0] != '\0';
+    char line[REASON_MESSAGE_SIZE + AGENT_DETAIL_SIZE + 2], valid_for_ms[24], revision[24];
+    int len = snprintf(line, sizeof line, "%s%s%s\n", answer->permit ? answer->reason : answer->message,
+                       answer->detail[0] == '\0' ? "" : "\n", answer->detail);
+    (void)snprintf(valid_for_ms, sizeof valid_for_ms, "%lld", (long long)decision->valid_for_ms);
+    (void)snprintf(revision, sizeof revision, "%lld", (long long)decision->revision);
+    const char *const headers[][2] = {
+        {"X-Lapse-Decision", answer->permit ? "permit" : "deny"},
+        {"X-Lapse-Reason", answer->reason},
+        {answer->message[0] != '\0' ? "X-Lapse-Message" : NULL, answer->message},
+        {decision->grant[0] != '\0' ? "X-Lapse-Grant" : NULL, decision->grant},
+        {who ? "X-Lapse-Subject" : NULL, decision->subject},
+        {who ? "X-Lapse-Valid-For-Ms" : NULL, valid_for_ms},
+        {"X-Lapse-Revision", revision},
+        {answer->challenge != NULL ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL, answer->challenge},
+    };
+    return http1_answer(connection, answer->status, HTTP1_TEXT, headers, ARRAY_LEN(headers),
+                        slice_of(line, (size_t)len));
+}
+
+enum MHD_Result http_answer_evaluated(struct MHD_Connection *connection, const char *body)
+{
+    const char *id = http1_header(connection, "X-Request-ID");
+    const char *const headers[][2] = {{id != NULL && authzen_may_echo(id) ? "X-Request-ID" : NULL, id}};
+    return http1_answer(connection, MHD_HTTP_OK, HTTP1_JSON, headers, ARRAY_LEN(headers), slice_str(body));
+}
+
+json_t *http_answer_members(const struct agent_answer *answer)
+{
+    const struct lapse_guard_decision *decision = &answer->decision;
+    return json_pack("{s:b,s:s,s:s,s:s,s:s,s:I,s:I,s:I,s:I}", "permit", answer->permit, "reason", answer->reason,
+                     "detail", answer->detail, "subject", decision->subject, "grant", decision->grant, "epoch",
+                     (json_int_t)decision->epoch, "revision", (json_int_t)decision->revision, "staleness_ms",
+                     (json_int_t)decision->staleness_ms, "valid_for_ms", (json_int_t)decision->valid_for_ms);
+}
+
+enum MHD_Result http_answer_json(struct MHD_Connection *connection, const struct agent_answer *answer)
+{
+    json_t *json = http_answer_members(answer);
+    char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
+    /* MHD_NO closes the connection, which no proxy takes for a permit. */
+    enum MHD_Result sent =
+        text == NULL ? MHD_NO : http1_answer(connection, MHD_HTTP_OK, HTTP1_JSON, NULL, 0, slice_str(text));
+    free(text);
+    json_decref(json);
+    return sent;
+}
+
+/* ---- The question */
+
+/* jansson has refused \\u0000. */
+static lapse_result take_text(const json_t *value, const char *key, char *out, size_t size, struct lapse_error *error)
+{
+    if (!json_is_string(value) || !slice_to_cstr(slice_str(json_string_value(value)), out, size))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s must be a string of at most %zu bytes", key, size - 1);
+    return lapse_ok();
+}
+
+static lapse_result take_thumbprint(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    if (!json_is_string(value) ||
+        !value_parse_hex(json_string_value(value), question->certificate_sha256, sizeof question->certificate_sha256))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate_sha256 must be 32 bytes in hexadecimal digits");
+    question->has_certificate = true;
+    return lapse_ok();
+}
+
+/* One in PEM: it says who that is, and what grants and logins are known by. */
+static lapse_result take_certificate(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    struct request_attributes shown = {.spiffe_id = ""};
+    if (!json_is_string(value) || !agent_certificate_read(slice_str(json_string_value(value)), &shown))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "certificate must be one in PEM");
+    memcpy(question->spiffe_id, shown.spiffe_id, sizeof question->spiffe_id);
+    memcpy(question->certificate_sha256, shown.certificate_hash, sizeof question->certificate_sha256);
+    memcpy(question->key_sha256, shown.key_hash, sizeof question->key_sha256);
+    question->login_signer = shown.login_signer;
+    question->has_certificate = question->has_key = true;
+    return lapse_ok();
+}
+
+static lapse_result take_key(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    if (!json_is_string(value) ||
+        !value_parse_hex(json_string_value(value), question->key_sha256, sizeof question->key_sha256))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "key_sha256 must be 32 bytes in hexadecimal digits");
+    question->has_key = true;
+    return lapse_ok();
+}
+
+static lapse_result take_revision(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    if (!json_is_integer(value) || json_integer_value(value) < 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "revision must be a whole number from 0");
+    question->revision = (uint64_t)json_integer_value(value);
+    return lapse_ok();
+}
+
+static lapse_result take_address(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    struct network parsed;
+    lapse_result result = take_text(value, "address", question->address, sizeof question->address, error);
+    if (lapse_is_ok(result) && question->address[0] != '\0' && !address_parse(slice_str(question->address), &parsed))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "address must be an IP address");
+    return result;
+}
+
+static lapse_result take_program(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    lapse_result result =
+        value == NULL ? lapse_ok() : take_text(value, "program", question->program, sizeof question->program, error);
+    if (lapse_is_ok(result) && value != NULL && question->program[0] == '\0')
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "program must be the id from /v1/connections");
+    return result;
+}
+
+static lapse_result take_connection(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    struct agent_told_connection told = {.protocol.len = 0};
+    if (question->program[0] != '\0') {
+        char *name = question->program_connection;
+        lapse_result result = take_text(value, "connection", name, sizeof question->program_connection, error);
+        if (lapse_is_ok(result))
+            result = printable_validate(slice_str(name), LIMIT_PROGRAM_CONNECTION_NAME, "connection", error);
+        return result;
+    }
+    if (json_is_string(value))
+        agent_connection_split(slice_str(json_string_value(value)), &told);
+    if (!json_is_string(value) || !agent_connection_take(&told, &question->connection))
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "connection must be \"ADDRESS PORT ADDRESS PORT PROTOCOL\": the client's end, then the server's");
+    return lapse_ok();
+}
+
+static lapse_result take_token(const json_t *value, struct agent_question *question, struct lapse_error *error)
+{
+    if (!json_is_string(value) || !token_hash(slice_str(json_string_value(value)), question->token_sha256))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "token must be " TOKEN_PREFIX " and 43 characters");
+    question->has_token = true;
+    return lapse_ok();
+}
+
+static lapse_result take_member(const char *key, const json_t *value, struct agent_question *question,
+                                struct lapse_error *error)
+{
+    if (strcmp(key, "subject") == 0)
+        return take_text(value, key, question->subject, sizeof question->subject, error);
+    if (strcmp(key, "resource") == 0)
+        return take_text(value, key, question->resource, sizeof question->resource, error);
+    if (strcmp(key, "action") == 0)
+        return take_text(value, key, question->action, sizeof question->action, error);
+    if (strcmp(key, "spiffe_id") == 0)
+        return take_text(value, key, question->spiffe_id, sizeof question->spiffe_id, error);
+    if (strcmp(key, "address") == 0)
+        return take_address(value, question, error);
+    if (strcmp(key, "certificate_sha256") == 0)
+        return take_thumbprint(value, question, error);
+    if (strcmp(key, "certificate") == 0)
+        return take_certificate(value, question, error);
+    if (strcmp(key, "key_sha256") == 0)
+        return take_key(value, question, error);
+    if (strcmp(key, "token") == 0)
+        return take_token(value, question, error);
+    if (strcmp(key, "revision") == 0)
+        return take_revision(value, question, error);
+    if (strcmp(key, "program") == 0)
+        return lapse_ok(); /* was taken first */
+    if (strcmp(key, "connection") == 0)
+        return take_connection(value, question, error);
+    return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                      "there is no member \"%.40s\"; accepted: subject, resource, action, certificate, spiffe_id, "
+                      "certificate_sha256, key_sha256, address, token, revision, program, connection",
+                      key);
+}
+
+lapse_result http_question_take(json_t *object, struct agent_question *question, struct lapse_error *error)
+{
+    const char *key;
+    json_t *value;
+    struct agent_question taken = {.revision = 0};
+    /* What a connection's name may be depends on it. */
+    lapse_result result = take_program(json_object_get(object, "program"), &taken, error);
+    json_object_foreach (object, key, value)
+        if (lapse_is_ok(result))
+            result = take_member(key, value, &taken, error);
+    if (taken.subject[0] == '\0' && json_object_get(object, "certificate") != NULL)
+        memcpy(taken.subject, taken.spiffe_id, sizeof taken.spiffe_id);
+    if (lapse_is_ok(result) && (taken.program[0] == '\0') != (taken.program_connection[0] == '\0'))
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "connection must name the program's connection");
+    if (lapse_is_ok(result))
+        *question = taken;
+    return result;
+}
+
+lapse_result http_question_parse(struct slice json, struct agent_question *question, struct lapse_error *error)
+{
+    json_error_t where;
+    lapse_result result;
+    json_t *object = json_loadb((const char *)json.data, json.len, JSON_REJECT_DUPLICATES, &where);
+    if (json_is_object(object))
+        result = http_question_take(object, question, error);
+    else
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the body is not a JSON object%s%.160s",
+                            object == NULL ? ": " : "", object == NULL ? where.text : "");
+    json_decref(object);
+    return result;
+}
+
+/* ---- AuthZEN: a question of proto/api/authzen.h as one to the guard, and the answer */
+
+lapse_result evaluation_parse(struct slice json, struct agent_question *question, struct lapse_error *error)
+{
+    struct authzen_question asked;
+    lapse_result result = authzen_parse(json, &asked, error);
+    if (!lapse_is_ok(result))
+        return result;
+    *question = (struct agent_question){.has_certificate = asked.has_certificate, .has_token = asked.has_token};
+    memcpy(question->subject, asked.subject, sizeof question->subject);
+    memcpy(question->resource, asked.resource, sizeof question->resource);
+    memcpy(question->action, asked.action, sizeof question->action);
+    memcpy(question->spiffe_id, asked.spiffe_id, sizeof question->spiffe_id);
+    memcpy(question->address, asked.address, sizeof question->address);
+    memcpy(question->certificate_sha256, asked.certificate_sha256, sizeof question->certificate_sha256);
+    memcpy(question->token_sha256, asked.token_sha256, sizeof question->token_sha256);
+    return result;
+}
+
+enum MHD_Result evaluation_answer(struct MHD_Connection *connection, const struct agent_answer *answer)
+{
+    const struct authzen_answer told = {.decision = answer->permit,
+                                        .reason = answer->reason,
+                                        .detail = answer->detail,
+                                        .grant = answer->decision.grant,
+                                        .subject = answer->permit ? answer->decision.subject : NULL,
+                                        .revision = answer->decision.revision,
+                                        .valid_for_ms = answer->decision.valid_for_ms};
+    char *body = authzen_render(&told);
+    enum MHD_Result sent = http_answer_evaluated(connection, body);
+    free(body);
+    return sent;
+}

@@ -1,0 +1,121 @@
+#include "client/enforce/agent/http/program_events.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+
+#include "client/enforce/agent/http/http_answer.h"
+
+#define NO_PROGRAMS                                                                                                    \
+    "this agent waits for no programs: set point.ends = sessions in its settings, so that revocations count on them"
+
+struct events {
+    struct program_stream stream;
+    struct programs *programs;
+    struct MHD_Connection *connection;
+    struct visitors *visitors;
+    struct visitor *visitor;
+    char *event; /* NULL: none is under way */
+    size_t sent;
+};
+
+/* ---- The stream */
+
+/* While it is suspended libmicrohttpd doesn't look at the connection: that it is gone shows when something is written. */
+static void rest(void *arg)
+{
+    const struct events *events = arg;
+    MHD_suspend_connection(events->connection);
+}
+
+static void resume(void *arg)
+{
+    const struct events *events = arg;
+    MHD_resume_connection(events->connection);
+}
+
+/* On the HTTP thread, whenever there is room. */
+static ssize_t read_events(void *arg, uint64_t at, char *out, size_t size)
+{
+    struct events *events = arg;
+    (void)at;
+    visitors_heard(events->visitors, events->visitor);
+    if (events->event == NULL && !programs_next(events->programs, &events->stream, &events->event))
+        return MHD_CONTENT_READER_END_OF_STREAM;
+    if (events->event == NULL)
+        return 0;
+    size_t left = strlen(events->event + events->sent), n = left < size ? left : size;
+    memcpy(out, events->event + events->sent, n);
+    events->sent += n;
+    if (n == left) {
+        free(events->event);
+        events->event = NULL;
+        events->sent = 0;
+    }
+    return (ssize_t)n;
+}
+
+static void release(void *arg)
+{
+    struct events *events = arg;
+    programs_leave(events->programs, &events->stream);
+    free(events->event);
+    free(events);
+}
+
+static unsigned status_of(lapse_result result)
+{
+    switch (result.code) {
+    case LAPSE_INVALID_ARGUMENT:
+        return MHD_HTTP_BAD_REQUEST;
+    case LAPSE_ABORTED:
+        return MHD_HTTP_CONFLICT;
+    case LAPSE_NOT_FOUND:
+        return MHD_HTTP_GONE;
+    default:
+        return MHD_HTTP_SERVICE_UNAVAILABLE;
+    }
+}
+
+enum MHD_Result program_events_serve(struct MHD_Connection *connection, struct programs *programs,
+                                     struct visitors *visitors, struct visitor *visitor)
+{
+    struct lapse_error error;
+    const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "program");
+    const char *id = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Last-Event-ID");
+    if (programs == NULL)
+        return http_answer_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
+    if (name == NULL)
+        return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
+                                "say which program this is: GET " PROGRAM_EVENTS_PATH "?program=NAME");
+    struct events *events = mem_calloc(1, sizeof *events);
+    *events = (struct events){.stream = {.rest = rest, .wake = resume, .arg = events},
+                              .programs = programs,
+                              .connection = connection,
+                              .visitors = visitors,
+                              .visitor = visitor};
+    lapse_result result = programs_enter(programs, name, id, &events->stream, &error);
+    if (lapse_is_ok(result))
+        return http_answer_events(connection, read_events, events, release);
+    free(events);
+    return http_answer_text(connection, status_of(result), error.message);
+}
+
+/* ---- What is over */
+
+enum MHD_Result program_events_ended(struct MHD_Connection *connection, struct programs *programs, struct slice body)
+{
+    const char *program, *ended;
+    struct lapse_error error;
+    if (programs == NULL)
+        return http_answer_text(connection, MHD_HTTP_NOT_FOUND, NO_PROGRAMS);
+    json_t *json = json_loadb((const char *)body.data, body.len, JSON_REJECT_DUPLICATES, NULL);
+    if (json_unpack(json, "{s:s,s:s!}", "program", &program, "ended", &ended) != 0) {
+        json_decref(json);
+        return http_answer_text(connection, MHD_HTTP_BAD_REQUEST,
+                                "accepted: {\"program\": its id, \"ended\": the connection's name}");
+    }
+    lapse_result result = programs_ended(programs, program, ended, &error);
+    json_decref(json);
+    return lapse_is_ok(result) ? http_answer_evaluated(connection, "{\"ended\":true}")
+                               : http_answer_text(connection, status_of(result), error.message);
+}

@@ -1,0 +1,69 @@
+#include "client/enforce/agent/map/connection.h"
+
+#include <sys/socket.h>
+
+#include "proto/grant/network.h"
+
+/* ---- The text */
+
+static struct slice next_word(struct slice *text)
+{
+    const uint8_t *blank = text->len == 0 ? NULL : memchr(text->data, ' ', text->len);
+    struct slice word = blank == NULL ? *text : slice_of(text->data, (size_t)(blank - text->data));
+    *text = blank == NULL ? slice_of(NULL, 0) : slice_of(blank + 1, text->len - word.len - 1);
+    return word;
+}
+
+static uint32_t parse_port(struct slice text)
+{
+    uint32_t port = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] < '0' || text.data[i] > '9' || port > UINT16_MAX)
+            return 0;
+        port = port * 10 + (text.data[i] - '0');
+    }
+    return port;
+}
+
+static struct agent_told_end next_end(struct slice *text)
+{
+    struct slice address = next_word(text);
+    return (struct agent_told_end){address, parse_port(next_word(text))};
+}
+
+void agent_connection_split(struct slice text, struct agent_told_connection *told)
+{
+    told->client = next_end(&text);
+    told->server = next_end(&text);
+    told->protocol = text;
+}
+
+/* ---- What it says */
+
+static bool begins_with(struct slice text, const char *begin)
+{
+    size_t len = strlen(begin);
+    return text.len >= len && memcmp(text.data, begin, len) == 0;
+}
+
+bool agent_connection_take(const struct agent_told_connection *told, struct agent_connection *connection)
+{
+    struct network client, server;
+    *connection = (struct agent_connection){0};
+    if (told->client.address.len == 0 || told->server.address.len == 0 || begins_with(told->client.address, "unix:") ||
+        begins_with(told->protocol, "HTTP/3"))
+        return true;
+    if (!address_parse(told->client.address, &client) || !address_parse(told->server.address, &server) ||
+        client.family != server.family || told->client.port - 1 >= UINT16_MAX || told->server.port - 1 >= UINT16_MAX)
+        return false;
+    /* The kernel finds link-local addresses only by their interface, which no proxy tells. */
+    if (client.family == AF_INET6 && client.bytes[0] == 0xFE && (client.bytes[1] & 0xC0) == 0x80)
+        return true;
+    connection->family = client.family;
+    memcpy(connection->client, client.bytes, sizeof client.bytes);
+    memcpy(connection->server, server.bytes, sizeof server.bytes);
+    connection->client_port = (uint16_t)told->client.port;
+    connection->server_port = (uint16_t)told->server.port;
+    connection->in_turn = begins_with(told->protocol, "HTTP/1");
+    return true;
+}

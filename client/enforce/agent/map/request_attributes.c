@@ -1,0 +1,111 @@
+#include "client/enforce/agent/map/request_attributes.h"
+
+#include <strings.h>
+
+#include "proto/grant/network.h"
+
+/* Methods are case-sensitive, but not to everybody. */
+static bool take_method(struct slice method, char *out, size_t size)
+{
+    if (method.len >= size)
+        return false;
+    for (size_t i = 0; i < method.len; i++) {
+        uint8_t c = method.data[i];
+        if ((c < 'A' || c > 'Z') && c != '-')
+            return false;
+        out[i] = (char)(c == '-' ? c : c | 0x20);
+    }
+    out[method.len] = '\0';
+    return true;
+}
+
+static bool is_host_character(uint8_t c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' || c == '-' || c == ':';
+}
+
+/* Without port and brackets; `rest`: what stands behind it. `host` is not empty. */
+static struct slice host_alone(struct slice host, struct slice *rest)
+{
+    const uint8_t *bracket = host.data[0] != '[' ? NULL : memchr(host.data, ']', host.len);
+    const uint8_t *colon = memchr(host.data, ':', host.len);
+    const uint8_t *end = bracket != NULL ? bracket + 1 : colon != NULL ? colon : host.data + host.len;
+    *rest = slice_of(end, host.len - (size_t)(end - host.data));
+    return bracket != NULL ? slice_of(host.data + 1, (size_t)(bracket - host.data) - 1)
+                           : slice_of(host.data, host.len - rest->len);
+}
+
+static bool is_port(struct slice text)
+{
+    bool good = text.len == 0 || text.data[0] == ':';
+    for (size_t i = 1; i < text.len && good; i++)
+        good = text.data[i] >= '0' && text.data[i] <= '9';
+    return good;
+}
+
+/* Exactly one, in one spelling: of "a.example:80,b.example" and "a.example." others may make another host. */
+static bool take_host(struct slice host, char *out, size_t size)
+{
+    struct slice rest;
+    *out = '\0';
+    if (host.len == 0)
+        return true;
+    struct slice name = host_alone(host, &rest);
+    if (name.len >= size || !is_port(rest) || (name.len > 0 && name.data[name.len - 1] == '.'))
+        return false;
+    for (size_t i = 0; i < name.len; i++) {
+        uint8_t c = name.data[i];
+        out[i] = (char)(c >= 'A' && c <= 'Z' ? c | 0x20 : c);
+        if (!is_host_character((uint8_t)out[i]))
+            return false;
+    }
+    out[name.len] = '\0';
+    return true;
+}
+
+/* nginx says "unix:" for a client on a Unix socket, who has no address. */
+static bool take_address(struct slice address, char *out, size_t size)
+{
+    struct network parsed;
+    if (slice_equal(address, slice_str("unix:")))
+        address.len = 0;
+    if (!slice_to_cstr(address, out, size))
+        return false;
+    return *out == '\0' || address_parse(address, &parsed);
+}
+
+/* From then on the proxy passes on whatever flows, and asks about nothing of it. A websocket is one thing; HTTP/2 is as
+ * many requests as somebody likes. Proxies that don't pass the header on are told to by lapse-agent(5). */
+static bool opens_tunnel(const struct agent_request *request)
+{
+    static const char websocket[] = "websocket";
+    struct slice upgrade = {NULL, 0};
+    size_t n = agent_request_header(request, slice_str("Upgrade"), &upgrade);
+    return slice_equal(request->method, slice_str("CONNECT")) || n > 1 ||
+           (n == 1 && (upgrade.len != sizeof websocket - 1 ||
+                       strncasecmp((const char *)upgrade.data, websocket, upgrade.len) != 0));
+}
+
+const char *request_attributes_take(const struct agent_request *request, struct request_attributes *attributes)
+{
+    attributes->request = request;
+    attributes->certificate_sha256[0] = attributes->spiffe_id[0] = '\0';
+    if (request->fault != NULL)
+        return request->fault;
+    const char *fault = agent_target_parse(request->target, &attributes->target);
+    if (fault != NULL)
+        return fault;
+    if (!take_method(request->method, attributes->method, sizeof attributes->method))
+        return "invalid HTTP method: use capital letters and dashes, at most 32";
+    if (!take_host(request->host, attributes->host, sizeof attributes->host))
+        return "the host is not exactly one name or address";
+    if (opens_tunnel(request))
+        return "the request opens a tunnel that isn't a websocket";
+    if (!take_address(request->address, attributes->address, sizeof attributes->address))
+        return "the client's address is not an IP address";
+    if (!agent_connection_take(&request->connection, &attributes->connection))
+        return "the client's connection is not told as ADDRESS PORT ADDRESS PORT PROTOCOL";
+    if (request->certificate.len > 0 && !agent_certificate_read(request->certificate, attributes))
+        return "the client's certificate is not a percent-encoded PEM certificate";
+    return NULL;
+}

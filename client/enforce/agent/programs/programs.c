@@ -1,0 +1,577 @@
+#include "client/enforce/agent/programs/programs.h"
+
+#include <jansson.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/agent/programs/program_files.h"
+#include "proto/grant/hash.h"
+#include "proto/grant/identifiers.h"
+
+#define BUCKETS 4096u
+/* A program that was started again is back by then. */
+#define SILENT_US 5000000
+/* Longer than the guard waits: the revocation has said FAILED. */
+#define OVERDUE_US 3000000
+
+struct program;
+
+struct connection {
+    LIST_ENTRY(connection) in_program; /* when it is over: in a list of those */
+    LIST_ENTRY(connection) in_bucket;
+    struct programs *owner;
+    struct program *program;
+    char description[LIMIT_POLICY + LIMIT_PROGRAM_CONNECTION_NAME + 3]; /* "PROGRAM: NAME" */
+    const char *name;                                                   /* its end */
+    struct lapse_guard_session *session;                                /* NULL: its check is under way */
+    bool over;         /* in no list of its program any more; who checks frees it */
+    char *event;       /* that it must end; NULL: it may go on */
+    int64_t ending_us; /* since then */
+    TAILQ_ENTRY(connection) in_ending;
+};
+LIST_HEAD(connection_list, connection);
+
+struct program {
+    LIST_ENTRY(program) entry;
+    char name[LIMIT_POLICY + 1];
+    char id[AGENT_PROGRAM_ID_SIZE]; /* "": an agent before this one knew it, and what it held */
+    struct program_stream *stream;  /* NULL: it is silent */
+    int64_t silent_us;              /* since then */
+    bool greets, pings;             /* what its stream is to say */
+    bool complained;
+    uint32_t n;
+    struct connection_list connections;
+    TAILQ_HEAD(, connection) ending; /* oldest first */
+    struct connection *untold;       /* the first of them that this stream has not named; NULL: it has named all */
+};
+
+struct programs {
+    struct lapse_guard *guard;
+    char directory[512];
+    pthread_mutex_t lock; /* the rest. Never held while the guard is called: its callback takes it, too */
+    bool stopping;
+    bool is_scanning; /* the guard has requested a scan, and it is not complete */
+    LIST_HEAD(, program) all;
+    uint32_t n, n_unconfirmed;
+    struct connection_list buckets[BUCKETS];
+};
+
+/* ---- Connections */
+
+static struct connection_list *bucket_of(struct programs *programs, const struct program *program, const char *name)
+{
+    return &programs->buckets[hash_chain_text(hash_chain(0, &program, sizeof program), slice_str(name)) % BUCKETS];
+}
+
+static struct connection *find_connection(struct programs *programs, const struct program *program, const char *name)
+{
+    struct connection *connection;
+    LIST_FOREACH (connection, bucket_of(programs, program, name), in_bucket)
+        if (connection->program == program && strcmp(connection->name, name) == 0)
+            return connection;
+    return NULL;
+}
+
+/* Under the lock; `over` is for let_go, without it. */
+static void take_out(struct connection *connection, struct connection_list *over)
+{
+    struct program *program = connection->program;
+    if (connection->event != NULL) {
+        if (program->untold == connection)
+            program->untold = TAILQ_NEXT(connection, in_ending);
+        TAILQ_REMOVE(&program->ending, connection, in_ending);
+        connection->owner->n_unconfirmed--;
+        program->complained = program->complained && !TAILQ_EMPTY(&program->ending);
+    }
+    LIST_REMOVE(connection, in_program);
+    LIST_REMOVE(connection, in_bucket);
+    connection->program->n--;
+    connection->program = NULL;
+    connection->over = true;
+    if (connection->session != NULL)
+        LIST_INSERT_HEAD(over, connection, in_program);
+}
+
+static void free_connection(struct connection *connection)
+{
+    free(connection->event);
+    free(connection);
+}
+
+static void let_go(struct connection_list *over)
+{
+    struct connection *connection;
+    while ((connection = LIST_FIRST(over)) != NULL) {
+        LIST_REMOVE(connection, in_program);
+        lapse_guard_session_ended(connection->session, NULL);
+        free_connection(connection);
+    }
+}
+
+/* ---- Programs */
+
+static struct program *find_named(struct programs *programs, const char *name)
+{
+    struct program *program;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (strcmp(program->name, name) == 0)
+            return program;
+    return NULL;
+}
+
+static struct program *find_id(struct programs *programs, const char *id)
+{
+    struct program *program;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (*id != '\0' && strcmp(program->id, id) == 0)
+            return program;
+    return NULL;
+}
+
+static struct program *find_stream(struct programs *programs, const struct program_stream *stream)
+{
+    struct program *program;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (program->stream == stream)
+            return program;
+    return NULL;
+}
+
+static struct program *add_program(struct programs *programs, const char *name)
+{
+    struct program *program = mem_calloc(1, sizeof *program);
+    CHECK(slice_to_cstr(slice_str(name), program->name, sizeof program->name));
+    program->silent_us = clock_boot_us();
+    LIST_INIT(&program->connections);
+    TAILQ_INIT(&program->ending);
+    LIST_INSERT_HEAD(&programs->all, program, entry);
+    programs->n++;
+    return program;
+}
+
+/* Nothing is left of it to wait for. */
+static void drop_if_unused(struct programs *programs, struct program *program)
+{
+    if (program->stream != NULL || program->n > 0 || program->id[0] == '\0')
+        return;
+    program_file_remove(programs->directory, program->name);
+    LIST_REMOVE(program, entry);
+    programs->n--;
+    free(program);
+}
+
+/* ---- Streams */
+
+static void wake(struct program_stream *stream)
+{
+    if (stream == NULL || !stream->rests)
+        return;
+    stream->rests = false;
+    stream->wake(stream->arg);
+}
+
+static lapse_result introduce(struct programs *programs, const char *name, struct program **program,
+                              struct lapse_error *error)
+{
+    lapse_result result = object_name_validate(slice_str(name), "program", error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (*name == '.')
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "program must not begin with a dot");
+    if (programs->n >= LIMIT_AGENT_PROGRAMS)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "there are %u programs already", LIMIT_AGENT_PROGRAMS);
+    result = program_file_write(programs->directory, name, error);
+    if (lapse_is_ok(result))
+        *program = add_program(programs, name);
+    return result;
+}
+
+/* A new run of a program, which answers for what an earlier one has left behind. */
+static lapse_result begin_run(struct programs *programs, const char *name, struct program **program,
+                              struct connection_list *over, struct lapse_error *error)
+{
+    uint8_t random[(AGENT_PROGRAM_ID_SIZE - 1) / 2];
+    lapse_result result = lapse_ok();
+    if (*program != NULL && (*program)->stream != NULL)
+        return lapse_fail(
+            error, LAPSE_ABORTED,
+            "a program named %s is connected: give each its own name. If it has just ended, try again in a "
+            "second",
+            name);
+    if (*program == NULL)
+        result = introduce(programs, name, program, error);
+    if (!lapse_is_ok(result))
+        return result;
+    log_info("program begins", LOG_STR("program", name), LOG_U64("ended_connections", (*program)->n));
+    while (!LIST_EMPTY(&(*program)->connections))
+        take_out(LIST_FIRST(&(*program)->connections), over);
+    random_bytes(random, sizeof random);
+    slice_to_hex(slice_of(random, sizeof random), (*program)->id);
+    return result;
+}
+
+static lapse_result enter(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
+                          struct connection_list *over, struct lapse_error *error)
+{
+    struct program *program = find_named(programs, name);
+    lapse_result result = lapse_ok();
+    if (programs->stopping)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "the agent is stopping");
+    if (id == NULL || *id == '\0')
+        result = begin_run(programs, name, &program, over, error);
+    else if (program == NULL || strcmp(program->id, id) != 0)
+        result = lapse_fail(error, LAPSE_NOT_FOUND,
+                            "this agent doesn't know that id of %.64s: end all connections, then open a stream without "
+                            "Last-Event-ID",
+                            name);
+    if (lapse_is_ok(result)) {
+        /* If there was a stream before, it is over: the program has noticed that it broke, and we have not. */
+        struct program_stream *before = program->stream;
+        stream->rests = false;
+        program->stream = stream;
+        program->greets = true;
+        program->complained = false;
+        program->untold = TAILQ_FIRST(&program->ending);
+        wake(before);
+    }
+    return result;
+}
+
+static void remember(void *arg, const char *name)
+{
+    struct lapse_error error;
+    if (lapse_is_ok(object_name_validate(slice_str(name), "program", &error)) && find_named(arg, name) == NULL)
+        (void)add_program(arg, name);
+}
+
+/* Returns true if each program in the directory has begun a run with this agent. A program does that only after it has
+ * closed all connections that other agents admitted. */
+static bool have_all_returned(struct programs *programs)
+{
+    const struct program *program;
+    struct lapse_error error;
+    if (!lapse_is_ok(program_files_load(programs->directory, remember, programs, &error)))
+        return false;
+    LIST_FOREACH (program, &programs->all, entry)
+        if (program->id[0] == '\0')
+            return false;
+    return true;
+}
+
+static void continue_scan(struct programs *programs)
+{
+    pthread_mutex_lock(&programs->lock);
+    const bool is_complete = programs->is_scanning && have_all_returned(programs);
+    programs->is_scanning = programs->is_scanning && !is_complete;
+    pthread_mutex_unlock(&programs->lock);
+    if (is_complete)
+        lapse_guard_scan_complete(programs->guard);
+}
+
+void programs_scan(struct programs *programs)
+{
+    pthread_mutex_lock(&programs->lock);
+    programs->is_scanning = true;
+    pthread_mutex_unlock(&programs->lock);
+    continue_scan(programs);
+}
+
+lapse_result programs_enter(struct programs *programs, const char *name, const char *id, struct program_stream *stream,
+                            struct lapse_error *error)
+{
+    struct connection_list over = LIST_HEAD_INITIALIZER(over);
+    pthread_mutex_lock(&programs->lock);
+    lapse_result result = enter(programs, name, id, stream, &over, error);
+    pthread_mutex_unlock(&programs->lock);
+    let_go(&over);
+    continue_scan(programs);
+    return result;
+}
+
+static char *take_event(struct program *program)
+{
+    const struct connection *ends = program->untold;
+    if (program->greets) {
+        program->greets = false;
+        char text[2 * AGENT_PROGRAM_ID_SIZE + 40];
+        (void)snprintf(text, sizeof text, "id: %s\ndata: {\"program\":\"%s\"}\n\n", program->id, program->id);
+        return mem_strdup(text);
+    }
+    if (ends != NULL) {
+        program->untold = TAILQ_NEXT(ends, in_ending);
+        return mem_strdup(ends->event);
+    }
+    bool pings = program->pings;
+    program->pings = false;
+    return pings ? mem_strdup(":\n\n") : NULL;
+}
+
+bool programs_next(struct programs *programs, struct program_stream *stream, char **event)
+{
+    pthread_mutex_lock(&programs->lock);
+    struct program *program = programs->stopping ? NULL : find_stream(programs, stream);
+    *event = program == NULL ? NULL : take_event(program);
+    if (program != NULL && *event == NULL) {
+        stream->rests = true;
+        stream->rest(stream->arg);
+    }
+    pthread_mutex_unlock(&programs->lock);
+    return program != NULL;
+}
+
+void programs_leave(struct programs *programs, struct program_stream *stream)
+{
+    pthread_mutex_lock(&programs->lock);
+    struct program *program = find_stream(programs, stream);
+    if (program != NULL) {
+        log_info("program silent", LOG_STR("program", program->name), LOG_U64("connections", program->n));
+        program->stream = NULL;
+        program->silent_us = clock_boot_us();
+        drop_if_unused(programs, program);
+    }
+    pthread_mutex_unlock(&programs->lock);
+}
+
+/* ---- Letting in */
+
+static bool refuse(struct lapse_guard_decision *decision, const char *verdict, const char *why,
+                   char detail[AGENT_DETAIL_SIZE])
+{
+    decision->permit = false;
+    decision->verdict = verdict;
+    (void)snprintf(detail, AGENT_DETAIL_SIZE, "%.*s", AGENT_DETAIL_SIZE - 1, why);
+    return false;
+}
+
+/* NULL, and why not. */
+static struct connection *reserve(struct programs *programs, const struct agent_question *question, const char **why)
+{
+    struct program *program = find_id(programs, question->program);
+    if (question->program[0] == '\0') {
+        *why = "this agent lets in what a program ends: GET /v1/connections, then ask with program and connection";
+    } else if (program == NULL || program->stream == NULL) {
+        *why = "no program with an open stream has this id";
+    } else if (find_connection(programs, program, question->program_connection) != NULL) {
+        *why = "the program has a connection of that name: each check begins another one";
+    } else if (program->n >= LIMIT_PROGRAM_CONNECTIONS) {
+        *why = "the program has too many connections";
+    } else {
+        struct connection *connection = mem_calloc(1, sizeof *connection);
+        connection->owner = programs;
+        connection->program = program;
+        int len = snprintf(connection->description, sizeof connection->description, "%s: %s", program->name,
+                           question->program_connection);
+        connection->name = connection->description + len - strlen(question->program_connection);
+        LIST_INSERT_HEAD(&program->connections, connection, in_program);
+        LIST_INSERT_HEAD(bucket_of(programs, program, question->program_connection), connection, in_bucket);
+        program->n++;
+        return connection;
+    }
+    return NULL;
+}
+
+/* False: it must not begin, or has to end already, and belongs to the caller again. */
+static bool keep_session(struct connection *connection, struct lapse_guard_session *session)
+{
+    struct programs *programs = connection->owner;
+    pthread_mutex_lock(&programs->lock);
+    bool kept = session != NULL && !connection->over && connection->event == NULL;
+    if (!kept && !connection->over)
+        take_out(connection, NULL);
+    connection->session = session;
+    pthread_mutex_unlock(&programs->lock);
+    return kept;
+}
+
+bool programs_let_in(struct programs *programs, const struct agent_question *question,
+                     const struct lapse_guard_query *query, struct lapse_guard_decision *decision,
+                     char detail[AGENT_DETAIL_SIZE])
+{
+    const char *why = "this agent has no programs: they need point.ends = sessions in its settings";
+    struct connection *connection = NULL;
+    if (programs != NULL) {
+        pthread_mutex_lock(&programs->lock);
+        connection = reserve(programs, question, &why);
+        pthread_mutex_unlock(&programs->lock);
+    }
+    if (connection == NULL)
+        return refuse(decision, "NO_CONNECTION", why, detail);
+    /* NULL: it may not begin, as `decision` says. */
+    char grant[sizeof decision->grant];
+    struct lapse_guard_session *session = NULL;
+    struct lapse_error error;
+    memcpy(grant, decision->grant, sizeof grant);
+    const struct lapse_guard_session_options options = {
+        .query = *query, .grant = grant, .description = connection->description, .data = connection};
+    if (!lapse_is_ok(lapse_guard_session_begin(connection->owner->guard, &options, decision, &session, &error)))
+        (void)refuse(decision, "BUSY", error.message, detail);
+    if (keep_session(connection, session))
+        return true;
+    if (session != NULL) {
+        lapse_guard_session_ended(session, NULL);
+        (void)refuse(decision, "NO_CONNECTION",
+                     "access has ended meanwhile, or the program has given the connection up", detail);
+    }
+    free_connection(connection);
+    return false;
+}
+
+/* ---- Ending */
+
+lapse_result programs_ended(struct programs *programs, const char *id, const char *name, struct lapse_error *error)
+{
+    struct connection_list over = LIST_HEAD_INITIALIZER(over);
+    lapse_result result = lapse_ok();
+    pthread_mutex_lock(&programs->lock);
+    struct program *program = find_id(programs, id);
+    struct connection *connection = program == NULL ? NULL : find_connection(programs, program, name);
+    if (program == NULL)
+        result = lapse_fail(error, LAPSE_NOT_FOUND, "no program has this id: open a stream at /v1/connections");
+    if (connection != NULL) {
+        take_out(connection, &over);
+        drop_if_unused(programs, program);
+    }
+    pthread_mutex_unlock(&programs->lock);
+    let_go(&over);
+    return result;
+}
+
+/* One line, since JSON writes line feeds as \n. */
+static char *event_of(const struct connection *connection, const struct lapse_guard_ending *ending)
+{
+    struct buf text;
+    json_t *json = json_pack("{s:s,s:s,s:s,s:s}", "connection", connection->name, "reason", ending->reason, "detail",
+                             ending->detail, "grant", ending->grant);
+    char *object = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
+    CHECK(object != NULL); /* names were checked, and details are the cluster's */
+    buf_init(&text, strlen(object) + 16);
+    CHECK(lapse_is_ok(buf_printf(&text, "data: %s\n\n", object)));
+    char *event = mem_strdup((const char *)text.data);
+    buf_free(&text);
+    free(object);
+    json_decref(json);
+    return event;
+}
+
+void programs_on_end_session(struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    struct connection *connection = lapse_guard_session_data(session);
+    struct programs *programs = connection->owner;
+    pthread_mutex_lock(&programs->lock);
+    if (!connection->over && connection->event == NULL) {
+        struct program *program = connection->program;
+        log_info("connection must end", LOG_STR("program", program->name), LOG_STR("connection", connection->name),
+                 LOG_STR("grant", ending->grant), LOG_U64("revision", ending->revision),
+                 LOG_STR("reason", ending->reason), LOG_STR("detail", ending->detail));
+        connection->event = event_of(connection, ending);
+        connection->ending_us = clock_boot_us();
+        TAILQ_INSERT_TAIL(&program->ending, connection, in_ending);
+        connection->owner->n_unconfirmed++;
+        if (program->untold == NULL)
+            program->untold = connection;
+        wake(program->stream);
+    }
+    pthread_mutex_unlock(&programs->lock);
+}
+
+/* ---- All of them */
+
+/* Once each time: what goes on here goes on after revocations, too. */
+static void complain(struct program *program, int64_t now_us)
+{
+    const struct connection *oldest = TAILQ_FIRST(&program->ending);
+    if (program->complained)
+        return;
+    if (program->stream == NULL && now_us - program->silent_us > SILENT_US)
+        log_warn("a program is silent, so its connections count as open", LOG_STR("program", program->name),
+                 LOG_U64("connections", program->n));
+    else if (program->stream != NULL && oldest != NULL && now_us - oldest->ending_us > OVERDUE_US)
+        log_warn("a program has not ended a connection", LOG_STR("program", program->name),
+                 LOG_STR("connection", oldest->name));
+    else
+        return;
+    program->complained = true;
+}
+
+void programs_tick(struct programs *programs)
+{
+    struct program *program;
+    if (programs == NULL)
+        return;
+    pthread_mutex_lock(&programs->lock);
+    LIST_FOREACH (program, &programs->all, entry) {
+        program->pings = true;
+        wake(program->stream);
+        complain(program, clock_boot_us());
+    }
+    pthread_mutex_unlock(&programs->lock);
+    continue_scan(programs);
+}
+
+void programs_get_status(struct programs *programs, struct programs_status *status)
+{
+    const struct program *program;
+    *status = (struct programs_status){0};
+    if (programs == NULL)
+        return;
+    pthread_mutex_lock(&programs->lock);
+    LIST_FOREACH (program, &programs->all, entry)
+        status->connected += program->stream != NULL;
+    status->silent = programs->n - status->connected;
+    status->unconfirmed = programs->n_unconfirmed;
+    pthread_mutex_unlock(&programs->lock);
+}
+
+lapse_result programs_open(const char *directory, struct lapse_guard *guard, struct programs **out,
+                           struct lapse_error *error)
+{
+    struct programs *programs = mem_calloc(1, sizeof *programs);
+    programs->guard = guard;
+    CHECK(pthread_mutex_init(&programs->lock, NULL) == 0);
+    CHECK(slice_to_cstr(slice_str(directory), programs->directory, sizeof programs->directory));
+    LIST_INIT(&programs->all);
+    lapse_result result = program_files_load(directory, remember, programs, error);
+    if (!lapse_is_ok(result)) {
+        programs_free(programs);
+        return result;
+    }
+    *out = programs;
+    return result;
+}
+
+void programs_stop(struct programs *programs)
+{
+    struct program *program;
+    if (programs == NULL)
+        return;
+    pthread_mutex_lock(&programs->lock);
+    programs->stopping = true;
+    LIST_FOREACH (program, &programs->all, entry)
+        wake(program->stream);
+    pthread_mutex_unlock(&programs->lock);
+}
+
+void programs_free(struct programs *programs)
+{
+    struct program *program;
+    struct connection *connection;
+    if (programs == NULL)
+        return;
+    while ((program = LIST_FIRST(&programs->all)) != NULL) {
+        while ((connection = LIST_FIRST(&program->connections)) != NULL) {
+            LIST_REMOVE(connection, in_program);
+            free_connection(connection);
+        }
+        LIST_REMOVE(program, entry);
+        free(program);
+    }
+    CHECK(pthread_mutex_destroy(&programs->lock) == 0);
+    free(programs);
+}

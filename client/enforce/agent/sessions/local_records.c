@@ -1,0 +1,166 @@
+/* The files of sessions: one each, JSON, in a directory that lasts as long as processes do (/run). */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/enforce/agent/http/http_answer.h"
+#include "client/enforce/agent/sessions/local_sessions.h"
+#include "client/enforce/common/own_directory.h"
+
+#define PATH_SIZE 640
+#define SUFFIX ".json"
+
+static bool is_id(const char *text)
+{
+    return strlen(text) == LOCAL_SESSION_ID_SIZE - 1 && strspn(text, "0123456789abcdef") == LOCAL_SESSION_ID_SIZE - 1;
+}
+
+static void path_of(const char *directory, const char *id, const char *suffix, char path[PATH_SIZE])
+{
+    CHECK(is_id(id));
+    CHECK(snprintf(path, PATH_SIZE, "%s/%s%s", directory, id, suffix) < PATH_SIZE);
+}
+
+/* ---- Writing */
+
+/* As http_question_take reads it. */
+static json_t *pack_question(const struct agent_question *question)
+{
+    char certificate[2 * sizeof question->certificate_sha256 + 1];
+    slice_to_hex(slice_of(question->certificate_sha256, sizeof question->certificate_sha256), certificate);
+    return json_pack("{s:s,s:s,s:s,s:s,s:s,s:s*}", "subject", question->subject, "resource", question->resource,
+                     "action", question->action, "spiffe_id", question->spiffe_id, "address", question->address,
+                     "certificate_sha256", question->has_certificate ? certificate : NULL);
+}
+
+lapse_result local_record_write(const char *directory, const struct local_record *record, struct lapse_error *error)
+{
+    char path[PATH_SIZE], fresh[PATH_SIZE];
+    lapse_result result = lapse_ok();
+    path_of(directory, record->id, SUFFIX, path);
+    path_of(directory, record->id, ".new", fresh);
+    char boot[CLOCK_BOOT_ID_SIZE];
+    clock_boot_id(boot);
+    json_t *object = json_pack(
+        "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", boot, "question", pack_question(&record->question),
+        "grant", record->grant, "description", record->description, "end_processes", record->end_processes, "pid",
+        (int)record->client.pid, "start", (json_int_t)record->client.start, "cgroup", record->cgroup.path,
+        "cgroup_before", record->cgroup.before, "left", record->left, "expected", record->expected);
+    int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    if (object == NULL || fd < 0 || json_dumpfd(object, fd, JSON_COMPACT) != 0 || rename(fresh, path) != 0)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "%s can't be written: %s", path, strerror(errno));
+    if (fd >= 0)
+        (void)close(fd);
+    if (!lapse_is_ok(result))
+        (void)unlink(fresh);
+    json_decref(object);
+    return result;
+}
+
+void local_record_remove(const char *directory, const char *id)
+{
+    char path[PATH_SIZE];
+    path_of(directory, id, SUFFIX, path);
+    (void)unlink(path);
+}
+
+/* ---- Reading */
+
+static bool unpack(const json_t *object, struct local_record *record)
+{
+    char boot[CLOCK_BOOT_ID_SIZE]; /* processes of another one are not ours, whatever their numbers */
+    struct lapse_error error;
+    json_t *question;
+    const char *there, *grant, *description, *cgroup, *before;
+    int end, pid, left, expected;
+    json_int_t start;
+    clock_boot_id(boot);
+    if (json_unpack((json_t *)(uintptr_t)object, "{s:s,s:o,s:s,s:s,s:b,s:i,s:I,s:s,s:s,s:b,s:b}", "boot", &there,
+                    "question", &question, "grant", &grant, "description", &description, "end_processes", &end, "pid",
+                    &pid, "start", &start, "cgroup", &cgroup, "cgroup_before", &before, "left", &left, "expected",
+                    &expected) != 0)
+        return false;
+    record->end_processes = end != 0;
+    record->left = left != 0;
+    record->expected = expected != 0;
+    record->client = (struct process){.pid = pid, .start = (uint64_t)start};
+    return strcmp(there, boot) == 0 && pid > 1 &&
+           lapse_is_ok(http_question_take(question, &record->question, &error)) &&
+           slice_to_cstr(slice_str(cgroup), record->cgroup.path, sizeof record->cgroup.path) &&
+           slice_to_cstr(slice_str(before), record->cgroup.before, sizeof record->cgroup.before) &&
+           slice_to_cstr(slice_str(grant), record->grant, sizeof record->grant) &&
+           slice_to_cstr(slice_str(description), record->description, sizeof record->description);
+}
+
+/* Returns false if the file is not a record of this boot. Sets `result` if that is unknown. */
+static bool read_record(const char *directory, const char *name, struct local_record *record, lapse_result *result,
+                        struct lapse_error *error)
+{
+    char path[PATH_SIZE];
+    const char *suffix = strchr(name, '.');
+    *record = (struct local_record){.end_processes = true};
+    if (suffix == NULL || strcmp(suffix, SUFFIX) != 0 ||
+        !slice_to_cstr(slice_of(name, (size_t)(suffix - name)), record->id, sizeof record->id) || !is_id(record->id))
+        return false;
+    path_of(directory, record->id, SUFFIX, path);
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        if (errno != ENOENT)
+            *result = lapse_fail(error, LAPSE_UNAVAILABLE, "cannot open %s: %s", path, strerror(errno));
+        return false;
+    }
+    json_t *object = json_loadf(file, JSON_REJECT_DUPLICATES, NULL);
+    (void)fclose(file);
+    bool good = object != NULL && unpack(object, record);
+    json_decref(object);
+    return good;
+}
+
+/* Who can write here names processes that will be killed. */
+static lapse_result open_directory(const char *directory, DIR **out, struct lapse_error *error)
+{
+    struct stat there;
+    if (!own_directory_make(directory))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "local.state: %s can't be made: %s", directory,
+                          strerror(errno));
+    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
+    DIR *opened = fd < 0 ? NULL : fdopendir(fd);
+    if (opened == NULL || fstat(fd, &there) != 0 || there.st_uid != geteuid() || (there.st_mode & 022) != 0) {
+        if (opened != NULL)
+            (void)closedir(opened);
+        else if (fd >= 0)
+            (void)close(fd);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "local.state: %s must be a directory of this user that nobody else can write to", directory);
+    }
+    *out = opened;
+    return lapse_ok();
+}
+
+lapse_result local_records_load(const char *directory, void (*each)(void *arg, const struct local_record *record),
+                                void *arg, struct lapse_error *error)
+{
+    DIR *opened = NULL;
+    struct local_record record;
+    const struct dirent *entry;
+    lapse_result result = open_directory(directory, &opened, error);
+    if (!lapse_is_ok(result))
+        return result;
+    while (lapse_is_ok(result) && (entry = readdir(opened)) != NULL) {
+        if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
+            continue;
+        if (read_record(directory, entry->d_name, &record, &result, error))
+            each(arg, &record);
+        else if (lapse_is_ok(result) && strlen(entry->d_name) >= LOCAL_SESSION_ID_SIZE - 1)
+            (void)unlinkat(dirfd(opened), entry->d_name, 0);
+    }
+    (void)closedir(opened);
+    return result;
+}

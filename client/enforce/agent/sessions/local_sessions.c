@@ -1,0 +1,603 @@
+/* Who is inside on this machine, and getting them out. See local_sessions.h. */
+#include "client/enforce/agent/sessions/local_sessions.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/random.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "client/enforce/agent/limits.h"
+#include "client/enforce/agent/sessions/local.h"
+#include "client/enforce/agent/sessions/session_terminal.h"
+#include "proto/grant/reasons.h"
+
+/* Processes may end by themselves for so long; then they are killed; then the failure is named: before the guard gives
+ * up by itself (session_end_ms), and before the cluster does (a lease after it knows that we have received). */
+#define TERM_US_MAX 1000000
+#define FAILED_US_MAX 1700000
+#define PLACED_US 1000000      /* after its beginning a session's PAM modules have run */
+#define FAST_STEPS_US 10000000 /* a termination that takes longer is retried every LEFT_STEP_MS */
+#define DESCRIPTORS_MAX 65536u
+#define ENDING_STEP_MS 10
+#define ADOPTED_STEP_MS 200
+#define LEFT_STEP_MS 1000
+
+/* ---- Beginning */
+
+static struct local_session *session_new(struct local_sessions *sessions, const struct local_record *record,
+                                         const struct process_handle *client)
+{
+    struct local_session *session = mem_calloc(1, sizeof *session);
+    session->owner = sessions;
+    session->record = *record;
+    session->client = *client;
+    session->begun_us = clock_boot_us();
+    return session;
+}
+
+static void session_free(struct local_session *session)
+{
+    for (uint32_t i = 0; i < session->n_targets; i++)
+        process_close(&session->targets[i].process);
+    process_close(&session->client);
+    free(atomic_load(&session->notice));
+    free(atomic_load(&session->moved));
+    free(session->targets);
+    free(session);
+}
+
+static void keep(struct local_session *session)
+{
+    TAILQ_INSERT_TAIL(&session->owner->all, session, entry);
+    session->owner->n++;
+    /* The client's exit wakes the loop, once. */
+    if (session->client.fd < 0)
+        return;
+    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT};
+    CHECK(epoll_ctl(session->owner->epoll, EPOLL_CTL_ADD, session->client.fd, &event) == 0);
+}
+
+void local_session_tell_guard(struct local_session *session, const char *failure)
+{
+    const struct lapse_guard_session_end end = {.failure = failure};
+    session->abandoned = session->abandoned || failure != NULL;
+    if (session->guarded != NULL)
+        lapse_guard_session_ended(session->guarded, &end);
+    session->guarded = NULL;
+}
+
+static void forget(struct local_session *session)
+{
+    local_session_tell_guard(session, NULL);
+    session_cgroup_remove(&session->record.cgroup);
+    local_record_remove(session->owner->directory, session->record.id);
+    TAILQ_REMOVE(&session->owner->all, session, entry);
+    session->owner->n--;
+    session_free(session);
+}
+
+static void draw_id(char id[LOCAL_SESSION_ID_SIZE])
+{
+    uint8_t random[(LOCAL_SESSION_ID_SIZE - 1) / 2];
+    CHECK(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
+    slice_to_hex(slice_of(random, sizeof random), id);
+}
+
+static bool is_of(const struct local_session *session, const struct process *client)
+{
+    return session->record.client.pid == client->pid && session->record.client.start == client->start;
+}
+
+/* A client is killed with its session, so it must be a process for just this one, and none that we live in. */
+static lapse_result check_client(const struct local_sessions *sessions, const struct process *client,
+                                 struct lapse_error *error)
+{
+    const struct local_session *session;
+    if (client->pid <= 1 || client->pid == getpid())
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "process %d can't have a session", (int)client->pid);
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->phase != LOCAL_OVER && !session->record.expected && is_of(session, client))
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                              "process %d has a session already: end_sessions=yes is for programs with a process for "
+                              "each session",
+                              (int)client->pid);
+    return lapse_ok();
+}
+
+static lapse_result check_room(const struct local_sessions *sessions, const char *subject, struct lapse_error *error)
+{
+    const struct local_session *session;
+    uint32_t n = 0;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        n += strcmp(session->record.question.subject, subject) == 0;
+    if (n >= LIMIT_LOCAL_SESSIONS_PER_SUBJECT)
+        return lapse_fail(
+            error, LAPSE_RESOURCE_EXHAUSTED,
+            "%s has %u sessions on this machine; closed ones count while something that they have started "
+            "runs on: end that",
+            subject, n);
+    if (sessions->n >= LIMIT_LOCAL_SESSIONS)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u sessions are open on this machine",
+                          LIMIT_LOCAL_SESSIONS);
+    return lapse_ok();
+}
+
+static lapse_result open_client(struct local_sessions *sessions, const struct local_request *request, pid_t client,
+                                struct local_record *record, struct process_handle *handle, struct lapse_error *error)
+{
+    lapse_result result = check_room(sessions, record->question.subject, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (!process_read(client, &record->client) || !process_open(&record->client, handle))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "process %d isn't visible to the agent: it has ended, lives in another PID namespace, or is "
+                          "hidden (hidepid "
+                          "of /proc: its gid= should be the agent's group)",
+                          (int)client);
+    if (request->end_processes)
+        result = check_client(sessions, &record->client, error);
+    if (!lapse_is_ok(result))
+        process_close(handle);
+    return result;
+}
+
+/* Begins the guard's session. If `guarded` stays NULL, `decision` has the reason. */
+static lapse_result enter(struct local_session *session, struct lapse_guard_decision *decision,
+                          struct lapse_error *error)
+{
+    const struct lapse_guard_session_options options = {.query = agent_query_of(&session->record.question),
+                                                        .grant = session->record.grant,
+                                                        .description = session->record.description,
+                                                        .data = session,
+                                                        .unrecorded = session->record.expected,
+                                                        .adopts = session->phase == LOCAL_ADOPTED};
+    return lapse_guard_session_begin(session->owner->guard, &options, decision, &session->guarded, error);
+}
+
+static lapse_result start(struct local_session *session, struct lapse_error *error)
+{
+    struct lapse_guard_decision decision;
+    struct local_record *record = &session->record;
+    if (record->end_processes)
+        (void)session_cgroup_enter(&record->cgroup, record->id, record->client.pid);
+    lapse_result result = local_record_write(session->owner->directory, record, error);
+    if (lapse_is_ok(result))
+        result = enter(session, &decision, error);
+    if (lapse_is_ok(result) && session->guarded == NULL)
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "the grant has ended meanwhile: %s",
+                            reason_text(decision.verdict));
+    if (lapse_is_ok(result))
+        return result;
+    session_cgroup_leave(&record->cgroup, record->client.pid);
+    session_cgroup_remove(&record->cgroup);
+    local_record_remove(session->owner->directory, record->id);
+    return result;
+}
+
+static void take_question(struct local_record *record, const struct local_request *request,
+                          const struct lapse_guard_decision *decision)
+{
+    record->question = request->question;
+    if (request->question.has_token) /* its grant has said who it is, and the token isn't written down */
+        memcpy(record->question.subject, decision->subject, sizeof record->question.subject);
+    record->question.has_token = false;
+    memcpy(record->grant, decision->grant, sizeof record->grant);
+}
+
+static struct local_session *find_expected(const struct local_sessions *sessions, const struct process *client)
+{
+    struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->record.expected && is_of(session, client))
+            return session;
+    return NULL;
+}
+
+lapse_result local_session_expect(struct local_sessions *sessions, const struct local_request *request,
+                                  const struct lapse_guard_decision *decision, pid_t client, struct lapse_error *error)
+{
+    struct process_handle handle;
+    struct local_record record = {.expected = true};
+    take_question(&record, request, decision);
+    if (!process_read(client, &record.client) || find_expected(sessions, &record.client) != NULL)
+        return lapse_ok();
+    lapse_result result = check_room(sessions, record.question.subject, error);
+    if (!lapse_is_ok(result) || !process_open(&record.client, &handle))
+        return result;
+    draw_id(record.id);
+    struct local_session *session = session_new(sessions, &record, &handle);
+    if (lapse_is_ok(start(session, error)))
+        keep(session);
+    else
+        session_free(session);
+    return lapse_ok();
+}
+
+lapse_result local_session_begin(struct local_sessions *sessions, const struct local_request *request,
+                                 const struct lapse_guard_decision *decision, pid_t client, struct local_begun *begun,
+                                 struct lapse_error *error)
+{
+    struct local_record record = {.end_processes = request->end_processes};
+    struct process_handle handle;
+    take_question(&record, request, decision);
+    lapse_result result = open_client(sessions, request, client, &record, &handle, error);
+    if (!lapse_is_ok(result))
+        return result;
+    draw_id(record.id);
+    memcpy(record.description, request->description, sizeof record.description);
+    struct local_session *session = session_new(sessions, &record, &handle);
+    result = start(session, error);
+    if (!lapse_is_ok(result)) {
+        session_free(session);
+        return result;
+    }
+    keep(session);
+    struct local_session *expected = find_expected(sessions, &record.client);
+    if (expected != NULL)
+        forget(expected);
+    memcpy(begun->id, record.id, sizeof begun->id);
+    begun->has_cgroup = session->record.cgroup.path[0] != '\0';
+    log_info("session begun", LOG_STR("session", record.id), LOG_STR("grant", record.grant), LOG_I64("pid", client),
+             LOG_STR("description", record.description));
+    return lapse_ok();
+}
+
+/* ---- Closing */
+
+static void rewrite_record(const struct local_session *session)
+{
+    struct lapse_error error;
+    if (!lapse_is_ok(local_record_write(session->owner->directory, &session->record, &error)))
+        log_warn("a session is remembered as it was before", LOG_STR("session", session->record.id),
+                 LOG_STR("error", error.message));
+}
+
+/* Finds out to which cgroup another PAM module has moved the client, while it lives. */
+static void place(struct local_session *session)
+{
+    struct session_cgroup *cgroup = &session->record.cgroup;
+    bool was_own = cgroup->before[0] != '\0';
+    session->placed = true;
+    if (cgroup->path[0] == '\0')
+        return;
+    if (!session_cgroup_follow(cgroup, session->client.pid))
+        session->unseen = session->unseen || process_is_alive(&session->client);
+    else if (was_own && cgroup->before[0] == '\0')
+        rewrite_record(session);
+}
+
+lapse_result local_session_end(struct local_sessions *sessions, const struct local_request *request, pid_t client,
+                               struct lapse_error *error)
+{
+    struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (strcmp(session->record.id, request->session) == 0 && session->record.client.pid == client) {
+            place(session);
+            session->closed = true;
+            session->unseen = session->unseen || request->left;
+            return lapse_ok();
+        }
+    return lapse_fail(error, LAPSE_NOT_FOUND, "process %d has no session %s", (int)client, request->session);
+}
+
+/* ---- Ending */
+
+/* A full counter means that it will wake, too. */
+static void wake(const struct local_sessions *sessions)
+{
+    const uint64_t one = 1;
+    if (write(sessions->wake, &one, sizeof one) < 0)
+        CHECK(errno == EAGAIN);
+}
+
+static void leave_notice(struct local_session *session, const struct lapse_guard_ending *ending)
+{
+    if (session->record.end_processes)
+        free(atomic_exchange(&session->notice, session_notice(&session->record.question, ending)));
+}
+
+/* On the guard's thread, as the next two. */
+void agent_local_on_end_session(void *point, struct lapse_guard_session *access,
+                                const struct lapse_guard_ending *ending)
+{
+    struct local_session *session = lapse_guard_session_data(access);
+    (void)point;
+    log_info("session must end", LOG_STR("session", session->record.id), LOG_STR("grant", ending->grant),
+             LOG_U64("revision", ending->revision), LOG_STR("reason", ending->reason),
+             LOG_STR("detail", ending->detail), LOG_I64("pid", session->record.client.pid),
+             LOG_STR("description", session->record.description));
+    leave_notice(session, ending);
+    atomic_store(&session->must_end, true);
+    wake(session->owner);
+}
+
+void agent_local_on_warn_session(void *point, struct lapse_guard_session *access,
+                                 const struct lapse_guard_ending *ending)
+{
+    struct local_session *session = lapse_guard_session_data(access);
+    (void)point;
+    leave_notice(session, ending);
+    wake(session->owner);
+}
+
+void agent_local_on_move_session(void *point, struct lapse_guard_session *access, const char *grant)
+{
+    struct local_session *session = lapse_guard_session_data(access);
+    (void)point;
+    log_info("session goes on under another grant", LOG_STR("session", session->record.id), LOG_STR("grant", grant));
+    free(atomic_exchange(&session->moved, mem_strdup(grant)));
+    wake(session->owner);
+}
+
+static void begin_ending(struct local_session *session, int64_t now_us)
+{
+    if (session->record.expected) {
+        /* It may be about to open its session, which is refused now, or to exit. */
+        char failure[LIMIT_RECEIPT_REASON + 1];
+        session->ending_us = session->ending_us == 0 ? now_us : session->ending_us;
+        if (now_us - session->ending_us >= session->owner->failed_us) {
+            (void)snprintf(
+                failure, sizeof failure,
+                "%d (%s) was let in and has opened no session, so it goes on: does its PAM service have the session "
+                "line?",
+                (int)session->client.pid, session->client.name);
+            local_session_leave(session, failure);
+        }
+        return;
+    }
+    session->ending_us = now_us;
+    if (session->record.left) {
+        local_session_leave_running(session);
+    } else if (!session->record.end_processes) {
+        local_session_leave(session, "left to run: the PAM service says end_sessions=no");
+    } else {
+        place(session);
+        session->phase = LOCAL_ENDING;
+    }
+}
+
+/* ---- Adopting */
+
+/* Hands the session to the guard, which has it terminated if its grant has ended. This fails while the guard is not
+ * deciding or has too many sessions, and the next step retries. */
+static void step_adopted(struct local_session *session)
+{
+    struct lapse_error error;
+    struct lapse_guard_decision decision;
+    if (!lapse_is_ok(enter(session, &decision, &error)) || session->guarded == NULL)
+        return;
+    session->phase = LOCAL_OPEN;
+    log_info("session adopted", LOG_STR("session", session->record.id), LOG_STR("grant", session->record.grant),
+             LOG_I64("pid", session->record.client.pid), LOG_STR("verdict", decision.verdict));
+}
+
+static void adopt(void *arg, const struct local_record *record)
+{
+    struct local_sessions *sessions = arg;
+    struct local_session *session;
+    struct process_handle handle = {.pid = record->client.pid, .start = record->client.start, .fd = -1};
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (strcmp(session->record.id, record->id) == 0)
+            return;
+    if (sessions->n >= LIMIT_LOCAL_SESSIONS) {
+        sessions->has_skipped_record = true;
+        return;
+    }
+    if (!process_open(&record->client, &handle) && !record->end_processes) {
+        local_record_remove(sessions->directory, record->id);
+        return;
+    }
+    session = session_new(sessions, record, &handle);
+    session->phase = LOCAL_ADOPTED;
+    keep(session);
+}
+
+void local_sessions_scan(struct local_sessions *sessions)
+{
+    atomic_store(&sessions->is_scan_requested, true);
+    wake(sessions);
+}
+
+/* Adopts the sessions in the directory that this agent does not have. After a failure, the next step retries. */
+static void start_scan(struct local_sessions *sessions)
+{
+    struct lapse_error error;
+    sessions->has_skipped_record = false;
+    sessions->is_scanning =
+        lapse_is_ok(local_records_load(sessions->directory, adopt, sessions, &error)) && !sessions->has_skipped_record;
+    if (sessions->is_scanning)
+        atomic_store(&sessions->is_scan_requested, false);
+}
+
+/* ---- All of them */
+
+/* Every session and process that ends takes one: all that this process may have, and a quarter of them for all else. */
+static int raise_descriptors(void)
+{
+    struct rlimit limit;
+    CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    rlim_t before = limit.rlim_cur;
+    limit.rlim_cur = limit.rlim_max < DESCRIPTORS_MAX ? limit.rlim_max : DESCRIPTORS_MAX;
+    if (limit.rlim_cur <= before || setrlimit(RLIMIT_NOFILE, &limit) != 0)
+        limit.rlim_cur = before < DESCRIPTORS_MAX ? before : DESCRIPTORS_MAX;
+    return (int)(limit.rlim_cur / 4 * 3);
+}
+
+lapse_result local_sessions_init(struct local_sessions *sessions, struct lapse_guard *guard, const char *directory,
+                                 int64_t lease_us, int epoll, int wake, struct lapse_error *error)
+{
+    *sessions = (struct local_sessions){.guard = guard, .directory = directory, .epoll = epoll, .wake = wake};
+    sessions->term_us = lease_us / 3 < TERM_US_MAX ? lease_us / 3 : TERM_US_MAX;
+    sessions->failed_us = lease_us * 11 / 20 < FAILED_US_MAX ? lease_us * 11 / 20 : FAILED_US_MAX;
+    sessions->target_fd_max = raise_descriptors();
+    sessions->table_is_partial = process_table_is_partial();
+    TAILQ_INIT(&sessions->all);
+    return local_records_load(directory, adopt, sessions, error);
+}
+
+void local_sessions_free(struct local_sessions *sessions)
+{
+    struct local_session *session;
+    if (sessions->guard == NULL)
+        return;
+    while ((session = TAILQ_FIRST(&sessions->all)) != NULL) {
+        TAILQ_REMOVE(&sessions->all, session, entry);
+        session_free(session);
+    }
+    process_table_free(&sessions->table);
+}
+
+/* The file of an abandoned session stays until the cluster has committed the exposure. Otherwise a crash would lose both. */
+static bool awaits_commit(const struct local_session *session)
+{
+    struct lapse_guard_status status;
+    if (!session->abandoned)
+        return false;
+    lapse_guard_get_status(session->owner->guard, &status);
+    return status.has_unreported_exposures;
+}
+
+/* The client is gone, and nothing that came from it runs on, as far as that can be known. Its word that the session is
+ * closed isn't enough: sudoedit writes the files after that. */
+static bool is_over(struct local_session *session)
+{
+    const struct session_cgroup *cgroup = &session->record.cgroup;
+    bool has_cgroup = cgroup->path[0] != '\0', lives = process_is_alive(&session->client);
+    bool may_go_on = session->closed && !session->record.end_processes;
+    if (session->phase == LOCAL_ENDING || (lives && !may_go_on) || awaits_commit(session))
+        return false;
+    if (session->record.end_processes && session->phase != LOCAL_OVER) {
+        session->unseen = session->unseen || (!has_cgroup && !session->closed);
+        if (session->unseen)
+            return false;
+    }
+    if (has_cgroup && !session_cgroup_is_empty(cgroup))
+        return false;
+    return session->phase == LOCAL_OVER || !local_session_has_services(session);
+}
+
+static bool any_in(const struct local_sessions *sessions, enum local_phase phase)
+{
+    const struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->phase == phase)
+            return true;
+    return false;
+}
+
+static bool any_expected(const struct local_sessions *sessions)
+{
+    const struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->record.expected && session->phase == LOCAL_OPEN && atomic_load(&session->must_end))
+            return true;
+    return false;
+}
+
+/* No event tells when a cgroup is empty, or another module has moved a client. */
+static bool any_to_look_at(const struct local_sessions *sessions)
+{
+    const struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->abandoned || session->phase == LOCAL_ENDING ||
+            (session->record.cgroup.path[0] != '\0' &&
+             (!session->placed || session->closed || !process_is_alive(&session->client))))
+            return true;
+    return false;
+}
+
+static void step_states(struct local_sessions *sessions, int64_t now_us)
+{
+    struct local_session *session, *next;
+    for (session = TAILQ_FIRST(&sessions->all); session != NULL; session = next) {
+        next = TAILQ_NEXT(session, entry);
+        if (!session->placed && now_us - session->begun_us >= PLACED_US)
+            place(session);
+        if (is_over(session)) {
+            forget(session);
+            continue;
+        }
+        /* Whoever closes a session may have started something that is to stay. */
+        if (session->phase == LOCAL_OPEN && session->closed && !process_is_alive(&session->client)) {
+            session->phase = LOCAL_LEFT;
+            session->record.left = true;
+            rewrite_record(session);
+        }
+        if (session->phase < LOCAL_ADOPTED && atomic_load(&session->must_end))
+            begin_ending(session, now_us);
+        else if (session->phase == LOCAL_ADOPTED)
+            step_adopted(session);
+    }
+}
+
+/* The next agent has to find the session under the grant that it has now. */
+static void take_moves(struct local_sessions *sessions)
+{
+    struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry) {
+        char *grant = atomic_exchange(&session->moved, NULL);
+        if (grant == NULL)
+            continue;
+        CHECK(slice_to_cstr(slice_str(grant), session->record.grant, sizeof session->record.grant));
+        rewrite_record(session);
+        free(grant);
+    }
+}
+
+/* Before the first signal: what is told later may find nobody. */
+static void tell_sessions(struct local_sessions *sessions)
+{
+    struct local_session *session;
+    struct lapse_error error;
+    bool read = false;
+    TAILQ_FOREACH (session, &sessions->all, entry) {
+        char *notice = atomic_exchange(&session->notice, NULL);
+        if (notice == NULL)
+            continue;
+        read = read || lapse_is_ok(process_table_read(&sessions->table, &error));
+        if (read) {
+            local_session_mark(session, &sessions->table);
+            session_tell(&sessions->table, notice);
+        }
+        free(notice);
+    }
+}
+
+static bool any_ending_since(const struct local_sessions *sessions, int64_t since_us)
+{
+    const struct local_session *session;
+    TAILQ_FOREACH (session, &sessions->all, entry)
+        if (session->phase == LOCAL_ENDING && session->ending_us >= since_us)
+            return true;
+    return false;
+}
+
+int local_sessions_step(struct local_sessions *sessions, int64_t now_us)
+{
+    sessions->table_is_new = false;
+    if (atomic_load(&sessions->is_scan_requested))
+        start_scan(sessions);
+    take_moves(sessions);
+    step_states(sessions, now_us);
+    tell_sessions(sessions);
+    bool ending = any_in(sessions, LOCAL_ENDING);
+    if (ending)
+        local_sessions_step_ending(sessions, now_us);
+    if (sessions->is_scanning && !any_in(sessions, LOCAL_ADOPTED)) {
+        sessions->is_scanning = false;
+        lapse_guard_scan_complete(sessions->guard);
+    }
+    /* One more step frees the sessions whose termination has just been verified. */
+    if (ending && (!any_in(sessions, LOCAL_ENDING) || any_ending_since(sessions, now_us - FAST_STEPS_US)))
+        return ENDING_STEP_MS;
+    if (atomic_load(&sessions->is_scan_requested) || any_in(sessions, LOCAL_ADOPTED) || any_expected(sessions))
+        return ADOPTED_STEP_MS;
+    return any_to_look_at(sessions) ? LEFT_STEP_MS : -1;
+}

@@ -1,0 +1,244 @@
+/* Reads a PAM service's file as libpam does, to answer one question: who gets past its modules without pam_lapse? */
+#include "client/enforce/agent/sessions/pam_services.h"
+
+#include <dirent.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+
+#define DEPTH_MAX 8 /* of files that include others */
+#define PATH_SIZE 512
+
+/* The modules of one type ("account"), in their order. */
+struct stack {
+    const char *const *directories;
+    const char *type;
+    int n;          /* how many there are */
+    int jumped;     /* so many of the next ones may be jumped over */
+    bool let_in;    /* somebody may be through already */
+    bool asks;      /* everybody else has to pass pam_lapse */
+    bool is_closed; /* or to be root */
+};
+
+/* ---- One line */
+
+static bool is_module(const char *path, const char *name)
+{
+    const char *slash = strrchr(path, '/');
+    return strcmp(slash == NULL ? path : slash + 1, name) == 0;
+}
+
+/* Cuts the next word off; one in brackets may have blanks. */
+static char *take_word(char **rest)
+{
+    char *word = *rest + strspn(*rest, " \t");
+    char *end = *word == '[' ? word + strcspn(word, "]") : word + strcspn(word, " \t");
+    end += *end == ']';
+    *rest = end + (*end != '\0');
+    *end = '\0';
+    return word;
+}
+
+static void read_service(struct stack *stack, const char *service, int depth);
+
+static void take_line(struct stack *stack, char *line, int depth)
+{
+    line[strcspn(line, "#\n")] = '\0';
+    const char *type = take_word(&line);
+    if (strcmp(type, "@include") == 0) {
+        read_service(stack, take_word(&line), depth - 1);
+        return;
+    }
+    if (strcmp(type + (*type == '-'), stack->type) != 0)
+        return;
+    const char *control = take_word(&line), *module = take_word(&line);
+    if (strcmp(control, "include") == 0 || strcmp(control, "substack") == 0) {
+        read_service(stack, module, depth - 1);
+    } else {
+        bool is_certain = !stack->let_in && stack->jumped == 0;
+        const char *jump = strstr(control, "success=");
+        int n = jump == NULL ? 0 : atoi(jump + strlen("success="));
+        stack->n++;
+        stack->jumped -= stack->jumped > 0;
+        if (is_certain && (strcmp(control, "required") == 0 || strcmp(control, "requisite") == 0 ||
+                           strstr(control, "default=die") != NULL || strstr(control, "default=bad") != NULL)) {
+            stack->asks = stack->asks || is_module(module, "pam_lapse.so");
+            stack->is_closed = stack->is_closed || is_module(module, "pam_deny.so");
+        }
+        if (!is_module(module, "pam_rootok.so") && !is_module(module, "pam_lapse.so")) {
+            stack->let_in = stack->let_in || strcmp(control, "sufficient") == 0 || strstr(control, "=done") != NULL;
+            stack->jumped = n > stack->jumped ? n : stack->jumped;
+        }
+    }
+}
+
+/* ---- One service */
+
+static FILE *open_service(const char *const *directories, const char *service)
+{
+    char path[PATH_SIZE];
+    FILE *file = NULL;
+    for (; *directories != NULL && file == NULL; directories++)
+        if (snprintf(path, sizeof path, "%s/%s", *directories, service) < (int)sizeof path)
+            file = fopen(path, "re");
+    return file;
+}
+
+/* A line goes on after a backslash at its end. */
+static void read_service(struct stack *stack, const char *service, int depth)
+{
+    char *line = NULL;
+    size_t size = 0;
+    struct buf whole;
+    FILE *file = depth == 0 ? NULL : open_service(stack->directories, service);
+    if (file == NULL)
+        return;
+    buf_init(&whole, 64 * 1024);
+    for (ssize_t n = getline(&line, &size, file); n > 0; n = getline(&line, &size, file)) {
+        bool goes_on = n > 1 && line[n - 1] == '\n' && line[n - 2] == '\\';
+        if (!lapse_is_ok(buf_append(&whole, line, goes_on ? (size_t)n - 2 : (size_t)n)) || goes_on)
+            continue;
+        if (lapse_is_ok(buf_append(&whole, "", 1)))
+            take_line(stack, (char *)whole.data, depth);
+        whole.len = 0;
+    }
+    buf_free(&whole);
+    free(line);
+    (void)fclose(file);
+}
+
+static struct stack read_stack(const char *const *directories, const char *service, const char *type)
+{
+    struct stack stack = {.directories = directories, .type = type};
+    read_service(&stack, service, DEPTH_MAX);
+    return stack;
+}
+
+/* ---- All of them */
+
+/* Parts of others; what only changes one's own entry, or is root's; and what begins after a login. */
+static bool is_no_way_in(const char *service)
+{
+    static const char *const names[] = {"system-auth",    "password-auth", "postlogin",   "fingerprint-auth",
+                                        "smartcard-auth", "config-util",   "other",       "passwd",
+                                        "chpasswd",       "chfn",          "chsh",        "newusers",
+                                        "runuser",        "runuser-l",     "systemd-user"};
+    if (*service == '.' || strncmp(service, "common-", 7) == 0 || strchr(service, '~') != NULL ||
+        strstr(service, ".dpkg-") != NULL || strstr(service, ".rpm") != NULL)
+        return true;
+    for (size_t i = 0; i < ARRAY_LEN(names); i++)
+        if (strcmp(service, names[i]) == 0)
+            return true;
+    return false;
+}
+
+struct advice {
+    const char *service, *text;
+    bool may_be_meant;
+};
+
+static const struct advice *advice_for(const char *service)
+{
+#define SU                                                                                                             \
+    "leads to root without a grant: leave it to root, by a line \"auth requisite pam_deny.so\" behind that of "        \
+    "pam_rootok.so"
+#define LATER "lets people work later, without a grant: say who may, in "
+    static const struct advice known[] = {
+        {"sudo", "leads to root without a grant: add the lines of pam_lapse(8), before the others", false},
+        {"sudo-i", "leads to root without a grant: add the lines that sudo has", false},
+        {"su", SU, false},
+        {"su-l", SU, false},
+        {"polkit-1",
+         "leads to root without a grant, by pkexec and systemd-run: copy it to /etc/pam.d, and add sudo's account line "
+         "with "
+         "subject=user:%u",
+         false},
+        {"login", "the console lets people in without a grant: keep it for when the agent is away", true},
+        {"cron", LATER "/etc/cron.allow", true},
+        {"crond", LATER "/etc/cron.allow", true},
+        {"atd", LATER "/etc/at.allow", true},
+        {NULL, "lets people in without a grant: add the lines of pam_lapse(8), before the others", false}};
+    const struct advice *advice = known;
+    while (advice->service != NULL && strcmp(advice->service, service) != 0)
+        advice++;
+    return advice;
+}
+
+struct checking {
+    const char *const *directories;
+    pam_services_cb each;
+    void *arg;
+    uint32_t n_asking, n_faults;
+};
+
+static bool asks(const struct checking *checking, const char *service)
+{
+    return read_stack(checking->directories, service, "account").asks ||
+           read_stack(checking->directories, service, "auth").asks;
+}
+
+static void count_asking(struct checking *checking, const char *service)
+{
+    checking->n_asking += asks(checking, service);
+}
+
+/* A database opens no sessions, nor does polkit for whom it lets in. */
+static bool lacks_session(const struct checking *checking, const char *service)
+{
+    const struct stack session = read_stack(checking->directories, service, "session");
+    return session.n > 0 && !session.asks && strcmp(service, "polkit-1") != 0;
+}
+
+static void check_service(struct checking *checking, const char *service)
+{
+    static const struct advice session = {
+        .text = "what it lets in goes on when the grant ends: add the session line of pam_lapse(8), too"};
+    const struct advice *advice = advice_for(service);
+    if (asks(checking, service)) {
+        if (!lacks_session(checking, service))
+            return;
+        advice = &session;
+    } else if (read_stack(checking->directories, service, "auth").is_closed ||
+               read_stack(checking->directories, service, "account").is_closed) {
+        return;
+    }
+    checking->each(checking->arg, service, advice->text);
+    checking->n_faults += !advice->may_be_meant;
+}
+
+/* Each once: what is in an earlier directory replaces what has its name in a later one. */
+static void for_each_service(struct checking *checking, void (*visit)(struct checking *checking, const char *service))
+{
+    for (const char *const *directory = checking->directories; *directory != NULL; directory++) {
+        struct dirent **entries = NULL;
+        int n = scandir(*directory, &entries, NULL, alphasort);
+        for (int i = 0; i < n; i++) {
+            char path[PATH_SIZE];
+            bool replaced = false;
+            for (const char *const *earlier = checking->directories; earlier != directory && !replaced; earlier++)
+                replaced = snprintf(path, sizeof path, "%s/%s", *earlier, entries[i]->d_name) < (int)sizeof path &&
+                           access(path, F_OK) == 0;
+            if (!replaced && !is_no_way_in(entries[i]->d_name))
+                visit(checking, entries[i]->d_name);
+            free(entries[i]);
+        }
+        free(entries);
+    }
+}
+
+uint32_t pam_services_check(const char *const *directories, pam_services_cb each, void *arg)
+{
+    struct checking checking = {.directories = directories, .each = each, .arg = arg};
+    for_each_service(&checking, count_asking);
+    if (checking.n_asking == 0) {
+        each(arg, "PAM", "no service asks for a grant: add the lines of pam_lapse(8) to sshd, sudo and sudo-i");
+        return 1;
+    }
+    for_each_service(&checking, check_service);
+    return checking.n_faults;
+}

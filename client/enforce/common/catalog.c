@@ -1,0 +1,73 @@
+#include "client/enforce/common/catalog.h"
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "client/limits.h"
+#include "client/enforce/common/point.h"
+
+#define AGAIN_MS 2000
+/* Retry interval after a refusal that only an operator can fix. */
+#define AGAIN_LATER_MS 60000
+
+_Static_assert(LIMIT_PROXY_DATABASES <= LIMIT_CATALOG_ENTRIES && LIMIT_PROVISIONER_DATABASES <= LIMIT_CATALOG_ENTRIES &&
+                   LIMIT_DATABASE_ROLES <= LIMIT_CATALOG_ACTIONS,
+               "a catalog holds all that a point serves");
+
+void point_catalog_add(struct point_catalog *catalog, const char *resource, const struct database_role *roles,
+                       uint32_t n_roles)
+{
+    const size_t n = catalog->catalog.n_entries;
+    if (n_roles == 0)
+        return;
+    for (uint32_t i = 0; i < n_roles; i++)
+        catalog->actions[n][i] = roles[i].action;
+    catalog->entries[n] = (struct lapse_catalog_entry){resource, catalog->actions[n], n_roles};
+    catalog->catalog.entries = catalog->entries;
+    catalog->catalog.n_entries++;
+}
+
+static void on_answer(void *arg, const struct lapse_roles_change *result, const struct lapse_error *error)
+{
+    struct catalog_sender *sender = arg;
+    (void)result;
+    sender->outcome = *error;
+    atomic_store(&sender->answered, true);
+}
+
+static void take_outcome(struct catalog_sender *sender)
+{
+    const enum lapse_code code = sender->outcome.code;
+    const bool passes = code == LAPSE_UNAVAILABLE || code == LAPSE_UNKNOWN || code == LAPSE_DEADLINE_EXCEEDED;
+    lapse_client_free(sender->client);
+    sender->client = NULL;
+    if (code != LAPSE_OK && code != sender->logged)
+        log_warn("the cluster doesn't know what this point serves", LOG_STR("error", sender->outcome.message));
+    sender->logged = code;
+    if (code == LAPSE_OK)
+        return;
+    sender->told = false;
+    sender->again_ms = clock_boot_ms() + (passes ? AGAIN_MS : AGAIN_LATER_MS);
+}
+
+void catalog_sender_tick(struct point *point, bool deciding)
+{
+    struct catalog_sender *sender = &point->catalog;
+    if (atomic_exchange(&sender->answered, false))
+        take_outcome(sender);
+    /* The cluster that comes back may have been restored from before it was told. */
+    sender->told = sender->told && deciding;
+    if (sender->told || !deciding || sender->client != NULL || clock_boot_ms() < sender->again_ms)
+        return;
+    const struct lapse_client_options options = point_client_options(point->config);
+    struct point_catalog served = {.catalog.point = point->config->id};
+    struct lapse_error error;
+    point->callbacks.catalog(point, &served);
+    sender->told = true;
+    lapse_result result = lapse_client_new(&options, &sender->client, &error);
+    if (lapse_is_ok(result))
+        result = lapse_set_catalog_async(sender->client, &(struct lapse_set_catalog_args){.catalog = served.catalog}, 0,
+                                         on_answer, sender, NULL, &error);
+    if (!lapse_is_ok(result))
+        on_answer(sender, NULL, &error);
+}

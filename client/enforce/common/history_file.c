@@ -1,0 +1,257 @@
+#include "client/enforce/common/history_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/replace_file.h"
+#include "base/thread.h"
+#include "client/lib/codec.h"
+#include "client/lib/schema.h"
+#include "client/enforce/common/own_directory.h"
+#include "client/lib/text/audit_line.h"
+#include "client/lib/text/value.h"
+#include "proto/preview.h"
+
+#define PATH_SIZE 640
+#define TEXT_SIZE 4096
+/* The member "version" of the history file. Releases 0.1 to 0.4 wrote none. */
+#define HISTORY_VERSION 1
+
+/* One of the files, and the newest text for it. */
+struct kept {
+    char path[PATH_SIZE];
+    char text[TEXT_SIZE];
+    bool changed; /* since it was written */
+};
+
+struct history_file {
+    uint8_t head[LAPSE_GUARD_HEAD_MAX];
+    size_t head_len;
+    struct lapse_guard_history known; /* epoch 0: none */
+    pthread_t writer;                 /* so that nobody else waits for the disk */
+    pthread_mutex_t lock;             /* guards the rest */
+    pthread_cond_t news;
+    struct kept head_text, known_text;
+    bool ends;
+};
+
+/* ---- The files */
+
+/* `text` becomes what is there; empty: nothing. With `aside` it is put aside first, under a name with the time. */
+static lapse_result read_kept(struct kept *kept, const char *directory, const char *name, bool aside,
+                              char text[TEXT_SIZE], struct lapse_error *error)
+{
+    char put_aside[PATH_SIZE + 32];
+    text[0] = '\0';
+    CHECK(snprintf(kept->path, PATH_SIZE, "%s/%s", directory, name) < PATH_SIZE);
+    (void)snprintf(put_aside, sizeof put_aside, "%s.before-%lld", kept->path, (long long)(clock_wall_ms() / 1000));
+    if (aside && rename(kept->path, put_aside) != 0 && errno != ENOENT)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be put aside: %s", kept->path, strerror(errno));
+    int fd = open(kept->path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0 && errno == ENOENT)
+        return lapse_ok();
+    ssize_t n = fd < 0 ? -1 : read(fd, text, TEXT_SIZE - 1);
+    int cause = errno;
+    if (fd >= 0)
+        (void)close(fd);
+    if (n < 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s: can't be read: %s", kept->path, strerror(cause));
+    text[n] = '\0';
+    return lapse_ok();
+}
+
+/* A thread: writes what is newest, and ends when all is written. */
+static void *write_news(void *arg)
+{
+    struct history_file *file = arg;
+    char line[TEXT_SIZE + 1];
+    struct lapse_error error;
+    thread_set_name("history");
+    CHECK(pthread_mutex_lock(&file->lock) == 0);
+    for (;;) {
+        struct kept *kept = file->head_text.changed ? &file->head_text : &file->known_text;
+        if (!kept->changed && file->ends)
+            break;
+        if (!kept->changed) {
+            CHECK(pthread_cond_wait(&file->news, &file->lock) == 0);
+            continue;
+        }
+        int len = snprintf(line, sizeof line, "%s\n", kept->text);
+        kept->changed = false;
+        CHECK(pthread_mutex_unlock(&file->lock) == 0);
+        if (!lapse_is_ok(replace_file(kept->path, slice_of(line, (size_t)len), &error)))
+            log_error("what this point knows of the cluster's history can't be kept", LOG_STR("error", error.message));
+        CHECK(pthread_mutex_lock(&file->lock) == 0);
+    }
+    CHECK(pthread_mutex_unlock(&file->lock) == 0);
+    return NULL;
+}
+
+/* Takes `json` over; NULL: there was no memory for it. */
+static void keep(struct history_file *file, struct kept *kept, json_t *json)
+{
+    char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
+    json_decref(json);
+    if (text != NULL && strlen(text) < TEXT_SIZE) {
+        CHECK(pthread_mutex_lock(&file->lock) == 0);
+        strcpy(kept->text, text);
+        kept->changed = true;
+        CHECK(pthread_cond_signal(&file->news) == 0);
+        CHECK(pthread_mutex_unlock(&file->lock) == 0);
+    }
+    free(text);
+}
+
+/* ---- The head */
+
+static lapse_result read_head(struct history_file *file, const char *text, struct lapse_error *error)
+{
+    struct audit_line line;
+    struct buf bytes;
+    struct lapse_error inner;
+    const char *path = file->head_text.path;
+    if (*text == '\0')
+        return lapse_ok();
+    lapse_result result = audit_line_parse(text, strlen(text), &line, &inner);
+    if (!lapse_is_ok(result))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: no kept head: %s", path, inner.message);
+    buf_init(&bytes, sizeof file->head);
+    if (line.kind != AUDIT_LINE_HEAD || !lapse_is_ok(codec_encode(&schema_signed_head, &line.head, &bytes))) {
+        result =
+            lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: no kept head; --accept-new-history puts it aside", path);
+    } else {
+        memcpy(file->head, bytes.data, bytes.len);
+        file->head_len = bytes.len;
+    }
+    buf_free(&bytes);
+    audit_line_release(&line);
+    return result;
+}
+
+void history_file_keep_head(struct history_file *file, struct lapse_bytes bytes)
+{
+    struct lapse_signed_head head;
+    if (file == NULL)
+        return;
+    if (!lapse_is_ok(codec_decode(&schema_signed_head, slice_of(bytes.data, bytes.len), &head, NULL))) {
+        log_error("a malformed head of the audit log was not kept");
+        return;
+    }
+    keep(file, &file->head_text, audit_head_line(&head));
+    codec_release(&schema_signed_head, &head);
+}
+
+/* ---- What is known */
+
+static bool read_number(const json_t *json, const char *name, uint64_t *value)
+{
+    const char *text = json_string_value(json_object_get(json, name));
+    char end;
+    return text != NULL && sscanf(text, "%" SCNu64 "%c", value, &end) == 1;
+}
+
+static bool read_bytes(const json_t *json, const char *name, uint8_t bytes[32])
+{
+    const char *text = json_string_value(json_object_get(json, name));
+    return text != NULL && value_parse_hex(text, bytes, 32);
+}
+
+static lapse_result read_known(struct history_file *file, const char *text, struct lapse_error *error)
+{
+    struct lapse_guard_history known = {0};
+    if (*text == '\0')
+        return lapse_ok();
+    json_t *json = json_loads(text, 0, NULL);
+    bool is_read = read_number(json, "epoch", &known.epoch) && read_number(json, "revision", &known.revision) &&
+                   read_bytes(json, "hash", known.hash) && read_bytes(json, "recoveryKey", known.recovery_key);
+    const json_int_t version = json_integer_value(json_object_get(json, "version"));
+    json_decref(json);
+    if (is_read && version == 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s was written by " PREVIEW_RELEASE
+                          ": migrate the cluster (see CHANGELOG.md), then start once with --accept-new-history",
+                          file->known_text.path);
+    if (!is_read || version != HISTORY_VERSION || known.epoch == 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: not what was written there; --accept-new-history puts it aside", file->known_text.path);
+    file->known = known;
+    return lapse_ok();
+}
+
+void history_file_keep_known(struct history_file *file, const struct lapse_guard_history *known)
+{
+    char epoch[24], revision[24], hash[65], key[65];
+    if (file == NULL)
+        return;
+    (void)snprintf(epoch, sizeof epoch, "%" PRIu64, known->epoch);
+    (void)snprintf(revision, sizeof revision, "%" PRIu64, known->revision);
+    slice_to_hex(slice_of(known->hash, sizeof known->hash), hash);
+    slice_to_hex(slice_of(known->recovery_key, sizeof known->recovery_key), key);
+    keep(file, &file->known_text,
+         json_pack("{s:i, s:s, s:s, s:s, s:s}", "version", HISTORY_VERSION, "epoch", epoch, "revision", revision,
+                   "hash", hash, "recoveryKey", key));
+}
+
+/* ---- Its life */
+
+lapse_result history_file_open(const char *directory, bool accept_new, struct history_file **made,
+                               struct lapse_error *error)
+{
+    char text[TEXT_SIZE];
+    if (*directory == '\0' && accept_new)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "--accept-new-history: point.state-directory is not set, so nothing is kept");
+    if (*directory == '\0')
+        return lapse_ok();
+    if (!own_directory_make(directory))
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "point.state-directory: %s: can't be made: %s", directory,
+                          strerror(errno));
+    struct history_file *file = mem_calloc(1, sizeof *file);
+    lapse_result result = read_kept(&file->head_text, directory, HEAD_FILE_NAME, accept_new, text, error);
+    if (lapse_is_ok(result))
+        result = read_head(file, text, error);
+    if (lapse_is_ok(result))
+        result = read_kept(&file->known_text, directory, HISTORY_FILE_NAME, accept_new, text, error);
+    if (lapse_is_ok(result))
+        result = read_known(file, text, error);
+    if (!lapse_is_ok(result)) {
+        free(file);
+        return result;
+    }
+    CHECK(pthread_mutex_init(&file->lock, NULL) == 0);
+    CHECK(pthread_cond_init(&file->news, NULL) == 0);
+    CHECK(thread_start(&file->writer, write_news, file) == 0);
+    *made = file;
+    return result;
+}
+
+struct lapse_bytes history_file_head(const struct history_file *file)
+{
+    return file == NULL ? (struct lapse_bytes){NULL, 0} : (struct lapse_bytes){file->head, file->head_len};
+}
+
+const struct lapse_guard_history *history_file_known(const struct history_file *file)
+{
+    return file == NULL || file->known.epoch == 0 ? NULL : &file->known;
+}
+
+void history_file_free(struct history_file *file)
+{
+    if (file == NULL)
+        return;
+    CHECK(pthread_mutex_lock(&file->lock) == 0);
+    file->ends = true;
+    CHECK(pthread_cond_signal(&file->news) == 0);
+    CHECK(pthread_mutex_unlock(&file->lock) == 0);
+    CHECK(pthread_join(file->writer, NULL) == 0);
+    CHECK(pthread_cond_destroy(&file->news) == 0);
+    CHECK(pthread_mutex_destroy(&file->lock) == 0);
+    free(file);
+}

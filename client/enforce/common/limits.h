@@ -1,0 +1,12 @@
+/* Limits that only client/enforce/common/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_CLIENT_ENFORCE_COMMON_LIMITS_H
+#define LAPSE_CLIENT_ENFORCE_COMMON_LIMITS_H
+
+/* Networks from which an enforcement point's metrics may be read. */
+#define LIMIT_METRICS_READERS 16u
+/* Maximum number of checks that wait for the cluster to count a use or to reach a revision. */
+#define LIMIT_AGENT_WAITING 1024u
+/* How many denials are logged for one reason in 10 s; the others are counted. */
+#define LIMIT_AGENT_DENIALS_LOGGED 10u
+
+#endif

@@ -1,0 +1,29 @@
+/* Names the location of an enforcement point's work on this host (docs/revocations.md). */
+#ifndef LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
+#define LAPSE_CLIENT_ENFORCE_COMMON_LOCATION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/result.h"
+#include "proto/command/exposure.h"
+
+#define POINT_LOCATION_SIZE (LIMIT_LOCATION_NAME + 1)
+
+/* Writes a location name for lapse_guard_location. Two processes get the same name only if they have the same host name,
+ * machine ID, directory and `detail`.
+ *
+ * `directory` holds the files by which a scan finds earlier work, or is "" if the scan needs no files. The function
+ * creates the directory and a file with a random ID in it, so a directory that was emptied becomes another location.
+ * `detail` is any other text on which the scan depends, or "". Fails with UNAVAILABLE if the file cannot be read or
+ * written. */
+lapse_result point_location(const char *directory, const char *detail, char name[POINT_LOCATION_SIZE],
+                            struct lapse_error *error) LAPSE_MUST_USE;
+/* Gives later processes another location for `directory`. Call it before admitting work that no scan can find. Returns
+ * false, with errno set, on failure. */
+bool point_location_discard(const char *directory) LAPSE_MUST_USE;
+/* Returns a number that identifies one of this process's namespaces ("net", "pid", "cgroup"), or 0 if /proc does not show
+ * it. The kernel reuses a number only after the namespace has been destroyed with all of its processes and sockets. */
+uint64_t point_namespace(const char *kind);
+
+#endif

@@ -1,0 +1,100 @@
+/* What a point tells Prometheus: see point.h. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/lib/guard/ending_times.h"
+#include "client/enforce/common/point.h"
+#include "net/tls/tls.h"
+
+/* ---- The page */
+
+/* Read anew each time: it may have been renewed, or damaged, since. */
+static double certificate_left_s(const struct point_config *config)
+{
+    struct tls_identity *identity = NULL;
+    struct lapse_error error;
+    const struct tls_files files = {
+        .certificate = config->certificate, .key = config->key, .authorities = config->authorities};
+    if (!lapse_is_ok(tls_identity_load(&files, &identity, &error)))
+        return 0;
+    double left_s = (double)tls_identity_validity(identity).until_s - (double)tls_time_ms() / 1000;
+    tls_identity_unref(identity);
+    return left_s;
+}
+
+static double seconds(int64_t ms)
+{
+    return ms < 0 ? -1 : (double)ms / 1000;
+}
+
+static lapse_result render(void *arg, struct buf *out)
+{
+    struct point *point = arg;
+    struct lapse_guard_status status;
+    lapse_guard_get_status(point->guard, &status);
+    const struct {
+        const char *name, *type, *help;
+        double value;
+    } rows[] = {
+        {"lapse_agent_deciding", "gauge", "1 while the guard decides; 0: it denies everything",
+         status.state == LAPSE_GUARD_DECIDING},
+        {"lapse_agent_state", "gauge", "1 starting, 2 deciding, 3 stale, 4 fenced, 5 failed", status.state},
+        {"lapse_agent_history_refused", "gauge",
+         "1 while everything is denied since the cluster's history isn't the one that this point knows",
+         status.history_refused},
+        {"lapse_agent_staleness_seconds", "gauge", "Since the cluster was last heard; -1: never",
+         seconds(status.staleness_ms)},
+        {"lapse_agent_valid_for_seconds", "gauge", "How long the guard may still decide", seconds(status.valid_for_ms)},
+        {"lapse_agent_revision", "gauge", "Revision of the cache", (double)status.revision},
+        {"lapse_agent_grants", "gauge", "Grants in the cache", (double)status.grants},
+        {"lapse_agent_sessions", "gauge", "Open sessions", (double)status.sessions},
+        {"lapse_agent_resyncs_total", "counter", "Snapshots taken again", (double)status.resyncs},
+        {"lapse_agent_reconnects_total", "counter", "Connections to the cluster lost", (double)status.reconnects},
+        {"lapse_agent_registrations_total", "counter", "Instances registered", (double)status.registrations},
+        {"lapse_agent_certificate_left_seconds", "gauge",
+         "Until this point's certificate ends; 0: it is over, or can't be used", certificate_left_s(point->config)},
+        {"lapse_agent_machine_paused_seconds_total", "counter",
+         "Time for which a hypervisor had paused this machine and its clock, as far as it was noticed",
+         (double)clock_paused_us() / 1e6},
+    };
+    struct exposition page = exposition_begin(out);
+    counters_write(&point->counters, &page);
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++)
+        exposition_number(&page, rows[i].name, rows[i].type, rows[i].help, rows[i].value);
+    if (point->callbacks.metrics != NULL)
+        point->callbacks.metrics(point, &page);
+    exposition_metric(&page, "lapse_agent_session_end_seconds", "histogram",
+                      "From when this point knew that access is over to when its session was ended");
+    exposition_histogram(&page, "lapse_agent_session_end_seconds", "", &guard_ending_times, 10);
+    exposition_metric(&page, "lapse_agent_confirmation_seconds", "histogram",
+                      "From when this point heard of a change to when it had confirmed it, ended sessions included");
+    exposition_histogram(&page, "lapse_agent_confirmation_seconds", "", &guard_confirming_times, 10);
+    exposition_process(&page, lapse_version());
+    return exposition_end(&page);
+}
+
+bool point_is_ready(struct lapse_guard *guard, char line[METRICS_READINESS_SIZE])
+{
+    struct lapse_guard_status status;
+    lapse_guard_get_status(guard, &status);
+    bool ready = status.state == LAPSE_GUARD_DECIDING;
+    const char *why = ready || status.message == NULL ? "" : status.message;
+    (void)snprintf(line, METRICS_READINESS_SIZE, "%s%s%s%.160s",
+                   ready ? "ready" : "not ready: ", ready ? "" : lapse_guard_state_name(status.state),
+                   *why == '\0' ? "" : ": ", why);
+    return ready;
+}
+
+static bool is_ready(void *arg, char line[METRICS_READINESS_SIZE])
+{
+    return point_is_ready(((const struct point *)arg)->guard, line);
+}
+
+lapse_result point_metrics_start(struct point *point, struct lapse_error *error)
+{
+    point->metrics =
+        (struct metrics_port){.config = point->config, .render = render, .is_ready = is_ready, .arg = point};
+    return metrics_port_start(&point->metrics, error);
+}

@@ -1,0 +1,12 @@
+#include "client/enforce/common/own_directory.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+
+bool own_directory_make(const char *path)
+{
+    if (mkdir(path, 0700) != 0)
+        return errno == EEXIST;
+    (void)chmod(path, 0700);
+    return true;
+}

@@ -1,0 +1,23 @@
+/* Builds the locations of an enforcement point whose work runs on database servers (docs/revocations.md). */
+#ifndef LAPSE_CLIENT_ENFORCE_COMMON_SERVER_LOCATIONS_H
+#define LAPSE_CLIENT_ENFORCE_COMMON_SERVER_LOCATIONS_H
+
+#include "client/lib/include/lapse_guard.h"
+
+/* Zero-initialize it. */
+struct server_locations {
+    struct lapse_guard_location *items;
+    uint32_t n, capacity;
+};
+
+/* Returns true if `host` names a different server on each machine: a socket path, a loopback address, or nothing. */
+bool server_host_is_local(const char *host);
+/* Adds the location "SERVER,KIND=NAME", and borrows `pattern`. If `is_local`, the location also names this host. */
+void server_locations_add(struct server_locations *locations, const char *pattern, const char *server, bool is_local,
+                          const char *kind, const char *name);
+/* Call it after the last addition. If the locations exceed LIMIT_LOCATIONS, it replaces consecutive locations of a pattern
+ * with one hash. Only a successor with exactly the same locations matches that hash. */
+void server_locations_fit(struct server_locations *locations);
+void server_locations_free(struct server_locations *locations);
+
+#endif

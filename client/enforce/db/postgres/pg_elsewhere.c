@@ -1,0 +1,26 @@
+#include "client/enforce/db/postgres/pg_elsewhere.h"
+
+/* A logical subscriber is a database of its own, with roles of its own. A base backup serves nobody, and neither does
+ * pg_receivewal, whose replies never say how far it has replayed. Before its first reply it may be a standby. */
+const char pg_other_standbys[] =
+    "select regexp_replace(concat(coalesce(nullif(r.application_name, ''), 'standby'),"
+    " ' (' || host(r.client_addr) || ')'), '[[:cntrl:]]', '?', 'g') from pg_catalog.pg_stat_replication r"
+    " where (r.state = 'backup' or r.state = 'streaming' and r.reply_time is not null and r.replay_lsn is null)"
+    " is not true and not exists"
+    " (select from pg_catalog.pg_replication_slots s where s.active_pid = r.pid and s.slot_type = 'logical')"
+    " and (r.application_name = any($1::text[]) or host(r.client_addr) = any($1::text[])) is not true order by 1";
+
+const char pg_prepared_transactions[] =
+    "select regexp_replace(format('%L of %I in the database %I', gid, owner, database), '[[:cntrl:]]', '?', 'g')"
+    " from pg_catalog.pg_prepared_xacts where owner = any($1::text[]) order by prepared";
+
+const char pg_prepared_max[] = "select setting from pg_catalog.pg_settings where name = 'max_prepared_transactions'"
+                               " and setting <> '0'";
+
+const char pg_pooler[] =
+    "select 'the server does not know the process number that was told at the login: there is a pooler in between'"
+    " where pg_catalog.pg_backend_pid() <> $1::int";
+
+const char pg_which_server[] =
+    "select concat_ws(' ', s.system_identifier, extract(epoch from pg_catalog.pg_postmaster_start_time()))"
+    " from pg_catalog.pg_control_system() s";

@@ -1,0 +1,69 @@
+#include "client/enforce/db/postgres/pg_frames.h"
+
+#include "base/check.h"
+
+void pg_frames_init(struct pg_frames *frames, size_t keep)
+{
+    *frames = (struct pg_frames){0};
+    buf_init(&frames->begun, keep);
+}
+
+void pg_frames_free(struct pg_frames *frames)
+{
+    buf_free(&frames->begun);
+}
+
+/* Returns how many bytes it took. */
+static size_t take_head(struct pg_frames *frames, struct slice bytes)
+{
+    size_t missing = PG_HEADER_BYTES - frames->have, n = bytes.len < missing ? bytes.len : missing;
+    memcpy(frames->head + frames->have, bytes.data, n);
+    frames->have += (uint8_t)n;
+    if (frames->have == PG_HEADER_BYTES) {
+        uint32_t len = pg_number(frames->head + 1);
+        frames->broken = len < 4 || len > INT32_MAX;
+        frames->len = frames->left = len - 4;
+    }
+    return n;
+}
+
+static void keep(struct pg_frames *frames, struct slice bytes)
+{
+    size_t room = frames->begun.max - frames->begun.len;
+    lapse_result kept = buf_append(&frames->begun, bytes.data, bytes.len < room ? bytes.len : room);
+    CHECK(lapse_is_ok(kept));
+}
+
+/* Likewise. A body that is there as a whole is not copied. */
+static size_t take_body(struct pg_frames *frames, struct slice bytes, struct slice *front)
+{
+    size_t n = bytes.len < frames->left ? bytes.len : frames->left;
+    struct slice piece = slice_of(bytes.data, n);
+    bool whole = n == frames->len;
+    if (!whole)
+        keep(frames, piece);
+    frames->left -= (uint32_t)n;
+    *front = whole ? slice_of(piece.data, n < frames->begun.max ? n : frames->begun.max) : buf_slice(&frames->begun);
+    return n;
+}
+
+size_t pg_frames_take(struct pg_frames *frames, struct slice bytes, pg_frame_cb each, void *arg)
+{
+    size_t at = 0, complete = 0;
+    while (at < bytes.len && !frames->broken) {
+        struct slice front;
+        if (frames->have < PG_HEADER_BYTES)
+            at += take_head(frames, slice_of(bytes.data + at, bytes.len - at));
+        if (frames->have < PG_HEADER_BYTES || frames->broken)
+            break;
+        at += take_body(frames, slice_of(bytes.data + at, bytes.len - at), &front);
+        if (frames->left > 0)
+            break;
+        if (each != NULL)
+            each(arg, (char)frames->head[0], front, frames->len);
+        buf_clear(&frames->begun);
+        frames->have = 0;
+        complete = at;
+    }
+    return complete;
+}

@@ -1,0 +1,205 @@
+/* Tokens as PostgreSQL's scanner cuts them, as far as quotes and comments need it: "password '" in a comment begins no
+ * string there, so it must not here. https://www.postgresql.org/docs/current/sql-syntax-lexical.html */
+#include "client/enforce/db/postgres/pg_passwords.h"
+
+#include <ctype.h>
+#include <strings.h>
+
+#include "base/check.h"
+
+enum token_kind { TOKEN_END, TOKEN_WORD, TOKEN_STRING, TOKEN_BODY, TOKEN_OTHER };
+
+struct token {
+    enum token_kind kind;
+    size_t begin, end;             /* with its quotes */
+    size_t inner_begin, inner_end; /* without them; STRING and BODY ($$...$$) */
+};
+
+static uint8_t at(struct slice text, size_t i)
+{
+    return i < text.len ? text.data[i] : '\0';
+}
+
+static bool is_word_byte(uint8_t byte)
+{
+    return isalnum(byte) || byte == '_' || byte >= 0x80;
+}
+
+/* ---- Tokens */
+
+static size_t skip_comment(struct slice text, size_t i)
+{
+    unsigned depth = 0;
+    if (at(text, i) == '-') {
+        while (i < text.len && text.data[i] != '\n' && text.data[i] != '\r')
+            i++;
+        return i;
+    }
+    do {
+        bool opens = at(text, i) == '/' && at(text, i + 1) == '*',
+             closes = at(text, i) == '*' && at(text, i + 1) == '/';
+        depth += opens;
+        depth -= closes;
+        i += opens || closes ? 2 : 1;
+    } while (depth > 0 && i < text.len);
+    return i < text.len ? i : text.len;
+}
+
+static size_t skip_blanks(struct slice text, size_t i)
+{
+    while (i < text.len) {
+        bool comment =
+            (text.data[i] == '-' && at(text, i + 1) == '-') || (text.data[i] == '/' && at(text, i + 1) == '*');
+        if (comment)
+            i = skip_comment(text, i);
+        else if (isspace(text.data[i]))
+            i++;
+        else
+            break;
+    }
+    return i;
+}
+
+/* `i` is behind the opening quote. A text that was cut off ends the string, too. */
+static void read_string(struct slice text, size_t i, uint8_t quote, bool escapes, struct token *token)
+{
+    token->inner_begin = i;
+    for (; i < text.len; i++) {
+        if (escapes && text.data[i] == '\\')
+            i++;
+        else if (text.data[i] == quote && at(text, i + 1) == quote)
+            i++;
+        else if (text.data[i] == quote)
+            break;
+    }
+    token->inner_end = i < text.len ? i : text.len;
+    token->end = i < text.len ? i + 1 : text.len;
+}
+
+/* $$...$$ or $name$...$name$; false: it is a parameter. */
+static bool read_body(struct slice text, struct token *token)
+{
+    size_t i = token->begin + 1;
+    while (is_word_byte(at(text, i)))
+        i++;
+    if (at(text, i) != '$' || isdigit(at(text, token->begin + 1)))
+        return false;
+    size_t tag = i + 1 - token->begin;
+    token->inner_begin = i + 1;
+    const uint8_t *end = memmem(text.data + i + 1, text.len - i - 1, text.data + token->begin, tag);
+    token->inner_end = end == NULL ? text.len : (size_t)(end - text.data);
+    token->end = end == NULL ? text.len : token->inner_end + tag;
+    token->kind = TOKEN_BODY;
+    return true;
+}
+
+/* A string may have a letter in front: E'...', U&'...'. */
+static void read_word(struct slice text, struct token *token)
+{
+    size_t i = token->begin;
+    uint8_t letter = text.data[i] | 0x20;
+    while (is_word_byte(at(text, i)) || at(text, i) == '$')
+        i++;
+    size_t quote = i + (letter == 'u' && at(text, i) == '&');
+    token->kind = TOKEN_WORD;
+    token->end = i;
+    if (i != token->begin + 1 || at(text, quote) != '\'')
+        return;
+    token->kind = TOKEN_STRING;
+    read_string(text, quote + 1, '\'', letter == 'e', token);
+}
+
+static struct token next_token(struct slice text, size_t i)
+{
+    struct token token = {.kind = TOKEN_OTHER, .begin = skip_blanks(text, i)};
+    uint8_t first = at(text, token.begin);
+    token.end = token.begin + 1;
+    if (token.begin >= text.len) {
+        token = (struct token){.kind = TOKEN_END, .begin = text.len, .end = text.len};
+    } else if (first == '\'') {
+        token.kind = TOKEN_STRING;
+        read_string(text, token.begin + 1, '\'', false, &token);
+    } else if (first == '"') {
+        read_string(text, token.begin + 1, '"', false, &token);
+    } else if (is_word_byte(first) && !isdigit(first)) {
+        read_word(text, &token);
+    } else if (first == '$') {
+        (void)read_body(text, &token);
+    }
+    return token;
+}
+
+/* ---- Passwords */
+
+static bool is_word(struct slice text, const struct token *token, const char *const *words)
+{
+    size_t len = token->end - token->begin;
+    for (; token->kind == TOKEN_WORD && *words != NULL; words++)
+        if (strlen(*words) == len && strncasecmp(*words, (const char *)text.data + token->begin, len) == 0)
+            return true;
+    return false;
+}
+
+/* Where a statement is: whether it is one that sets a password is known by its first two words. */
+enum place { AT_START, BEHIND_VERB, IN_ROLE, ELSEWHERE };
+
+static enum place next_place(enum place place, struct slice text, const struct token *token, bool in_body)
+{
+    static const char *const starts[] = {"begin", "then", "else", "loop", NULL}; /* in a body of PL/pgSQL */
+    static const char *const verbs[] = {"create", "alter", NULL}, *const objects[] = {"role", "user", "group", NULL};
+    if ((token->kind == TOKEN_OTHER && text.data[token->begin] == ';') || (in_body && is_word(text, token, starts)))
+        return AT_START;
+    if (place == AT_START && is_word(text, token, verbs))
+        return BEHIND_VERB;
+    if (place == BEHIND_VERB && is_word(text, token, objects))
+        return IN_ROLE;
+    return place == IN_ROLE ? IN_ROLE : ELSEWHERE;
+}
+
+static void append(struct buf *out, struct slice text, size_t from, size_t to)
+{
+    CHECK(lapse_is_ok(buf_append(out, text.data + from, to - from))); /* pg_passwords.h says how much room there is */
+}
+
+/* Then it has the tokens that are seen here. With a backslash that depends on settings and on what stands before, and in some
+ * of the encodings that a client can choose other characters have one of ASCII in them. */
+static bool is_plain(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.data[i] >= 0x80 || text.data[i] == '\\')
+            return false;
+    return true;
+}
+
+/* False: what is hidden may be something else. In PL/pgSQL the words that begin a statement can be names, too. */
+static bool hide(struct slice text, bool in_body, struct buf *out)
+{
+    static const char *const password[] = {"password", NULL};
+    size_t copied = 0;
+    bool behind_password = false, certain = true;
+    enum place place = AT_START;
+    for (struct token token = next_token(text, 0); token.kind != TOKEN_END; token = next_token(text, token.end)) {
+        bool quoted = token.kind == TOKEN_STRING || token.kind == TOKEN_BODY;
+        if (quoted && behind_password && place == IN_ROLE) {
+            append(out, text, copied, token.begin);
+            CHECK(lapse_is_ok(buf_append(out, "'...'", 5)));
+            certain = certain && !in_body && is_plain(text);
+            copied = token.end;
+        } else if (token.kind == TOKEN_BODY && !in_body) {
+            append(out, text, copied, token.inner_begin);
+            certain = hide(slice_of(text.data + token.inner_begin, token.inner_end - token.inner_begin), true, out) &&
+                      certain;
+            copied = token.inner_end;
+        }
+        behind_password = is_word(text, &token, password);
+        place = next_place(place, text, &token, in_body);
+    }
+    if (text.len > 0)
+        append(out, text, copied, text.len);
+    return certain;
+}
+
+bool pg_hide_passwords(struct slice text, struct buf *out)
+{
+    return hide(text, false, out);
+}

@@ -1,0 +1,631 @@
+#include "client/enforce/db/postgres/pg_trace.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+
+/* PostgreSQL cuts the names of statements and portals: two that differ only behind that are the same. */
+#define NAME_MAX_BYTES 63u
+/* Of a text that was told when it was sent: enough to recognise it. */
+#define TEXT_STUB_BYTES 64u
+
+/* Shared by the step that brings it and the names that stand for it. */
+struct text {
+    uint32_t refs;
+    uint32_t len; /* of the whole */
+    uint32_t kept;
+    bool told;
+    char bytes[];
+};
+
+/* Bound to a portal, or the arguments of a function. */
+struct values {
+    uint32_t n;
+    struct text *text; /* NULL: not kept */
+};
+
+/* "" names the unnamed statement or portal, which each Parse or Bind replaces. */
+struct named {
+    char name[NAME_MAX_BYTES + 1];
+    struct text *text;
+    struct values values; /* a portal's */
+};
+
+struct names {
+    struct named *items;
+    uint32_t n, capacity;
+};
+
+enum step_kind {
+    STEP_QUERY, /* several results may come, and ReadyForQuery ends it */
+    STEP_PARSE,
+    STEP_BIND,
+    STEP_DESCRIBE,
+    STEP_EXECUTE,
+    STEP_CLOSE,
+    STEP_SYNC,
+    STEP_COPY_END, /* has no answer of its own */
+};
+
+/* A message that the client has sent and the server has not answered yet. */
+struct step {
+    enum step_kind kind;
+    struct text *text;    /* QUERY, PARSE */
+    char *name;           /* PARSE, BIND, EXECUTE; CLOSE: with an "S" or a "P" in front */
+    char *of;             /* BIND: the statement's */
+    struct values values; /* BIND, and QUERY for a function's call */
+    int64_t sent_us;
+};
+
+struct pg_trace {
+    int64_t now_us;        /* of the call under way */
+    int64_t last_ended_us; /* what was sent ahead begins then */
+    struct names statements, portals;
+    struct step *steps; /* oldest first, from `first` on */
+    uint32_t first, n, capacity;
+    size_t kept;     /* bytes of all texts */
+    bool skips;      /* after an error: all up to the next Sync */
+    bool broken;     /* the client has sent what can't be followed */
+    bool copies;     /* COPY ... FROM STDIN: until its end the server ignores Sync */
+    bool data;       /* of a COPY has begun */
+    uint64_t copied; /* of it, for the statement under way */
+    struct buf copy; /* the beginning of that */
+    bool keeps_values;
+    uint64_t unseen;
+    struct {
+        char text[64];
+        size_t len;
+        bool failed;
+    } result; /* of the Query under way: its last one, or its error */
+    pg_statement_cb each;
+    void *arg;
+};
+
+/* ---- Texts */
+
+static void tell(struct pg_trace *trace, struct text *text, const struct values *values, int64_t sent_us,
+                 struct slice result, bool failed)
+{
+    int64_t began_us = sent_us > trace->last_ended_us ? sent_us : trace->last_ended_us;
+    const struct pg_statement statement = {
+        .text = slice_of(text == NULL ? "" : text->bytes, text == NULL ? 0 : text->kept),
+        .len = text == NULL ? 0 : text->len,
+        .began_us = began_us,
+        .took_us = trace->now_us - began_us,
+        .failed = failed,
+        .result = result,
+        .n_values = values == NULL ? 0 : values->n,
+        .values = values == NULL || values->text == NULL ? slice_of(NULL, 0)
+                                                         : slice_of(values->text->bytes, values->text->kept),
+        .copied = trace->copied,
+        .data = buf_slice(&trace->copy)};
+    trace->each(trace->arg, &statement);
+    if (text != NULL)
+        text->told = true;
+    trace->copied = 0;
+    buf_free(&trace->copy);
+    trace->last_ended_us = trace->now_us;
+}
+
+static struct text *text_copy(struct slice front, uint32_t len)
+{
+    size_t kept = front.len < PG_TRACE_TEXT_MAX ? front.len : PG_TRACE_TEXT_MAX;
+    struct text *text = mem_alloc(sizeof *text + kept);
+    *text = (struct text){.refs = 1, .len = len, .kept = (uint32_t)kept};
+    if (kept > 0)
+        memcpy(text->bytes, front.data, kept);
+    return text;
+}
+
+static struct text *text_new(struct pg_trace *trace, struct slice front, uint32_t len)
+{
+    struct text *text = text_copy(front, len);
+    uint32_t kept = text->kept;
+    if (trace->kept + kept > PG_TRACE_KEPT_MAX) {
+        tell(trace, text, NULL, trace->now_us, slice_str("(sent)"), false);
+        text->kept = kept < TEXT_STUB_BYTES ? kept : TEXT_STUB_BYTES;
+        text = mem_realloc(text, sizeof *text + text->kept);
+    }
+    trace->kept += text->kept;
+    return text;
+}
+
+static struct text *text_ref(struct text *text)
+{
+    if (text != NULL)
+        text->refs++;
+    return text;
+}
+
+static void text_unref(struct pg_trace *trace, struct text *text)
+{
+    if (text == NULL || --text->refs > 0)
+        return;
+    trace->kept -= text->kept;
+    free(text);
+}
+
+/* ---- Values */
+
+/* `list`: formats, number, values. When its number isn't seen there is one at least. */
+static struct values read_values(struct pg_trace *trace, struct slice list, uint32_t len)
+{
+    struct values values = {.n = 1};
+    size_t at = list.len < 2 ? list.len : 2 + 2 * ((size_t)list.data[0] << 8 | list.data[1]);
+    if (at + 2 <= list.len)
+        values.n = (uint32_t)list.data[at] << 8 | list.data[at + 1];
+    if (values.n > 0 && trace->keeps_values && trace->kept + PG_TRACE_TEXT_MAX <= PG_TRACE_KEPT_MAX) {
+        values.text = text_copy(list, len);
+        trace->kept += values.text->kept;
+    }
+    return values;
+}
+
+/* Takes them over. */
+static void set_values(struct pg_trace *trace, struct values *there, struct values *values)
+{
+    text_unref(trace, there->text);
+    *there = *values;
+    *values = (struct values){.n = 0};
+}
+
+/* ---- Names */
+
+static struct named *find(const struct names *names, const char *name)
+{
+    for (uint32_t i = 0; i < names->n; i++)
+        if (strncmp(names->items[i].name, name, NAME_MAX_BYTES) == 0)
+            return &names->items[i];
+    return NULL;
+}
+
+/* Takes one reference of `text`; false: there is no room for another name. */
+static bool set_name(struct pg_trace *trace, struct names *names, const char *name, struct text *text)
+{
+    struct named *there = find(names, name);
+    if (there == NULL && names->n == PG_TRACE_NAMES_MAX) {
+        text_unref(trace, text);
+        return false;
+    }
+    if (there == NULL) {
+        ARRAY_GROW(names->items, names->n, names->capacity);
+        there = &names->items[names->n++];
+        *there = (struct named){.text = NULL};
+        memcpy(there->name, name, strnlen(name, NAME_MAX_BYTES));
+    }
+    text_unref(trace, there->text);
+    there->text = text;
+    return true;
+}
+
+static void forget(struct pg_trace *trace, struct names *names, struct named *item)
+{
+    if (item == NULL)
+        return;
+    if (names == &trace->statements && *item->name != '\0' && !item->text->told)
+        tell(trace, item->text, NULL, trace->now_us, slice_str("(prepared)"), false);
+    text_unref(trace, item->text);
+    text_unref(trace, item->values.text);
+    *item = names->items[--names->n];
+}
+
+static void free_names(struct pg_trace *trace, struct names *names)
+{
+    while (names->n > 0)
+        forget(trace, names, &names->items[0]);
+    free(names->items);
+    *names = (struct names){.n = 0};
+}
+
+static struct text *text_of(const struct names *names, const char *name)
+{
+    const struct named *item = find(names, name);
+    return item == NULL ? NULL : item->text;
+}
+
+/* ---- What is under way */
+
+static struct step *add(struct pg_trace *trace, enum step_kind kind)
+{
+    if (trace->first > 0 && trace->first + trace->n == trace->capacity) {
+        memmove(trace->steps, trace->steps + trace->first, trace->n * sizeof *trace->steps);
+        trace->first = 0;
+    }
+    uint32_t end = trace->first + trace->n;
+    ARRAY_GROW(trace->steps, end, trace->capacity);
+    trace->steps[end] = (struct step){.kind = kind, .sent_us = trace->now_us};
+    trace->n++;
+    return &trace->steps[end];
+}
+
+static void drop_oldest(struct pg_trace *trace)
+{
+    struct step *step = &trace->steps[trace->first];
+    text_unref(trace, step->text);
+    text_unref(trace, step->values.text);
+    free(step->name);
+    free(step->of);
+    trace->first++;
+    trace->n--;
+    if (trace->n == 0)
+        trace->first = 0;
+}
+
+static bool is_at(const struct pg_trace *trace, enum step_kind kind)
+{
+    return trace->n > 0 && trace->steps[trace->first].kind == kind;
+}
+
+/* What is answered now; NULL: nothing is. */
+static struct step *oldest(struct pg_trace *trace)
+{
+    while (is_at(trace, STEP_COPY_END))
+        drop_oldest(trace);
+    return trace->n == 0 ? NULL : &trace->steps[trace->first];
+}
+
+/* ---- The client's messages */
+
+/* The text at `rest`'s front, which may be cut off; `len` is the whole body's length from there on. */
+static struct text *read_text(struct pg_trace *trace, struct slice rest, uint32_t len)
+{
+    const uint8_t *end = rest.len == 0 ? NULL : memchr(rest.data, '\0', rest.len);
+    size_t seen = end == NULL ? rest.len : (size_t)(end - rest.data);
+    return text_new(trace, slice_of(rest.data, seen), end == NULL ? len : (uint32_t)seen);
+}
+
+/* A text to be freed; NULL: it is malformed, or longer than any client's names. */
+static char *take_name(struct slice *rest)
+{
+    const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->data, '\0', rest->len);
+    if (end == NULL || end - rest->data > PG_TRACE_NAME_MAX)
+        return NULL;
+    char *name = mem_strdup((const char *)rest->data);
+    size_t len = (size_t)(end - rest->data) + 1;
+    *rest = slice_of(rest->data + len, rest->len - len);
+    return name;
+}
+
+static void on_query(struct pg_trace *trace, struct text *text)
+{
+    add(trace, STEP_QUERY)->text = text;
+}
+
+static void on_function_call(struct pg_trace *trace, struct slice front, uint32_t len)
+{
+    char text[64];
+    uint32_t oid = front.len < 4 ? 0 : pg_number(front.data);
+    int text_len = snprintf(text, sizeof text, "(a call of the function with OID %u)", oid);
+    on_query(trace, text_new(trace, slice_str(text), (uint32_t)text_len));
+    if (front.len > 4)
+        trace->steps[trace->first + trace->n - 1].values =
+            read_values(trace, slice_of(front.data + 4, front.len - 4), len - 4);
+}
+
+static void on_named(struct pg_trace *trace, enum step_kind kind, struct slice front, uint32_t len)
+{
+    struct slice rest = front;
+    char *name = take_name(&rest), *of = name == NULL || kind != STEP_BIND ? NULL : take_name(&rest);
+    if (name == NULL || (kind == STEP_BIND && of == NULL)) {
+        trace->broken = true;
+        free(name);
+        return;
+    }
+    uint32_t rest_len = len - (uint32_t)(front.len - rest.len);
+    struct text *text = kind == STEP_PARSE ? read_text(trace, rest, rest_len) : NULL;
+    struct step *step = add(trace, kind);
+    step->name = name;
+    step->of = of;
+    step->text = text;
+    if (kind == STEP_BIND)
+        step->values = read_values(trace, rest, rest_len);
+}
+
+static void on_copy_data(struct pg_trace *trace, struct slice front, uint32_t len)
+{
+    size_t room = trace->keeps_values ? trace->copy.max - trace->copy.len : 0;
+    trace->data = trace->copies || trace->n > 0;
+    if (!trace->data)
+        return;
+    trace->copied += len;
+    CHECK(lapse_is_ok(buf_append(&trace->copy, front.data, front.len < room ? front.len : room)));
+}
+
+/* Nobody else could tell which messages COPY takes for its own when it fails among them: no client sends any then. */
+static bool fits_copy(const struct pg_trace *trace, char type)
+{
+    if (strchr("dcfHX", type) != NULL)
+        return true;
+    return !trace->data && (!trace->copies || type == 'S');
+}
+
+void pg_trace_client(struct pg_trace *trace, char type, struct slice front, uint32_t len, int64_t now_us)
+{
+    trace->now_us = now_us;
+    if (trace->broken || (trace->skips && type != 'S'))
+        return;
+    if (!fits_copy(trace, type)) {
+        trace->broken = true;
+    } else if (type == 'd') {
+        on_copy_data(trace, front, len);
+    } else if (type == 'Q') {
+        on_query(trace, read_text(trace, front, len));
+    } else if (type == 'F') {
+        on_function_call(trace, front, len);
+    } else if (type == 'P') {
+        on_named(trace, STEP_PARSE, front, len);
+    } else if (type == 'B') {
+        on_named(trace, STEP_BIND, front, len);
+    } else if (type == 'E') {
+        on_named(trace, STEP_EXECUTE, front, len);
+    } else if (type == 'C') {
+        on_named(trace, STEP_CLOSE, front, len);
+    } else if (type == 'D') {
+        (void)add(trace, STEP_DESCRIBE);
+    } else if (type == 'S') {
+        trace->skips = false;
+        if (!trace->copies)
+            (void)add(trace, STEP_SYNC);
+    } else if (type == 'c' || type == 'f') {
+        if (!trace->copies && trace->n > 0)
+            (void)add(trace, STEP_COPY_END);
+        trace->copies = trace->data = false;
+    }
+}
+
+/* ---- The server's */
+
+static struct slice field_of(struct slice complaint, uint8_t field)
+{
+    while (complaint.len > 1 && complaint.data[0] != '\0') {
+        const uint8_t *text = complaint.data + 1, *end = memchr(text, '\0', complaint.len - 1);
+        if (end == NULL)
+            break;
+        if (complaint.data[0] == field)
+            return slice_of(text, (size_t)(end - text));
+        complaint = slice_of(end + 1, complaint.len - (size_t)(end + 1 - complaint.data));
+    }
+    return slice_of(NULL, 0);
+}
+
+static void keep_result(struct pg_trace *trace, struct slice result, bool failed)
+{
+    if (trace->result.failed)
+        return;
+    size_t len = result.len < sizeof trace->result.text ? result.len : sizeof trace->result.text;
+    if (len > 0)
+        memcpy(trace->result.text, result.data, len);
+    trace->result.len = len;
+    trace->result.failed = failed;
+}
+
+/* SQL makes statements and cursors, too, which may have taken the place of one that is known here. */
+static void forget_replaced(struct pg_trace *trace, struct slice result)
+{
+    if (slice_equal(result, slice_str("PREPARE")))
+        free_names(trace, &trace->statements);
+    else if (slice_equal(result, slice_str("DECLARE CURSOR")))
+        free_names(trace, &trace->portals);
+}
+
+static void on_result(struct pg_trace *trace, struct slice result)
+{
+    const struct step *step = oldest(trace);
+    trace->copies = trace->data = false;
+    if (step == NULL || (step->kind != STEP_QUERY && step->kind != STEP_EXECUTE))
+        return;
+    if (step->kind == STEP_QUERY) {
+        keep_result(trace, result, false);
+        forget_replaced(trace, result);
+        return;
+    }
+    const struct named *portal = find(&trace->portals, step->name);
+    struct text *text = portal == NULL ? NULL : portal->text;
+    trace->unseen += text == NULL;
+    tell(trace, text, portal == NULL ? NULL : &portal->values, step->sent_us, result, false);
+    forget_replaced(trace, result);
+    drop_oldest(trace);
+}
+
+/* One that has failed, or whose end isn't seen. */
+static void tell_step(struct pg_trace *trace, const struct step *step, struct slice result)
+{
+    const struct named *portal = step->kind == STEP_EXECUTE ? find(&trace->portals, step->name) : NULL;
+    struct text *text = step->kind == STEP_BIND ? text_of(&trace->statements, step->of)
+                        : portal != NULL        ? portal->text
+                                                : step->text;
+    tell(trace, text, portal != NULL ? &portal->values : &step->values, step->sent_us, result, true);
+}
+
+/* The server skips what was sent ahead, up to the next Sync. */
+static void on_error(struct pg_trace *trace, struct slice sqlstate)
+{
+    const struct step *step = oldest(trace);
+    trace->copies = trace->data = false;
+    if (step == NULL || step->kind == STEP_SYNC)
+        return;
+    if (step->kind == STEP_QUERY) {
+        keep_result(trace, sqlstate, true);
+        return;
+    }
+    tell_step(trace, step, sqlstate);
+    while (trace->n > 0 && !is_at(trace, STEP_SYNC))
+        drop_oldest(trace);
+    trace->skips = trace->n == 0;
+}
+
+static void on_parsed(struct pg_trace *trace)
+{
+    const struct step *step = oldest(trace);
+    if (step == NULL || step->kind != STEP_PARSE)
+        return;
+    if (!set_name(trace, &trace->statements, step->name, text_ref(step->text)))
+        tell(trace, step->text, NULL, step->sent_us, slice_str("(sent)"), false);
+    drop_oldest(trace);
+}
+
+static void on_bound(struct pg_trace *trace)
+{
+    struct step *step = oldest(trace);
+    if (step == NULL || step->kind != STEP_BIND)
+        return;
+    struct text *text = text_of(&trace->statements, step->of);
+    if (set_name(trace, &trace->portals, step->name, text_ref(text)))
+        set_values(trace, &find(&trace->portals, step->name)->values, &step->values);
+    else
+        tell(trace, text, &step->values, step->sent_us, slice_str("(sent)"), false);
+    drop_oldest(trace);
+}
+
+static void on_closed(struct pg_trace *trace)
+{
+    const struct step *step = oldest(trace);
+    if (step == NULL || step->kind != STEP_CLOSE)
+        return;
+    struct names *names = *step->name == 'S' ? &trace->statements : &trace->portals;
+    if (*step->name != '\0')
+        forget(trace, names, find(names, step->name + 1));
+    drop_oldest(trace);
+}
+
+/* A Sync that stands before the end of the data is read by COPY, and ignored. */
+static void on_copy_in(struct pg_trace *trace)
+{
+    if (oldest(trace) == NULL)
+        return;
+    for (; trace->n > 1 && trace->steps[trace->first + 1].kind == STEP_SYNC; trace->n--) {
+        trace->steps[trace->first + 1] = trace->steps[trace->first];
+        trace->first++;
+    }
+    trace->copies = trace->n == 1;
+    trace->broken = trace->n > 1 && trace->steps[trace->first + 1].kind != STEP_COPY_END;
+}
+
+/* The last answer to a Describe, and one to a Query. */
+static void on_described(struct pg_trace *trace)
+{
+    if (oldest(trace) != NULL && is_at(trace, STEP_DESCRIBE))
+        drop_oldest(trace);
+}
+
+static void on_ready(struct pg_trace *trace)
+{
+    trace->skips = trace->data = false;
+    /* Steps that the server has passed without an answer: what their names stand for isn't known any more. */
+    for (; oldest(trace) != NULL && !is_at(trace, STEP_QUERY) && !is_at(trace, STEP_SYNC); drop_oldest(trace)) {
+        const struct step *step = oldest(trace);
+        if (step->kind == STEP_PARSE)
+            forget(trace, &trace->statements, find(&trace->statements, step->name));
+        else if (step->kind == STEP_BIND)
+            forget(trace, &trace->portals, find(&trace->portals, step->name));
+    }
+    const struct step *step = oldest(trace);
+    if (step != NULL && step->kind == STEP_QUERY)
+        tell(trace, step->text, &step->values, step->sent_us, slice_of(trace->result.text, trace->result.len),
+             trace->result.failed);
+    if (step != NULL && (step->kind == STEP_QUERY || step->kind == STEP_SYNC))
+        drop_oldest(trace);
+    trace->result.len = 0;
+    trace->result.failed = false;
+}
+
+void pg_trace_server(struct pg_trace *trace, char type, struct slice front, int64_t now_us)
+{
+    trace->now_us = now_us;
+    if (trace->broken)
+        return; /* what is under way is told at the end */
+    switch (type) {
+    case 'C':
+        on_result(trace, slice_of(front.data, front.len == 0 ? 0 : strnlen((const char *)front.data, front.len)));
+        break;
+    case 'I':
+        on_result(trace, slice_str("(empty)"));
+        break;
+    case 's':
+        on_result(trace, slice_str("(more rows)"));
+        break;
+    case 'E':
+        on_error(trace, field_of(front, 'C'));
+        break;
+    case '1':
+        on_parsed(trace);
+        break;
+    case '2':
+        on_bound(trace);
+        break;
+    case '3':
+        on_closed(trace);
+        break;
+    case 'T':
+    case 'n':
+        on_described(trace);
+        break;
+    case 'G':
+        on_copy_in(trace);
+        break;
+    case 'Z':
+        on_ready(trace);
+        break;
+    default:
+        break;
+    }
+}
+
+/* ---- From beginning to end */
+
+struct pg_trace *pg_trace_new(pg_statement_cb each, void *arg)
+{
+    struct pg_trace *trace = mem_calloc(1, sizeof *trace);
+    buf_init(&trace->copy, PG_TRACE_TEXT_MAX);
+    trace->each = each;
+    trace->arg = arg;
+    return trace;
+}
+
+void pg_trace_keep_values(struct pg_trace *trace)
+{
+    trace->keeps_values = true;
+}
+
+void pg_trace_free(struct pg_trace *trace, int64_t now_us)
+{
+    if (trace == NULL)
+        return;
+    trace->now_us = now_us;
+    while (oldest(trace) != NULL) {
+        /* The server may be at work on it. What it would have answered to the steps before is taken for granted. */
+        const struct step *step = oldest(trace);
+        if (step->kind == STEP_PARSE) {
+            on_parsed(trace);
+        } else if (step->kind == STEP_BIND) {
+            on_bound(trace);
+        } else {
+            if (step->kind == STEP_QUERY || step->kind == STEP_EXECUTE)
+                tell_step(trace, step, slice_of(NULL, 0));
+            drop_oldest(trace);
+        }
+    }
+    free_names(trace, &trace->statements);
+    free_names(trace, &trace->portals);
+    CHECK(trace->kept == 0);
+    buf_free(&trace->copy);
+    free(trace->steps);
+    free(trace);
+}
+
+bool pg_trace_can_follow(const struct pg_trace *trace)
+{
+    return !trace->broken;
+}
+
+bool pg_trace_is_full(const struct pg_trace *trace)
+{
+    return trace->n >= PG_TRACE_AHEAD_MAX;
+}
+
+uint64_t pg_trace_unseen(const struct pg_trace *trace)
+{
+    return trace->unseen;
+}

@@ -1,0 +1,705 @@
+/* Who gets which role at a server, and the thread that sees to it. database_end.c takes roles away.
+ *
+ *   the guard: a grant began, a session must end --> run: work_through
+ *     what is over ends first --> what grants allow is given --> each minute the server is compared with the cluster */
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "base/thread.h"
+#include "client/enforce/db/provisioner/database_internal.h"
+
+#define RECONCILE_MS 60000
+#define RETRY_MS 1000
+#define USE_MS 5000 /* between two looks at who is connected */
+
+/* ---- What the guard says, to its own thread */
+
+static void wake(struct database *database, struct notice *notice)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    if (notice != NULL)
+        STAILQ_INSERT_TAIL(&database->notices, notice, entry);
+    database->looks = true;
+    CHECK(pthread_cond_signal(&database->changed) == 0);
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+}
+
+void database_look(struct database *database)
+{
+    wake(database, NULL);
+}
+
+void database_scan(struct database *database)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    database->wants_scan = true;
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+    wake(database, NULL);
+}
+
+bool database_is_cleared(const struct database *database)
+{
+    return database->is_cleared;
+}
+
+/* The guard may call this before lapse_guard_session_begin has returned. */
+void database_on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    (void)point;
+    struct access *access = lapse_guard_session_data(session);
+    struct notice *notice = mem_calloc(1, sizeof *notice);
+    *notice = (struct notice){
+        .access = access, .reason = ending->reason, .revision = ending->revision, .time_us = clock_boot_us()};
+    wake(access->database, notice);
+}
+
+void database_on_move_session(void *point, struct lapse_guard_session *session, const char *grant)
+{
+    (void)point;
+    struct access *access = lapse_guard_session_data(session);
+    struct notice *notice = mem_calloc(1, sizeof *notice);
+    *notice = (struct notice){.access = access};
+    (void)snprintf(notice->grant, sizeof notice->grant, "%s", grant);
+    wake(access->database, notice);
+}
+
+/* ---- Accesses */
+
+static struct access *add_access(struct database *database, const struct server_access *at, enum phase phase)
+{
+    struct access *access = mem_calloc(1, sizeof *access);
+    *access = (struct access){
+        .database = database, .at = *at, .phase = phase, .ending_us = clock_boot_us(), .added_us = clock_boot_us()};
+    TAILQ_INSERT_TAIL(&database->accesses, access, entry);
+    return access;
+}
+
+void access_forget(struct access *access)
+{
+    TAILQ_REMOVE(&access->database->accesses, access, entry);
+    free(access);
+}
+
+static bool is_terminating(const struct access *access)
+{
+    return access->phase == ENDING || access->phase == LATE || access->phase == RETAINED;
+}
+
+static struct access *find_action(struct database *database, const char *subject, const char *action)
+{
+    struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase != RETAINED && strcmp(access->at.subject, subject) == 0 &&
+            strcmp(access->at.action, action) == 0)
+            return access;
+    return NULL;
+}
+
+struct access *access_find_listed(struct database *database, const struct server_access *at)
+{
+    struct access *access, *found = NULL;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase != RETAINED && access->phase != UNLISTED && server_access_is_same(&access->at, at) &&
+            (found == NULL || access->phase != REFUSED))
+            found = access;
+    return found;
+}
+
+/* ---- Beginning */
+
+/* Tells the guard that the access has ended, and takes what it has said of it before: nothing may follow later. */
+void access_release(struct access *access, const struct lapse_guard_session_end *end)
+{
+    if (access->session == NULL)
+        return;
+    lapse_guard_session_ended(access->session, end);
+    access->session = NULL;
+    database_take_notices(access->database);
+}
+
+void log_access(enum log_level level, const char *message, const struct access *access, const char *detail)
+{
+    LOG_LINE(level, message, LOG_STR("database", access->database->config->name),
+             LOG_STR("account", access->at.account), LOG_STR("role", access->at.role),
+             LOG_STR("subject", access->at.subject), LOG_STR("grant", access->at.grant),
+             LOG_U64("revision", access->revision), LOG_STR("detail", detail), LOG_END);
+}
+
+/* Notes that the server can't give the role. That is tried again at the next comparison with the server, or when there
+ * is another grant. */
+static void refuse(struct access *access, const char *why)
+{
+    char record[LIMIT_SESSION_RECORD];
+    const struct lapse_guard_session_end end = {.record = record};
+    const struct database *database = access->database;
+    (void)snprintf(record, sizeof record, "the role was not given: %s", why);
+    access_release(access, &end);
+    access->phase = REFUSED;
+    for (size_t i = 0; i < database->n_grants; i++)
+        if (strcmp(database->grants[i].id, access->newest) > 0)
+            memcpy(access->newest, database->grants[i].id, sizeof access->newest);
+    log_access(LOG_WARN, "a grant has no effect here", access, why);
+}
+
+/* Notes whether the server answers. The log hears of a change only, not of each attempt. A server that was away may
+ * have been started again, and have forgotten roles. */
+static void note_server(struct database *database, const struct lapse_error *error)
+{
+    struct access *access;
+    if (error != NULL && !database->is_away)
+        log_error("the server can't be used; it is tried again", LOG_STR("database", database->config->name),
+                  LOG_STR("error", error->message));
+    else if (error == NULL && database->is_away)
+        log_info("the server can be used again", LOG_STR("database", database->config->name));
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->is_given = access->is_given && (error != NULL || !database->is_away);
+    database->is_away = error != NULL;
+}
+
+bool database_has_role(const struct database *database, const char *account, const char *role)
+{
+    const struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->at.is_ours && access->phase != RETAINED && strcmp(access->at.account, account) == 0 &&
+            (role == NULL || strcmp(access->at.role, role) == 0))
+            return true;
+    return false;
+}
+
+/* Has the server give the role. When it refuses, nothing has changed there. When it is silent nobody knows, so the
+ * access counts as given until it has ended, and is given again. False: not yet. */
+static bool give(struct access *access)
+{
+    struct database *database = access->database;
+    struct lapse_error error;
+    access->at.deadline_ms = 0;
+    for (size_t i = 0; i < database->n_grants; i++)
+        if (strcmp(database->grants[i].id, access->at.grant) == 0)
+            access->at.deadline_ms = database->grants[i].deadline_ms;
+    access->at.is_known = database_has_role(database, access->at.account, NULL);
+    const bool may_exist = access->at.is_ours;
+    lapse_result result =
+        may_exist ? lapse_ok() : database->servers.kind->admit(database->servers.all[0].server, &access->at, &error);
+    access->at.is_ours = lapse_is_ok(result);
+    if (lapse_is_ok(result))
+        result = database->servers.kind->begin(database->servers.all[0].server, &access->at, &error);
+    for (uint32_t i = 1; i < database->servers.n && lapse_is_ok(result); i++)
+        if (servers_silence(&database->servers, i) == NULL)
+            servers_note(&database->servers, i,
+                         database->servers.kind->begin(database->servers.all[i].server, &access->at, &error), &error);
+    /* If the account may have the role already, the session stays open, so that the end of the grant removes the role. */
+    access->is_given = lapse_is_ok(result) || (may_exist && result.code == LAPSE_FAILED_PRECONDITION);
+    if (lapse_is_ok(result))
+        log_access(LOG_INFO, "role given", access, "");
+    else if (access->is_given)
+        log_access(LOG_WARN, "the server refused to renew a role", access, error.message);
+    else if (result.code == LAPSE_FAILED_PRECONDITION)
+        refuse(access, error.message);
+    else
+        note_server(database, &error);
+    return access->is_given || access->phase == REFUSED;
+}
+
+/* False: some are to be tried again. */
+static bool give_all(struct database *database)
+{
+    struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == OPEN && !access->is_given && lapse_guard_session_may_pass(access->session) &&
+            !give(access))
+            return false; /* the others would wait as long */
+    return true;
+}
+
+/* Grants with terms that a role at a server can't keep. */
+static const char *why_not(const char *verdict)
+{
+    if (strcmp(verdict, "USES") == 0)
+        return "the grant counts its uses, and a database can't";
+    if (strcmp(verdict, "BINDING_MISSING") == 0)
+        return "the grant is bound to a certificate or an address, and a role is not";
+    return NULL;
+}
+
+/* The guard alone decides whether this subject may do it now. False: it may not, and there is nothing to say. */
+static bool ask_guard(struct access *access, const char *resource, struct lapse_error *error)
+{
+    struct lapse_guard_decision decision;
+    char description[LIMIT_SESSION_DESCRIPTION + 1];
+    if (!origin_describe(&access->at, false, description)) {
+        (void)lapse_fail(error, LAPSE_INVALID_ARGUMENT, "the names of the role and the account are too long together");
+        return true;
+    }
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = access->at.subject, .resource = resource, .action = access->at.action, .only_asks = true},
+        .description = description,
+        .data = access};
+    error->message[0] = '\0';
+    if (!lapse_is_ok(
+            lapse_guard_session_begin(access->database->options.guard, &options, &decision, &access->session, error)))
+        return true;
+    access->database->sees_lock |= strcmp(decision.verdict, "LOCKED") == 0;
+    if (access->session == NULL && why_not(decision.verdict) != NULL)
+        (void)lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s", why_not(decision.verdict));
+    memcpy(access->at.grant, decision.grant, sizeof access->at.grant);
+    return access->session != NULL || error->message[0] != '\0';
+}
+
+void access_begin_if_allowed(struct database *database, const char *subject, const struct database_role *role)
+{
+    struct server_access at = {.deadline_ms = 0};
+    struct lapse_error error, no_account;
+    (void)snprintf(at.subject, sizeof at.subject, "%s", subject);
+    memcpy(at.action, role->action, sizeof at.action);
+    memcpy(at.role, role->name, sizeof at.role);
+    const bool has_account = lapse_is_ok(provisioner_account_of(database->config, subject, at.account, &no_account));
+    struct access *access = add_access(database, &at, OPEN);
+    if (!ask_guard(access, database->config->resource, &error)) {
+        access_forget(access);
+        return;
+    }
+    if (access->session == NULL || !has_account)
+        refuse(access, access->session == NULL ? error.message : no_account.message);
+    access->at.is_ours = database_has_role(database, access->at.account, access->at.role); /* another grant's */
+}
+
+static void begin_all(struct database *database)
+{
+    for (size_t i = 0; i < database->n_grants; i++)
+        for (uint32_t j = 0; j < database->config->n_roles; j++) {
+            struct access *access =
+                find_action(database, database->grants[i].subject, database->config->roles[j].action);
+            if ((database->grants[i].actions & active_grants_bit(database->config->roles[j].action)) != 0) {
+                if (access != NULL && access->phase == REFUSED && strcmp(access->newest, database->grants[i].id) < 0) {
+                    access_forget(access);
+                    access = NULL;
+                }
+                if (access == NULL)
+                    access_begin_if_allowed(database, database->grants[i].subject, &database->config->roles[j]);
+            }
+        }
+}
+
+/* ---- What the guard has said */
+
+static void take_notice(const struct notice *notice)
+{
+    struct access *access = notice->access;
+    if (is_terminating(access)) /* it was adopted */
+        return;
+    if (notice->reason != NULL) {
+        access->phase = access->phase == UNLISTED ? UNLISTED : ENDING;
+        access->reason = notice->reason;
+        access->revision = notice->revision;
+        access->ending_us = notice->time_us;
+    } else {
+        memcpy(access->at.grant, notice->grant, sizeof access->at.grant);
+        access->is_given = false;                       /* with this deadline */
+        access->counted_began = access->seen_began = 0; /* connections that go on use this grant, too */
+    }
+}
+
+void database_take_notices(struct database *database)
+{
+    struct notice *notice;
+    do {
+        CHECK(pthread_mutex_lock(&database->lock) == 0);
+        notice = STAILQ_FIRST(&database->notices);
+        if (notice != NULL)
+            STAILQ_REMOVE_HEAD(&database->notices, entry);
+        CHECK(pthread_mutex_unlock(&database->lock) == 0);
+        if (notice != NULL)
+            take_notice(notice);
+        free(notice);
+    } while (notice != NULL);
+}
+
+/* ---- What the server says */
+
+static void take_away(struct database *database, const struct server_access *at)
+{
+    struct access *access = add_access(database, at, ENDING);
+    access->added_us = 0;
+    access->at.is_ours = true;
+    access->reason = "NO_GRANT";
+    log_access(LOG_WARN, "found a role that no grant allows: it is taken away", access, "");
+}
+
+/* Begins the guard session under `grant`. If that grant still allows the access, only an UNLISTED access keeps the session. */
+static void adopt_under(struct access *access, const char *subject, const char *grant)
+{
+    const struct provisioner_database *config = access->database->config;
+    struct lapse_guard_decision decision;
+    struct lapse_error error;
+    char description[LIMIT_SESSION_DESCRIPTION + 1];
+    const struct database_role *role = config->roles;
+    while (role < config->roles + config->n_roles - 1 && strcmp(role->name, access->at.role) != 0)
+        role++;
+    const struct lapse_guard_session_options options = {
+        .query = {.subject = subject, .resource = config->resource, .action = role->action, .only_asks = true},
+        .grant = grant,
+        .description = description,
+        .data = access,
+        .stays = true,
+        .unrecorded = true,
+        .adopts = true};
+    if (!origin_describe(&access->at, access->phase == UNLISTED, description) ||
+        !lapse_is_ok(
+            lapse_guard_session_begin(access->database->options.guard, &options, &decision, &access->session, &error)))
+        return;
+    if (decision.permit && access->phase != UNLISTED)
+        access_release(access, NULL);
+}
+
+void access_adopt(struct access *access)
+{
+    struct database *database = access->database;
+    struct lapse_guard_status status;
+    struct lapse_error error;
+    char subject[LIMIT_SUBJECT + 1], grant[GRANT_ID_TEXT_SIZE];
+    lapse_guard_get_status(database->options.guard, &status);
+    if (status.state != LAPSE_GUARD_DECIDING)
+        return;
+    memcpy(subject, access->at.subject, sizeof subject);
+    memcpy(grant, access->at.grant, sizeof grant);
+    if (subject[0] == '\0') { /* only the server has listed it */
+        const bool is_found =
+            provisioner_subject_of(database->config, access->at.account, subject) &&
+            lapse_is_ok(origin_find_exposed_grant(&database->origin, database->config, subject, grant, &error));
+        origin_close(&database->origin);
+        if (!is_found)
+            return;
+    }
+    if (grant[0] != '\0')
+        adopt_under(access, subject, grant);
+    if (access->session == NULL)
+        adopt_under(access, subject, ORIGIN_UNKNOWN_GRANT);
+}
+
+/* An application may need the role that somebody else has given. */
+static void leave_alone(struct database *database, const struct server_access *at)
+{
+    struct access *access = add_access(database, at, FOREIGN);
+    access->is_seen = true;
+    log_access(LOG_WARN, "found a role that somebody else has given: it stays", access, "");
+}
+
+/* Whether an earlier process may have given it. */
+static bool is_ours(struct database *database, const struct server_access *at)
+{
+    struct lapse_error error;
+    bool is_a_grant = false;
+    if (at->is_ours || database->is_unsure)
+        return at->is_ours;
+    lapse_result result = origin_is_a_grant(&database->origin, database->config, at, &is_a_grant, &error);
+    database->is_unsure = !lapse_is_ok(result);
+    return is_a_grant;
+}
+
+static void on_listed(void *arg, const struct server_access *at)
+{
+    struct database *database = arg;
+    struct access *access = access_find_listed(database, at);
+    if (access != NULL && access->phase != REFUSED) {
+        access->is_seen = true;
+        /* A trace that is gone is left again. A program leaves none. */
+        access->is_given = access->is_given && (at->is_ours || at->began_before_ms == INT64_MAX);
+        if (access->phase != FOREIGN && !access->is_given && !access->at.is_ours)
+            access->at.is_ours = is_ours(database, at);
+    } else if (access != NULL && !at->is_ours) {
+        leave_alone(database, at); /* that is why it was refused */
+    } else if (is_ours(database, at)) {
+        take_away(database, at);
+    } else if (!database->is_unsure) {
+        leave_alone(database, at);
+    }
+}
+
+/* Returns true if the access already verifies this role, and its exposure would match the same commands. */
+static bool covers_unverified(const struct access *access, const struct server_access *at)
+{
+    if (!server_access_is_same(&access->at, at))
+        return false;
+    if (at->is_ours)
+        return is_terminating(access) && access->at.is_ours;
+    if (access->at.subject[0] == '\0') /* access_adopt will consider all of the account's exposed grants */
+        return is_terminating(access) && access->session == NULL;
+    return (access->phase == UNLISTED || (is_terminating(access) && access->at.is_ours)) &&
+           strcmp(access->at.grant, at->grant) == 0 && strcmp(access->at.subject, at->subject) == 0;
+}
+
+static void on_unverified(void *arg, const struct server_access *at)
+{
+    struct database *database = arg;
+    const struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (covers_unverified(access, at))
+            return;
+    if (at->is_ours)
+        take_away(database, at);
+    else
+        add_access(database, at, UNLISTED)->added_us = 0;
+}
+
+/* Adds the roles that the exposures of ended instances concern. The cluster's grants are the record of the roles that an
+ * instance may have given, so the scan is no evidence if the cluster has dropped some of them. */
+static void advance_scan(struct database *database)
+{
+    struct lapse_error error;
+    uint64_t incomplete = 0;
+    lapse_result result = lapse_ok();
+    if (database->scan == SCAN_LISTING)
+        result = origin_list_unverified(&database->origin, database->config, on_unverified, database, &error);
+    if (lapse_is_ok(result))
+        result = origin_find_incomplete_exposure(&database->origin, database->config, &incomplete, &error);
+    if (!lapse_is_ok(result)) {
+        log_warn("cannot list the exposures of earlier instances; retrying",
+                 LOG_STR("database", database->config->name), LOG_STR("error", error.message));
+        return;
+    }
+    if (incomplete != 0)
+        log_error("cannot complete the scan: the cluster may have dropped grants of a widened exposure. Verify the "
+                  "accounts at the server, and attest the exposure",
+                  LOG_STR("database", database->config->name), LOG_U64("exposure", incomplete));
+    database->scan = incomplete != 0 ? SCAN_BLOCKED : SCAN_REMOVING;
+}
+
+static bool reconcile(struct database *database)
+{
+    struct access *access;
+    struct lapse_error error;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->is_seen = false;
+    database->is_unsure = false;
+    lapse_result result = database->servers.kind->list(database->servers.all[0].server, on_listed, database, &error);
+    if (lapse_is_ok(result) && !database->is_unsure &&
+        (database->scan == SCAN_LISTING || database->scan == SCAN_BLOCKED))
+        advance_scan(database);
+    origin_close(&database->origin);
+    if (lapse_is_ok(result) && database->is_unsure)
+        return false;
+    if (!lapse_is_ok(result)) {
+        note_server(database, &error);
+        return false;
+    }
+    (void)servers_look_elsewhere(&database->servers, &error); /* who ends an access looks again, and has to find out */
+    note_server(database, NULL);
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == OPEN && access->is_given && !access->is_seen) {
+            log_access(LOG_WARN, "a role was gone at the server: it is given again", access, "");
+            access->is_given = false;
+        }
+    return true;
+}
+
+static bool on_connected(void *arg, const char *account, const char *listed_as, int64_t began)
+{
+    struct database *database = arg;
+    struct access *access;
+    (void)listed_as;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == OPEN && account != NULL && began > access->counted_began &&
+            strcmp(access->at.account, account) == 0) {
+            access->seen_began = max_i64(access->seen_began, began);
+            lapse_guard_record_use(database->options.guard, access->at.grant);
+        }
+    return false;
+}
+
+/* Each connection that the first server shows is one use of its account's grants. One that comes and goes between two
+ * looks is missed, so the cluster never learns from here that a grant was not used. */
+static void look_at_use(struct database *database)
+{
+    struct access *access;
+    struct lapse_error error;
+    bool is_open = false;
+    TAILQ_FOREACH (access, &database->accesses, entry) {
+        access->counted_began = access->seen_began;
+        is_open = is_open || (access->phase == OPEN && access->is_given);
+    }
+    if (!is_open || database->is_away)
+        database->use_us = 0;
+    else if (database->use_us != 0 && clock_boot_us() < database->use_us)
+        return;
+    else if (database->use_us == 0 || lapse_is_ok(database->servers.kind->connections(database->servers.all[0].server,
+                                                                                      on_connected, database, &error)))
+        database->use_us = clock_boot_us() + USE_MS * 1000;
+    else
+        database->use_us = clock_boot_us() + RECONCILE_MS * 1000;
+}
+
+/* ---- The thread */
+
+/* Everything that the thread reads from the server afterwards is evidence for the requested scan. */
+static void start_scan_if_wanted(struct database *database)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    if (database->wants_scan)
+        database->scan = SCAN_LISTING;
+    database->wants_scan = false;
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+}
+
+/* The guard reports an access that has a session. An access without one keeps the scan open. */
+static void complete_scan_if_verified(struct database *database)
+{
+    const struct access *access;
+    if (database->scan != SCAN_REMOVING)
+        return;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->session == NULL && (is_terminating(access) || access->phase == UNLISTED))
+            return;
+    database->scan = SCAN_IDLE;
+    database->options.on_scanned(database->options.arg);
+}
+
+static bool is_reconcile_due(const struct database *database)
+{
+    return database->scan == SCAN_LISTING || clock_boot_us() >= database->reconcile_us;
+}
+
+/* Compares the server with the cluster: for a scan, and every minute. False: to be tried again soon. */
+static bool reconcile_if_due(struct database *database, enum lapse_guard_state state)
+{
+    if (!is_reconcile_due(database))
+        return true;
+    /* A guard that has never heard of the cluster knows nothing yet, so the server stays as it is. After a lease the
+     * guard denies everything, and then nobody has a role. */
+    bool may_compare = state == LAPSE_GUARD_DECIDING ||
+                       clock_boot_us() - database->started_us > (int64_t)database->options.lease_ms * 1000;
+    if (!may_compare || !reconcile(database))
+        return false;
+    database->reconcile_us = clock_boot_us() + RECONCILE_MS * 1000;
+    database_end_those_over(database);
+    return give_all(database) && database->scan != SCAN_LISTING;
+}
+
+static bool has_given(const struct database *database)
+{
+    const struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        if (access->phase == OPEN || access->phase == ENDING || access->phase == LATE)
+            return true;
+    return false;
+}
+
+/* What is over ends first. Returns whether all is done: otherwise there is a next time soon. */
+static bool work_through(struct database *database)
+{
+    struct lapse_guard_status status;
+    lapse_guard_get_status(database->options.guard, &status);
+    if (status.state == LAPSE_GUARD_FENCED && !status.is_locked) /* the successor adopts the roles */
+        return true;
+    start_scan_if_wanted(database);
+    database_end_those_over(database);
+    if (is_reconcile_due(database)) {
+        /* Accesses that were refused are tried again: perhaps the account exists now. Roles of others that are gone are
+         * forgotten. */
+        struct access *access, *next;
+        for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
+            next = TAILQ_NEXT(access, entry);
+            if (access->phase != REFUSED && (access->phase != FOREIGN || access->is_seen))
+                continue;
+            access_forget(access);
+        }
+    }
+    database->grants = active_grants_copy(database->options.grants, &database->n_grants);
+    database->sees_lock = false;
+    begin_all(database);
+    /* Before the first comparison nobody knows which roles are from an earlier process. */
+    bool done = (database->reconcile_us == 0 || give_all(database)) && !database->sees_lock;
+    done = reconcile_if_due(database, status.state) && done;
+    free(database->grants);
+    database->grants = NULL;
+    database->n_grants = 0;
+    done = database_poll_unlisted(database) && done;
+    done = database_poll_retained(database) && done;
+    done = database_drive_ends(database, LATE) && done;
+    look_at_use(database);
+    database->stand_by_ms = 0;
+    for (uint32_t i = 0; i < database->servers.n && database->servers.kind->stand_by != NULL; i++)
+        if (servers_silence(&database->servers, i) == NULL)
+            database->stand_by_ms =
+                database->servers.kind->stand_by(database->servers.all[i].server, has_given(database));
+    complete_scan_if_verified(database);
+    database->is_cleared = status.is_locked && !has_given(database);
+    return done;
+}
+
+/* Until there is news or `ms` have passed. 0: news; 1: none; -1: it is to stop. */
+static int wait_for_news(struct database *database, uint32_t ms)
+{
+    const struct timespec until = clock_moment_after(ms);
+    int waited = 0;
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    while (!database->looks && !database->stops && waited == 0)
+        waited = pthread_cond_timedwait(&database->changed, &database->lock, &until);
+    int news = database->stops ? -1 : database->looks ? 0 : 1;
+    database->looks = false;
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+    return news;
+}
+
+/* News are looked at twice: the grants of a snapshot count only when all of it is there. */
+static uint32_t pause_after(const struct database *database, bool had_news, bool done)
+{
+    int64_t due_us = database->use_us == 0 ? database->reconcile_us : min_i64(database->use_us, database->reconcile_us);
+    int64_t left_ms = (due_us - clock_boot_us()) / 1000;
+    left_ms = database->stand_by_ms == 0 ? left_ms : min_i64(left_ms, database->stand_by_ms);
+    return had_news || !done || left_ms < RETRY_MS ? RETRY_MS : (uint32_t)left_ms;
+}
+
+static void *run(void *arg)
+{
+    struct database *database = arg;
+    uint32_t pause_ms = RETRY_MS;
+    int news;
+    thread_set_name(database->config->name);
+    while ((news = wait_for_news(database, pause_ms)) >= 0)
+        pause_ms = pause_after(database, news == 0, work_through(database));
+    return NULL;
+}
+
+struct database *database_start(const struct database_options *options)
+{
+    struct database *database = mem_calloc(1, sizeof *database);
+    database->options = *options;
+    database->config = options->config;
+    database->origin.point = options->point;
+    servers_open(&database->servers, options->config);
+    database->started_us = clock_boot_us();
+    STAILQ_INIT(&database->notices);
+    TAILQ_INIT(&database->accesses);
+    CHECK(pthread_mutex_init(&database->lock, NULL) == 0);
+    clock_condition_init(&database->changed);
+    CHECK(pthread_create(&database->thread, NULL, run, database) == 0);
+    return database;
+}
+
+void database_stop(struct database *database)
+{
+    CHECK(pthread_mutex_lock(&database->lock) == 0);
+    database->stops = true;
+    CHECK(pthread_cond_signal(&database->changed) == 0);
+    CHECK(pthread_mutex_unlock(&database->lock) == 0);
+    CHECK(pthread_join(database->thread, NULL) == 0);
+}
+
+void database_free(struct database *database)
+{
+    struct access *access;
+    if (database == NULL)
+        return;
+    database_take_notices(database);
+    while ((access = TAILQ_FIRST(&database->accesses)) != NULL) {
+        access_forget(access);
+    }
+    servers_close(&database->servers);
+    CHECK(pthread_cond_destroy(&database->changed) == 0);
+    CHECK(pthread_mutex_destroy(&database->lock) == 0);
+    free(database);
+}

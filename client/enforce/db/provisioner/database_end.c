@@ -1,0 +1,331 @@
+/* The end of an access: the server takes the role away and ends the account's connections, until none is left.
+ *
+ *   database_end_those_over: again and again, until all that end are gone, or reported as late
+ *     tell_server: each server is told        on_connection: who is still connected?
+ *     finish: nothing is left, here and elsewhere --> the guard hears that the session has ended
+ *
+ * An access keeps its guard session until the termination is verified. Each failure updates the session's exposure. */
+#include <stdio.h>
+#include <time.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/limits.h"
+#include "client/enforce/db/provisioner/database_internal.h"
+
+#define POLL_MS 5   /* while connections end */
+#define LOGIN_MS 50 /* a login that was under way has shown up by then */
+
+/* What the account still has at this server when an access ends. */
+static enum server_keeps what_stays(const struct database *database, const struct access *ending)
+{
+    enum server_keeps keeps = SERVER_KEEPS_NOTHING;
+    const struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry) {
+        if (access->phase != OPEN || strcmp(access->at.account, ending->at.account) != 0)
+            continue;
+        if (strcmp(access->at.role, ending->at.role) == 0)
+            return SERVER_KEEPS_ROLE;
+        keeps = SERVER_KEEPS_ACCOUNT;
+    }
+    return keeps;
+}
+
+/* None of the accesses is over yet, because a server is silent. */
+static void blame_server(struct database *database, const struct lapse_error *error)
+{
+    struct access *access;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->error = *error;
+}
+
+/* False: the server is silent, so it is not worth asking it for others. */
+static bool tell_ends(struct database *database, uint32_t server, struct access *const *accesses, uint32_t n)
+{
+    struct server_end ends[SERVER_ENDS_MAX] = {{NULL, SERVER_KEEPS_NOTHING}};
+    struct lapse_error error = {.message = ""};
+    int64_t moment = 0;
+    for (uint32_t i = 0; i < n; i++)
+        ends[i] = (struct server_end){&accesses[i]->at, what_stays(database, accesses[i])};
+    lapse_result result = database->servers.kind->end(database->servers.all[server].server, ends, n, &moment, &error);
+    servers_note(&database->servers, server, result, &error);
+    if (result.code == LAPSE_FAILED_PRECONDITION && n > 1) { /* because of one of them */
+        for (uint32_t i = 0; i < n; i++)
+            if (!tell_ends(database, server, &accesses[i], 1))
+                return false;
+        return true;
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        accesses[i]->moments[server] = lapse_is_ok(result) ? moment : 0;
+        if (!lapse_is_ok(result))
+            accesses[i]->error = error;
+    }
+    if (result.code == LAPSE_UNAVAILABLE)
+        blame_server(database, &error);
+    return result.code != LAPSE_UNAVAILABLE;
+}
+
+/* Tells one server of all accesses in this phase of which it doesn't know yet. */
+static bool tell_server(struct database *database, uint32_t server, enum phase phase)
+{
+    struct access *access, *batch[SERVER_ENDS_MAX];
+    uint32_t n = 0;
+    bool answers = true;
+    for (access = TAILQ_FIRST(&database->accesses); access != NULL && answers; access = TAILQ_NEXT(access, entry)) {
+        if (access->phase != phase || access->moments[server] != 0 || (server > 0 && access->moments[0] == 0))
+            continue;
+        if (!access->is_followed) {
+            /* Another grant may allow the same: then the role stays, and only connections end. */
+            const struct provisioner_database *config = access->database->config;
+            for (uint32_t i = 0; i < config->n_roles && access->at.subject[0] != '\0'; i++)
+                if (strcmp(config->roles[i].action, access->at.action) == 0)
+                    access_begin_if_allowed(access->database, access->at.subject, &config->roles[i]);
+        }
+        access->is_followed = true;
+        batch[n++] = access;
+        if (n == database->servers.kind->ends_max) {
+            answers = tell_ends(database, server, batch, n);
+            n = 0;
+        }
+    }
+    return answers && (n == 0 || tell_ends(database, server, batch, n));
+}
+
+struct counting {
+    struct database *database;
+    uint32_t server;
+};
+
+static bool on_connection(void *arg, const char *account, const char *what, int64_t began)
+{
+    const struct counting *counting = arg;
+    bool has_to_end = false;
+    struct access *access;
+    TAILQ_FOREACH (access, &counting->database->accesses, entry) {
+        int64_t *moment = &access->moments[counting->server];
+        if (*moment == 0 || (account != NULL && strcmp(access->at.account, account) != 0))
+            continue;
+        bool is_late_login =
+            account != NULL && began > *moment && what_stays(counting->database, access) == SERVER_KEEPS_NOTHING;
+        if (began > *moment && !is_late_login)
+            continue;
+        has_to_end = true;
+        access->n_connections++;
+        if (account == NULL)
+            (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE,
+                             "%s may be %s's, inside a routine with its owner's rights", what, access->at.account);
+        access->n_unknown += account == NULL;
+        *moment = is_late_login ? 0 : *moment; /* to be told again */
+    }
+    return has_to_end;
+}
+
+/* Counts the connections that are left of all accesses that end, with one question to each server. */
+static bool count_connections(struct database *database)
+{
+    struct access *access;
+    struct lapse_error error;
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        access->n_connections = access->n_unknown = 0;
+    for (uint32_t i = 0; i < database->servers.n; i++) {
+        struct counting counting = {database, i};
+        lapse_result result =
+            database->servers.kind->connections(database->servers.all[i].server, on_connection, &counting, &error);
+        servers_note(&database->servers, i, result, &error);
+        if (lapse_is_ok(result))
+            continue;
+        blame_server(database, &error);
+        return false;
+    }
+    return true;
+}
+
+struct holders {
+    const struct access *gone;
+    char *found; /* for servers_append */
+};
+
+static void on_holder(void *arg, const struct server_access *at)
+{
+    const struct holders *holders = arg;
+    char sentence[3 * LIMIT_PROVISIONER_NAME + 80];
+    if (strcmp(at->role, holders->gone->at.role) != 0 || access_find_listed(holders->gone->database, at) != NULL)
+        return;
+    (void)snprintf(sentence, sizeof sentence,
+                   "%s is called %s now, or somebody else has given %s the role: take it away",
+                   holders->gone->at.account, at->account, at->account);
+    servers_append(holders->found, sentence);
+}
+
+/* Looks for what this access has left at the server. An account that was renamed has kept its role. */
+static lapse_result look_for_rest(struct access *access, char found[ELSEWHERE_SIZE])
+{
+    const struct servers *servers = &access->database->servers;
+    struct holders holders = {access, found};
+    lapse_result result =
+        servers->kind->elsewhere(servers->all[0].server, &access->at, servers_append, found, &access->error);
+    if (result.code == LAPSE_NOT_FOUND)
+        result = servers->kind->list(servers->all[0].server, on_holder, &holders, &access->error);
+    return result;
+}
+
+bool access_find_remaining(struct access *access, int64_t since_us, char found[ELSEWHERE_SIZE])
+{
+    struct servers *servers = &access->database->servers;
+    if (servers->looked_us <= since_us && !lapse_is_ok(servers_look_elsewhere(servers, &access->error)))
+        return false;
+    found[0] = '\0';
+    if (servers->unmanaged_us > access->added_us)
+        servers_append(found, servers->unmanaged);
+    if (servers->remaining[0] != '\0')
+        servers_append(found, servers->remaining);
+    return lapse_is_ok(look_for_rest(access, found));
+}
+
+static void report_failure(struct access *access, const char *reason)
+{
+    if (access->session == NULL)
+        access_adopt(access);
+    if (access->session != NULL)
+        lapse_guard_session_failed(access->session, reason);
+}
+
+void access_report_usable(struct access *access, const char *found)
+{
+    report_failure(access, found);
+    if (access->session == NULL || access->database->servers.unmanaged_us <= access->added_us)
+        return;
+    access_release(access, &(struct lapse_guard_session_end){.failure = found});
+    access_forget(access);
+}
+
+static void retain(struct access *access, const char *found)
+{
+    access->phase = RETAINED;
+    memset(access->moments, 0, sizeof access->moments);
+    access_report_usable(access, found);
+}
+
+bool database_poll_retained(struct database *database)
+{
+    const int64_t now_us = clock_boot_us();
+    struct access *access, *next;
+    bool is_empty = true;
+    for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
+        char found[ELSEWHERE_SIZE];
+        next = TAILQ_NEXT(access, entry);
+        if (access->phase != RETAINED)
+            continue;
+        is_empty = false;
+        if (!access_find_remaining(access, now_us, found))
+            break; /* the others would wait as long */
+        if (found[0] != '\0') {
+            retain(access, found);
+            continue;
+        }
+        /* The user may have connected in the meantime, so the connections are terminated again. */
+        access->phase = LATE;
+        access->clean_us = 0;
+        access->error.message[0] = '\0';
+    }
+    return is_empty;
+}
+
+/* Concludes an access that has no connection left. Returns false if a server failed. */
+static bool finish(struct access *access)
+{
+    char found[ELSEWHERE_SIZE];
+    if (!access_find_remaining(access, access->clean_us, found))
+        return false;
+    if (found[0] != '\0') {
+        log_access(LOG_ERROR, "the role was removed, but the access is still usable", access, found);
+        retain(access, found);
+        return true;
+    }
+    bool keeps_role = what_stays(access->database, access) == SERVER_KEEPS_ROLE;
+    const struct lapse_guard_session_end end = {.record = keeps_role
+                                                              ? "all connections have ended; the role stays"
+                                                              : "the role was taken away, all connections have ended"};
+    log_access(LOG_INFO, "access ended", access, access->reason == NULL ? "" : access->reason);
+    access_release(access, &end);
+    access_forget(access);
+    return true;
+}
+
+/* True when the access is over, or reported as failed. It is over when no connection was found twice, with a pause
+ * between. */
+static bool is_answered(struct access *access, bool is_clean)
+{
+    int64_t now_us = clock_boot_us(), end_us = (int64_t)access->database->options.end_ms * 1000;
+    if (is_clean && access->n_connections > access->n_unknown)
+        (void)lapse_fail(&access->error, LAPSE_UNAVAILABLE, "%u connections of %s have not ended",
+                         access->n_connections - access->n_unknown, access->at.account);
+    bool is_told = true; /* each server */
+    for (uint32_t i = 0; i < access->database->servers.n; i++)
+        is_told = is_told && access->moments[i] != 0;
+    if (is_clean && is_told && access->n_connections == 0) {
+        if (access->clean_us != 0 && now_us - access->clean_us >= LOGIN_MS * 1000 && finish(access))
+            return true;
+        access->clean_us = access->clean_us == 0 ? now_us : access->clean_us;
+    } else {
+        access->clean_us = 0;
+    }
+    if (access->phase == LATE && access->error.message[0] != '\0')
+        report_failure(access, access->error.message);
+    if (access->phase != ENDING || now_us - access->ending_us < end_us)
+        return false;
+    log_access(LOG_ERROR, "an access could not be ended in time; it is tried again", access, access->error.message);
+    report_failure(access, access->error.message);
+    access->phase = LATE;
+    return true;
+}
+
+/* A role that was never given needs no end, and its account may not even be a person's. If an earlier process gave the
+ * role, that process has an exposure until a scan finds the role. */
+static void drop_those_not_given(struct database *database)
+{
+    const struct lapse_guard_session_end end = {.record = "the role was not given"};
+    struct access *access, *next;
+    for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
+        next = TAILQ_NEXT(access, entry);
+        if (access->phase != ENDING || access->at.is_ours)
+            continue;
+        access_release(access, &end);
+        access_forget(access);
+    }
+}
+
+/* Has the server end all that are in this phase, and looks whether it has. False: some go on. */
+bool database_drive_ends(struct database *database, enum phase phase)
+{
+    struct access *access, *next;
+    uint32_t n = 0;
+    drop_those_not_given(database);
+    /* The first server takes the roles away; the others hear of it from there. */
+    bool answers = tell_server(database, 0, phase);
+    for (uint32_t i = 1; i < database->servers.n; i++) {
+        const struct lapse_error *silence = servers_silence(&database->servers, i);
+        if (silence != NULL)
+            blame_server(database, silence);
+        answers = silence == NULL && tell_server(database, i, phase) && answers;
+    }
+    TAILQ_FOREACH (access, &database->accesses, entry)
+        n += access->phase == phase;
+    bool is_clean = answers && n > 0 && count_connections(database);
+    for (access = TAILQ_FIRST(&database->accesses); access != NULL; access = next) {
+        next = TAILQ_NEXT(access, entry);
+        n -= access->phase == phase && is_answered(access, is_clean);
+    }
+    return n == 0;
+}
+
+/* Ends all accesses that are over, also those that come meanwhile. Returns when none is left. */
+void database_end_those_over(struct database *database)
+{
+    const struct timespec pause = {.tv_nsec = POLL_MS * 1000000};
+    database_take_notices(database);
+    while (!database_drive_ends(database, ENDING)) {
+        (void)nanosleep(&pause, NULL);
+        database_take_notices(database);
+    }
+}

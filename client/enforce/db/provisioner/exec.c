@@ -1,0 +1,251 @@
+/* Any other server, by a program: lapse-provisioner(5) has the contract.
+ *
+ *   COMMAND begin ACCOUNT ROLE    COMMAND end ACCOUNT ROLE    COMMAND list
+ *
+ * Arguments and environment, never a shell. Exit code 0: done; 75: not now, to be tried again; others: refused. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <sysexits.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/enforce/db/provisioner/limits.h"
+#include "client/enforce/db/provisioner/server.h"
+
+#define OUTPUT_MAX (4u * 1024 * 1024)
+
+static const char search_path[] = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+struct server {
+    const struct provisioner_database *database;
+};
+
+static struct server *open_server(const struct provisioner_database *database, const char *address)
+{
+    CHECK(address == NULL);
+    struct server *server = mem_calloc(1, sizeof *server);
+    server->database = database;
+    return server;
+}
+
+static void close_server(struct server *server)
+{
+    free(server);
+}
+
+/* ---- One run */
+
+struct run {
+    pid_t pid;
+    int output; /* what it writes there is read */
+    int64_t until_ms;
+};
+
+/* It leads a process group, so that nothing of it is left when its time is over. */
+static int spawn(const char *const *argv, const char *const *environment, int output_of, int pipe_end, pid_t *pid)
+{
+    posix_spawnattr_t attributes;
+    posix_spawn_file_actions_t files;
+    sigset_t none, defaults;
+    CHECK(sigemptyset(&none) == 0 && sigemptyset(&defaults) == 0 && sigaddset(&defaults, SIGPIPE) == 0);
+    CHECK(posix_spawnattr_init(&attributes) == 0 && posix_spawn_file_actions_init(&files) == 0);
+    CHECK(posix_spawnattr_setflags(&attributes,
+                                   POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF) == 0);
+    CHECK(posix_spawnattr_setsigmask(&attributes, &none) == 0);
+    CHECK(posix_spawnattr_setsigdefault(&attributes, &defaults) == 0);
+    CHECK(posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0) == 0);
+    CHECK(posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0) == 0);
+    CHECK(posix_spawn_file_actions_adddup2(&files, pipe_end, output_of) == 0);
+    int failure = posix_spawn(pid, argv[0], &files, &attributes, (char *const *)(uintptr_t)argv,
+                              (char *const *)(uintptr_t)environment);
+    CHECK(posix_spawn_file_actions_destroy(&files) == 0 && posix_spawnattr_destroy(&attributes) == 0);
+    return failure;
+}
+
+/* Until it has closed its output. False: not in time, or too much. */
+static bool read_all(const struct run *run, struct buf *out)
+{
+    char bytes[4096];
+    for (;;) {
+        struct pollfd poller = {.fd = run->output, .events = POLLIN};
+        int64_t left_ms = run->until_ms - clock_boot_ms();
+        int ready = poll(&poller, 1, left_ms > 0 ? (int)left_ms : 0);
+        if (ready == 0)
+            return false;
+        ssize_t n = ready < 0 ? -1 : read(run->output, bytes, sizeof bytes);
+        if (n == 0)
+            return true;
+        if (n < 0 && errno != EINTR)
+            return false;
+        if (n > 0 && !lapse_is_ok(buf_append(out, bytes, (size_t)n)))
+            return false;
+    }
+}
+
+/* Its exit code; -1: it was killed, by us when its time was over. */
+static int wait_for(const struct run *run, bool in_time)
+{
+    const struct timespec pause = {.tv_nsec = 2000000};
+    int status = 0;
+    while (in_time && waitpid(run->pid, &status, WNOHANG) == 0) {
+        in_time = clock_boot_ms() < run->until_ms;
+        (void)nanosleep(&pause, NULL);
+    }
+    if (!in_time) {
+        (void)kill(-run->pid, SIGKILL);
+        (void)waitpid(run->pid, &status, 0);
+        return -1;
+    }
+    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+/* What it said last is why. */
+static lapse_result judge(const struct server *server, const char *verb, int code, const struct buf *said,
+                          struct lapse_error *error)
+{
+    size_t end = said->len, begin;
+    while (end > 0 && said->data[end - 1] == '\n')
+        end--;
+    for (begin = end; begin > 0 && said->data[begin - 1] != '\n'; begin--)
+        ;
+    if (code == 0)
+        return lapse_ok();
+    if (code < 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "%s %s did not end within %u ms", server->database->server, verb,
+                          LIMIT_PROVISIONER_STATEMENT_MS);
+    return lapse_fail(error, code == EX_TEMPFAIL ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION,
+                      "%s %s ended with exit code %d: %.*s", server->database->server, verb, code,
+                      end - begin > 200 ? 200 : (int)(end - begin), (const char *)said->data + begin);
+}
+
+/* `out`: gets its standard output; otherwise what it says on standard error is its reason. */
+static lapse_result run_program(const struct server *server, const char *const *argv, const char *const *environment,
+                                struct buf *out, struct lapse_error *error)
+{
+    struct run run = {.until_ms = clock_boot_ms() + LIMIT_PROVISIONER_STATEMENT_MS};
+    struct buf said;
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "no pipe: %s", strerror(errno));
+    run.output = ends[0];
+    int failure = spawn(argv, environment, out == NULL ? STDERR_FILENO : STDOUT_FILENO, ends[1], &run.pid);
+    (void)close(ends[1]);
+    if (failure != 0) {
+        (void)close(ends[0]);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s can't be run: %s", argv[0], strerror(failure));
+    }
+    buf_init(&said, OUTPUT_MAX);
+    int code = wait_for(&run, read_all(&run, out == NULL ? &said : out));
+    (void)close(ends[0]);
+    lapse_result result = judge(server, argv[1], code, &said, error);
+    buf_free(&said);
+    return result;
+}
+
+/* ---- What it is told */
+
+static lapse_result tell(struct server *server, const char *verb, const struct server_access *access, const char *keeps,
+                         struct lapse_error *error)
+{
+    const char *const argv[] = {server->database->server, verb, access->account, access->role, NULL};
+    char grant[64], subject[LIMIT_SUBJECT + 16], resource[LIMIT_RESOURCE + 16], action[LIMIT_ACTION + 16];
+    char deadline[64], kept[32];
+    const char *const environment[] = {search_path, grant, subject, resource, action, deadline, kept, NULL};
+    (void)snprintf(grant, sizeof grant, "LAPSE_GRANT=%s", access->grant);
+    (void)snprintf(subject, sizeof subject, "LAPSE_SUBJECT=%s", access->subject);
+    (void)snprintf(resource, sizeof resource, "LAPSE_RESOURCE=%s", server->database->resource);
+    (void)snprintf(action, sizeof action, "LAPSE_ACTION=%s", access->action);
+    (void)snprintf(deadline, sizeof deadline, "LAPSE_DEADLINE=%lld", (long long)(access->deadline_ms / 1000));
+    (void)snprintf(kept, sizeof kept, "LAPSE_KEEPS=%s", keeps);
+    return run_program(server, argv, environment, NULL, error);
+}
+
+static lapse_result admit(struct server *server, const struct server_access *access, struct lapse_error *error)
+{
+    (void)server, (void)access, (void)error;
+    return lapse_ok();
+}
+
+static lapse_result begin(struct server *server, const struct server_access *access, struct lapse_error *error)
+{
+    return tell(server, "begin", access, "", error);
+}
+
+/* Its exit says that the sessions are over, too. */
+static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
+                        struct lapse_error *error)
+{
+    static const char *const names[] = {"nothing", "account", "role"};
+    CHECK(n == 1);
+    lapse_result result = tell(server, "end", ends->access, names[ends->keeps], error);
+    if (lapse_is_ok(result))
+        *moment = 1;
+    return result;
+}
+
+static lapse_result connections(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error)
+{
+    (void)server, (void)each, (void)arg, (void)error;
+    return lapse_ok();
+}
+
+static lapse_result elsewhere(struct server *server, const struct server_access *access, server_fault_cb each,
+                              void *arg, struct lapse_error *error)
+{
+    (void)server, (void)access, (void)each, (void)arg, (void)error;
+    return lapse_ok();
+}
+
+static lapse_result list(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
+{
+    const char *const argv[] = {server->database->server, "list", NULL};
+    const char *const environment[] = {search_path, NULL};
+    struct buf out;
+    char *rest = NULL;
+    buf_init(&out, OUTPUT_MAX);
+    lapse_result result = run_program(server, argv, environment, &out, error);
+    if (lapse_is_ok(result))
+        result = buf_append(&out, "", 1);
+    for (char *line = lapse_is_ok(result) ? strtok_r((char *)out.data, "\n", &rest) : NULL;
+         line != NULL && lapse_is_ok(result); line = strtok_r(NULL, "\n", &rest)) {
+        struct server_access access = {.began_before_ms = INT64_MAX};
+        /* "ACCOUNT ROLE", with a tab or blanks between. */
+        size_t account = strcspn(line, " \t"), gap = strspn(line + account, " \t");
+        if (account > 0 && gap > 0 && slice_to_cstr(slice_of(line, account), access.account, sizeof access.account) &&
+            slice_to_cstr(slice_str(line + account + gap), access.role, sizeof access.role) && *access.role != '\0')
+            each(arg, &access);
+        else
+            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                                "%s list must print ACCOUNT ROLE on each line, not: %.80s", argv[0], line);
+    }
+    buf_free(&out);
+    return result;
+}
+
+static void ignore(void *arg, const struct server_access *access)
+{
+    (void)arg, (void)access;
+}
+
+static lapse_result check(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    (void)each, (void)arg;
+    return list(server, ignore, NULL, error);
+}
+
+static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+{
+    (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "exec:%s", address);
+    return true;
+}
+
+const struct server_kind server_exec = {
+    open_server, admit, begin, end, 1, connections, elsewhere, list, check, NULL, close_server, .describe = describe};

@@ -1,0 +1,803 @@
+/* MariaDB, by SQL. An account is a name with one host or several, which get the role together. The server doesn't remember
+ * who gave a role, so whoever has one of these, and may not pass it on, has it from the provisioner. */
+#include <errmsg.h>
+#include <mysql.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/limits.h"
+#include "client/enforce/db/provisioner/connect.h"
+#include "client/enforce/db/provisioner/limits.h"
+#include "client/enforce/db/provisioner/server.h"
+
+#define HOSTS_SIZE 4096 /* for about 16 hosts of an account */
+#define STATEMENT_SIZE 16384
+#define STATEMENTS_MAX (1024u * 1024)
+#define TIMEOUT_S (LIMIT_PROVISIONER_STATEMENT_MS / 1000)
+
+#define PREPARED_MAX 64u
+#define PREPARED_US 100000 /* so long after it was prepared nobody is about to commit it */
+#define RECENT_US 1000000  /* an older look says nothing about a transaction of the same name */
+
+struct prepared {
+    char name[LIMIT_PROVISIONER_NAME + 1];
+    int64_t since_us;
+};
+
+struct server {
+    const struct provisioner_database *database;
+    const char *follows; /* its address, if it has the roles from another server; otherwise NULL */
+    MYSQL *connection;   /* NULL: none */
+    char identity[SERVER_IDENTITY_SIZE];
+    /* Connections of which it is known, since something was last ended, that they are whose the server says; sorted. */
+    int64_t *certain;
+    size_t n_certain;
+    struct prepared prepared[PREPARED_MAX]; /* at the last look */
+    uint32_t n_prepared;
+    int64_t looked_us;
+};
+
+static struct server *open_server(const struct provisioner_database *database, const char *address)
+{
+    struct server *server = mem_calloc(1, sizeof *server);
+    server->database = database;
+    server->follows = address;
+    return server;
+}
+
+static void disconnect(struct server *server)
+{
+    if (server->connection != NULL)
+        mysql_close(server->connection);
+    server->connection = NULL;
+}
+
+static void close_server(struct server *server)
+{
+    if (server == NULL)
+        return;
+    disconnect(server);
+    free(server->certain);
+    free(server);
+}
+
+/* ---- One message to the server, and its answer in time */
+
+/* Errors of the library mean that nobody knows what the server did. */
+static lapse_result fail(struct server *server, struct lapse_error *error)
+{
+    unsigned number = mysql_errno(server->connection);
+    bool is_ours = number >= CR_MIN_ERROR && number <= CR_MAX_ERROR;
+    lapse_result result = lapse_fail(error, is_ours ? LAPSE_UNAVAILABLE : LAPSE_FAILED_PRECONDITION, "MariaDB: %s",
+                                     mysql_error(server->connection));
+    if (is_ours)
+        disconnect(server);
+    return result;
+}
+
+static lapse_result connect_server(struct server *server, struct lapse_error *error)
+{
+    if (server->connection != NULL)
+        return lapse_ok();
+    server->n_certain = 0; /* a server that was started again counts anew */
+    return connect_mariadb(server->follows == NULL ? server->database->server : server->follows, TIMEOUT_S,
+                           &server->connection, error);
+}
+
+/* The rows of the last statement that has any; NULL: none had. Until the first failure. */
+static lapse_result receive(struct server *server, MYSQL_RES **rows, struct lapse_error *error)
+{
+    MYSQL_RES *last = NULL;
+    for (int more = 0; more == 0; more = mysql_next_result(server->connection)) {
+        MYSQL_RES *next = mysql_store_result(server->connection);
+        if (next != NULL) {
+            mysql_free_result(last);
+            last = next;
+        }
+    }
+    if (mysql_errno(server->connection) != 0) {
+        mysql_free_result(last);
+        return fail(server, error);
+    }
+    *rows = last;
+    return lapse_ok();
+}
+
+/* `rows`: to be freed; NULL: not wanted. */
+static lapse_result execute(struct server *server, const char *sql, size_t len, MYSQL_RES **rows,
+                            struct lapse_error *error)
+{
+    MYSQL_RES *got = NULL;
+    if (mysql_real_query(server->connection, sql, len) != 0)
+        return fail(server, error);
+    lapse_result result = receive(server, &got, error);
+    if (lapse_is_ok(result) && rows != NULL)
+        *rows = got;
+    else
+        mysql_free_result(got);
+    return result;
+}
+
+/* `format` is ours; what comes from outside was quoted. */
+static lapse_result tell(struct server *server, MYSQL_RES **rows, struct lapse_error *error, const char *format, ...)
+    LAPSE_PRINTF(4, 5);
+static lapse_result tell(struct server *server, MYSQL_RES **rows, struct lapse_error *error, const char *format, ...)
+{
+    char sql[STATEMENT_SIZE];
+    va_list args;
+    va_start(args, format);
+    int len = vsnprintf(sql, sizeof sql, format, args);
+    va_end(args);
+    CHECK(len >= 0 && (size_t)len < sizeof sql);
+    return execute(server, sql, (size_t)len, rows, error);
+}
+
+static lapse_result report(MYSQL_RES *rows, lapse_result result, server_fault_cb each, void *arg)
+{
+    MYSQL_ROW row;
+    while (lapse_is_ok(result) && (row = mysql_fetch_row(rows)) != NULL)
+        server_tell(each, arg, row[0]);
+    if (lapse_is_ok(result))
+        mysql_free_result(rows);
+    return result;
+}
+
+/* ---- Names */
+
+#define QUOTED_SIZE (2 * LIMIT_PROVISIONER_NAME + 3)
+
+struct quoted {
+    char account[QUOTED_SIZE], role[QUOTED_SIZE];
+};
+
+static void quote_text(MYSQL *connection, const char *text, char *out)
+{
+    *out++ = '\'';
+    out += mysql_real_escape_string(connection, out, text, strlen(text));
+    memcpy(out, "'", 2);
+}
+
+/* Connected afterwards. */
+static lapse_result quote(struct server *server, const struct server_access *access, struct quoted *quoted,
+                          struct lapse_error *error)
+{
+    lapse_result result = connect_server(server, error);
+    if (!lapse_is_ok(result))
+        return result;
+    quote_text(server->connection, access->account, quoted->account);
+    quote_text(server->connection, access->role, quoted->role);
+    return lapse_ok();
+}
+
+/* 'dev1'@'%','dev1'@'10.%', as the server quotes them: those with the role, or all. "" for none. */
+static lapse_result find_hosts(struct server *server, const struct quoted *q, bool with_role, char out[HOSTS_SIZE],
+                               struct lapse_error *error)
+{
+    MYSQL_RES *rows = NULL;
+    lapse_result result = tell(server, &rows, error,
+                               "SELECT GROUP_CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM %s WHERE User = %s AND %s%s",
+                               with_role ? "mysql.roles_mapping" : "mysql.user", q->account,
+                               with_role ? "Host <> '' AND Role = " : "is_role = 'N'", with_role ? q->role : "");
+    if (!lapse_is_ok(result))
+        return result;
+    const MYSQL_ROW row = mysql_fetch_row(rows);
+    const char *found = row == NULL || row[0] == NULL ? "" : row[0];
+    if (!slice_to_cstr(slice_str(found), out, HOSTS_SIZE))
+        result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "MariaDB: the account has too many hosts");
+    mysql_free_result(rows);
+    return result;
+}
+
+/* ---- The role is there when its person logs in */
+
+/* A server switches on default roles alone, and who may set these may do anything. So each login of everybody's runs this,
+ * and an error would lock them out: for others it is "DO 0", in hexadecimal digits whatever the server's character set is,
+ * and what is for one person is parsed for them alone. It also tells the next provisioner what this one has given. */
+#define AT_LOGIN                                                                                                       \
+    "/* lapse */ EXECUTE IMMEDIATE IF(USER() = CONCAT(X'%s', '@', SUBSTRING_INDEX(USER(), '@', -1)) AND @@sql_mode "   \
+    "NOT LIKE '%%ORACLE%%', X'%s', X'444F2030');"
+#define SET_ROLE "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; SET ROLE %s; END"
+#define SET_ROLE_SIZE (sizeof SET_ROLE + 2 * LIMIT_PROVISIONER_NAME + 2)
+#define AT_LOGIN_SIZE (sizeof AT_LOGIN + 2 * LIMIT_PROVISIONER_NAME + 2 * SET_ROLE_SIZE)
+#define EXECUTES_BLOCKS 100602 /* an older server takes single statements only */
+
+static void write_at_login(struct server *server, const char *account, const char *quoted_role, char out[AT_LOGIN_SIZE])
+{
+    char set_role[SET_ROLE_SIZE], who[2 * LIMIT_PROVISIONER_NAME + 1], what[2 * SET_ROLE_SIZE];
+    bool is_old = mysql_get_server_version(server->connection) < EXECUTES_BLOCKS;
+    int len = snprintf(set_role, sizeof set_role, is_old ? "SET ROLE %s" : SET_ROLE, quoted_role);
+    (void)mysql_hex_string(who, account, strlen(account));
+    (void)mysql_hex_string(what, set_role, (unsigned long)len);
+    (void)snprintf(out, AT_LOGIN_SIZE, AT_LOGIN, who, what);
+}
+
+/* What an administrator has written there stays, behind our lines; the newest is the last of these. A statement or several,
+ * with a semicolon at the end. */
+#define SWITCH                                                                                                         \
+    "SET @all = REPLACE(@@GLOBAL.init_connect, %s, ''); SET @theirs = SUBSTRING_INDEX(@all, 'X''444F2030'');', -1); "  \
+    "SET GLOBAL init_connect = CONCAT(LEFT(@all, CHAR_LENGTH(@all) - CHAR_LENGTH(@theirs)), %s, @theirs); "
+#define SWITCH_SIZE (sizeof SWITCH + 4 * AT_LOGIN_SIZE + 8)
+
+static void write_switch(struct server *server, const struct server_access *access, const struct quoted *q, bool on,
+                         char out[SWITCH_SIZE])
+{
+    char plain[AT_LOGIN_SIZE], text[2 * AT_LOGIN_SIZE + 3];
+    write_at_login(server, access->account, q->role, plain);
+    quote_text(server->connection, plain, text);
+    int len = snprintf(out, SWITCH_SIZE, SWITCH, text, on ? text : "''");
+    CHECK(len > 0 && (size_t)len < SWITCH_SIZE);
+}
+
+/* ---- Beginning */
+
+/* And who is at work for a second without any right from here. */
+#define OTHER_RIGHTS                                                                                                   \
+    "SELECT 1 FROM mysql.user WHERE User = %s AND 'Y' IN (Select_priv, Insert_priv, Process_priv) UNION ALL "          \
+    "SELECT 1 FROM mysql.db WHERE User = %s UNION ALL SELECT 1 FROM mysql.tables_priv WHERE User = %s UNION ALL "      \
+    "SELECT 1 FROM mysql.procs_priv WHERE User = %s UNION ALL "                                                        \
+    "SELECT 1 FROM information_schema.processlist WHERE user = %s AND command <> 'Sleep' AND time > 0 UNION ALL "      \
+    "SELECT 1 FROM mysql.roles_mapping WHERE User = %s AND Host <> ''"
+
+/* An account with other rights may be an application's, whatever the grant calls it. */
+static lapse_result check_is_a_persons(struct server *server, const struct server_access *access,
+                                       const struct quoted *q, struct lapse_error *error)
+{
+    const struct provisioner_database *database = server->database;
+    char people[QUOTED_SIZE];
+    MYSQL_RES *rows = NULL;
+    lapse_result result;
+    if (access->is_known || provisioner_names_account(database, access->account))
+        return lapse_ok();
+    quote_text(server->connection, database->people, people);
+    if (*database->people != '\0')
+        result = tell(server, &rows, error,
+                      "SELECT 1 FROM DUAL WHERE NOT EXISTS (SELECT * FROM mysql.roles_mapping WHERE User = %s AND Host "
+                      "<> '' AND Role = %s)",
+                      q->account, people);
+    else
+        result = tell(server, &rows, error, OTHER_RIGHTS, q->account, q->account, q->account, q->account, q->account,
+                      q->account);
+    if (result.code == LAPSE_FAILED_PRECONDITION) /* it may not look: --check says so */
+        return lapse_ok();
+    if (lapse_is_ok(result) && mysql_num_rows(rows) > 0)
+        result = server_refuse_account(database, access, error);
+    mysql_free_result(rows);
+    return result;
+}
+
+/* All that the account is called at the server; there is one at least. */
+static lapse_result find_accounts(struct server *server, const struct server_access *access, const struct quoted *q,
+                                  char hosts[HOSTS_SIZE], struct lapse_error *error)
+{
+    lapse_result result = find_hosts(server, q, false, hosts, error);
+    if (lapse_is_ok(result) && *hosts == '\0')
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "MariaDB has no account %s: CREATE USER makes it",
+                          access->account);
+    return result;
+}
+
+#define NAMES_SIZE (LIMIT_DATABASE_ROLES * (QUOTED_SIZE + 3))
+
+/* 'orders_read','orders_write' */
+static void quote_roles(struct server *server, char out[NAMES_SIZE])
+{
+    char quoted[QUOTED_SIZE];
+    size_t len = 0;
+    for (uint32_t i = 0; i < server->database->n_roles; i++) {
+        quote_text(server->connection, server->database->roles[i].name, quoted);
+        len += (size_t)snprintf(out + len, NAMES_SIZE - len, "%s%s", i == 0 ? "" : ",", quoted);
+    }
+}
+
+/* By a role of theirs that isn't from here, and has this one. */
+static lapse_result find_other_way(struct server *server, const struct quoted *q, bool *has_it,
+                                   struct lapse_error *error)
+{
+    char roles[NAMES_SIZE];
+    MYSQL_RES *rows = NULL;
+    quote_roles(server, roles);
+    lapse_result result = tell(
+        server, &rows, error,
+        "WITH RECURSIVE has AS (SELECT Role FROM mysql.roles_mapping WHERE User = %s AND Host <> '' AND Role NOT IN "
+        "(%s) UNION SELECT m.Role FROM mysql.roles_mapping m JOIN has ON m.User = has.Role AND m.Host = '') "
+        "SELECT 1 FROM has WHERE Role = %s",
+        q->account, roles, q->role);
+    if (lapse_is_ok(result))
+        *has_it = mysql_num_rows(rows) > 0;
+    mysql_free_result(rows);
+    return result;
+}
+
+static lapse_result admit(struct server *server, const struct server_access *access, struct lapse_error *error)
+{
+    bool has_it = false;
+    char hosts[HOSTS_SIZE];
+    struct quoted q;
+    lapse_result result = quote(server, access, &q, error);
+    if (lapse_is_ok(result))
+        result = find_accounts(server, access, &q, hosts, error);
+    if (lapse_is_ok(result))
+        result = find_hosts(server, &q, true, hosts, error);
+    if (lapse_is_ok(result))
+        result = find_other_way(server, &q, &has_it, error);
+    if (!lapse_is_ok(result))
+        return result;
+    return *hosts != '\0' || has_it ? server_refuse_role(access, error) : check_is_a_persons(server, access, &q, error);
+}
+
+static lapse_result begin(struct server *server, const struct server_access *access, struct lapse_error *error)
+{
+    char hosts[HOSTS_SIZE], at_login[SWITCH_SIZE];
+    struct quoted q;
+    lapse_result result = quote(server, access, &q, error);
+    if (lapse_is_ok(result) && server->follows == NULL)
+        result = find_accounts(server, access, &q, hosts, error);
+    if (!lapse_is_ok(result))
+        return result;
+    write_switch(server, access, &q, true, at_login);
+    if (server->follows != NULL)
+        return tell(server, NULL, error, "%s", at_login);
+    return server->database->login ? tell(server, NULL, error, "%sGRANT %s TO %s; ALTER USER %s ACCOUNT UNLOCK",
+                                          at_login, q.role, hosts, hosts)
+                                   : tell(server, NULL, error, "%sGRANT %s TO %s", at_login, q.role, hosts);
+}
+
+/* ---- Ending */
+
+/* What has to be said before the connections end. */
+static lapse_result write_revoke(struct server *server, const struct quoted *q, enum server_keeps keeps,
+                                 struct buf *sql, struct lapse_error *error)
+{
+    char hosts[HOSTS_SIZE] = "";
+    lapse_result result = lapse_ok();
+    if (keeps != SERVER_KEEPS_ROLE)
+        result = find_hosts(server, q, true, hosts, error);
+    if (lapse_is_ok(result) && *hosts != '\0' && server->follows != NULL)
+        result =
+            lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s at a replica", q->account, q->role);
+    else if (lapse_is_ok(result) && *hosts != '\0')
+        result = buf_printf(sql, "REVOKE %s FROM %s; ", q->role, hosts);
+    if (!lapse_is_ok(result) || keeps != SERVER_KEEPS_NOTHING || !server->database->login || server->follows != NULL)
+        return result;
+    result = find_hosts(server, q, false, hosts, error);
+    return lapse_is_ok(result) && *hosts != '\0' ? buf_printf(sql, "ALTER USER %s ACCOUNT LOCK; ", hosts) : result;
+}
+
+static lapse_result write_end(struct server *server, const struct server_end *end, struct buf *sql,
+                              struct lapse_error *error)
+{
+    char at_login[SWITCH_SIZE];
+    struct quoted q;
+    lapse_result result = quote(server, end->access, &q, error);
+    if (lapse_is_ok(result))
+        result = write_revoke(server, &q, end->keeps, sql, error);
+    if (!lapse_is_ok(result))
+        return result;
+    write_switch(server, end->access, &q, false, at_login);
+    return buf_printf(sql, "KILL CONNECTION USER %s; %s", q.account, end->keeps == SERVER_KEEPS_ROLE ? "" : at_login);
+}
+
+static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
+                        struct lapse_error *error)
+{
+    struct buf sql;
+    MYSQL_RES *rows = NULL;
+    buf_init(&sql, STATEMENTS_MAX);
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < n && lapse_is_ok(result); i++)
+        result = write_end(server, &ends[i], &sql, error);
+    if (lapse_is_ok(result))
+        result = buf_printf(&sql, "SELECT MAX(id) FROM information_schema.processlist");
+    if (lapse_is_ok(result))
+        result = execute(server, (const char *)sql.data, sql.len, &rows, error);
+    buf_free(&sql);
+    if (!lapse_is_ok(result))
+        return result;
+    const MYSQL_ROW row = mysql_fetch_row(rows);
+    *moment = row == NULL || row[0] == NULL ? INT64_MAX : strtoll(row[0], NULL, 10);
+    mysql_free_result(rows);
+    server->n_certain = 0;
+    return lapse_ok();
+}
+
+/* ---- Whose connection it is */
+
+/* Inside a routine or trigger with its owner's rights a connection is listed, and ended, under the owner's name.
+ * performance_schema knows who has logged in, if it is on. Otherwise a connection is whose the server says while it sleeps, or
+ * when there is no account with just that host, as which a routine could run. */
+#define CONNECTIONS                                                                                                    \
+    "SELECT COALESCE(%s, p.user), p.id, %s IS NULL AND p.command <> 'Sleep' AND p.id <> CONNECTION_ID() AND EXISTS "   \
+    "(SELECT * FROM mysql.user u WHERE u.User = p.user AND COALESCE(p.host, '') IN (u.Host, CONCAT(u.Host, ':', "      \
+    "SUBSTRING_INDEX(p.host, ':', -1)))), p.user, p.command = 'Killed' FROM information_schema.processlist p%s "       \
+    "ORDER BY p.id"
+#define LOGGED_IN " LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = p.id"
+
+static int compare_ids(const void *a, const void *b)
+{
+    int64_t first = *(const int64_t *)a, second = *(const int64_t *)b;
+    return first < second ? -1 : first > second;
+}
+
+static lapse_result ask_connections(struct server *server, MYSQL_RES **rows, struct lapse_error *error)
+{
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = tell(server, rows, error, CONNECTIONS, "t.PROCESSLIST_USER", "t.PROCESSLIST_USER", LOGGED_IN);
+    if (result.code == LAPSE_FAILED_PRECONDITION) /* it may not look there */
+        result = tell(server, rows, error, CONNECTIONS, "NULL", "NULL", "");
+    return result;
+}
+
+static lapse_result connections(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error)
+{
+    MYSQL_RES *rows = NULL;
+    MYSQL_ROW row;
+    char what[64 + LIMIT_PROVISIONER_NAME];
+    lapse_result result = ask_connections(server, &rows, error);
+    if (!lapse_is_ok(result))
+        return result;
+    size_t n = 0;
+    int64_t *certain = mem_calloc(mysql_num_rows(rows) + 1, sizeof *certain);
+    while ((row = mysql_fetch_row(rows)) != NULL) {
+        int64_t id = strtoll(row[1], NULL, 10);
+        bool is_certain = *row[2] == '0' || (server->n_certain > 0 && bsearch(&id, server->certain, server->n_certain,
+                                                                              sizeof id, compare_ids) != NULL);
+        (void)snprintf(what, sizeof what, "connection %s, listed as %s,", row[1], row[3]);
+        bool has_to_end = each(arg, is_certain ? row[0] : NULL, what, id);
+        if (has_to_end && is_certain && *row[4] == '0') {
+            /* It was inside of a routine with its owner's rights when its account's connections were ended, and escaped
+             * that: it is ended by its number. */
+            struct lapse_error ignored;
+            (void)tell(server, NULL, &ignored, "KILL CONNECTION %lld", (long long)id);
+        } else if (is_certain && !has_to_end) {
+            certain[n++] = id;
+        }
+    }
+    mysql_free_result(rows);
+    free(server->certain);
+    server->certain = certain;
+    server->n_certain = n;
+    return lapse_ok();
+}
+
+/* ---- Where access can go on that has no connection here */
+
+/* The names of the servers that are looked after, and of those where nobody can log in: 'db2,10.0.0.7'. */
+static void quote_servers(struct server *server, char out[STATEMENT_SIZE / 2])
+{
+    char names[STATEMENT_SIZE / 4 - 2] = "";
+    size_t len = 0;
+    for (uint32_t i = 0; i < server->database->n_servers; i++)
+        len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", i == 0 ? "" : ",",
+                                server->database->servers[i].name);
+    quote_text(server->connection, names, out);
+}
+
+/* Whoever reads the binary log, and the nodes of a Galera cluster. */
+static lapse_result find_other_servers(struct server *server, server_fault_cb each, void *arg,
+                                       struct lapse_error *error)
+{
+    char names[STATEMENT_SIZE / 2];
+    MYSQL_RES *rows = NULL;
+    quote_servers(server, names);
+    lapse_result result =
+        tell(server, &rows, error,
+             "SELECT CONCAT('the replica ', SUBSTRING_INDEX(host, ':', 1), ' isn''t looked after: write "
+             "server.NAME = ADDRESS into the file') FROM information_schema.processlist WHERE command LIKE 'Binlog "
+             "Dump%%' AND NOT "
+             "FIND_IN_SET(SUBSTRING_INDEX(host, ':', 1), %s) UNION ALL "
+             "SELECT CONCAT('not all nodes of the Galera cluster are looked after: write server.NAME = ADDRESS for "
+             "each into the file (', "
+             "a.VARIABLE_VALUE, ')') FROM information_schema.GLOBAL_STATUS n JOIN information_schema.GLOBAL_STATUS a "
+             "ON a.VARIABLE_NAME = 'WSREP_INCOMING_ADDRESSES' WHERE n.VARIABLE_NAME = 'WSREP_CLUSTER_SIZE' AND "
+             "n.VARIABLE_VALUE > %u",
+             names, 1 + server->database->n_servers);
+    return report(rows, result, each, arg);
+}
+
+/* Since when it has been there, as far as these looks go back. */
+static int64_t prepared_since(const struct server *server, const char *name, int64_t now_us)
+{
+    for (uint32_t i = 0; i < server->n_prepared && now_us - server->looked_us < RECENT_US; i++)
+        if (strncmp(server->prepared[i].name, name, sizeof server->prepared[i].name - 1) == 0)
+            return server->prepared[i].since_us;
+    return now_us;
+}
+
+/* Transactions that are prepared (XA) outlive their connection, and the server doesn't say whose they are. Those of
+ * applications are committed within milliseconds: what stays is named. UNAVAILABLE: not known yet. */
+static lapse_result find_prepared(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    struct prepared now[PREPARED_MAX];
+    int64_t now_us = clock_boot_us();
+    char sentence[LIMIT_RECEIPT_REASON];
+    uint32_t n = 0, n_young = 0;
+    MYSQL_RES *rows = NULL;
+    MYSQL_ROW row;
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = tell(server, &rows, error, "XA RECOVER FORMAT='SQL'");
+    while (lapse_is_ok(result) && n < PREPARED_MAX && (row = mysql_fetch_row(rows)) != NULL) {
+        (void)snprintf(now[n].name, sizeof now[n].name, "%s", row[3]);
+        now[n].since_us = prepared_since(server, row[3], now_us);
+        n_young += now_us - now[n].since_us < PREPARED_US;
+        (void)snprintf(sentence, sizeof sentence, "the prepared transaction %.*s may be theirs: XA ROLLBACK ends it",
+                       LIMIT_PROVISIONER_NAME, now[n].name);
+        if (now_us - now[n].since_us >= PREPARED_US)
+            each(arg, sentence);
+        n++;
+    }
+    mysql_free_result(rows);
+    memcpy(server->prepared, now, n * sizeof *now);
+    server->n_prepared = n;
+    server->looked_us = now_us;
+    if (lapse_is_ok(result) && n_young > 0)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "transactions are being committed (XA)");
+    return result;
+}
+
+/* As SQL takes it: 'lapse-provisioner'@'localhost'. */
+#define SELF "QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1))"
+#define MISSING_PRIVILEGE(privilege, why)                                                                              \
+    "SELECT CONCAT('the provisioner " why ": GRANT " privilege " ON *.* TO ', " SELF                                   \
+    ") FROM DUAL WHERE NOT EXISTS (SELECT * FROM "                                                                     \
+    "information_schema.user_privileges WHERE PRIVILEGE_TYPE = '" privilege "')"
+
+/* What somebody has left where their own account may create things: it reads on with the role's rights. Nobody logs in as a
+ * role, so such a connection is an event at work. */
+static lapse_result find_left_behind(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    char roles[NAMES_SIZE];
+    MYSQL_RES *rows = NULL;
+    quote_roles(server, roles);
+    lapse_result result = tell(
+        server, &rows, error,
+        "SELECT CONCAT('the ', what, ' works on with the rights of the role ', TRIM(TRAILING '@' FROM definer), ': ', "
+        "cure) FROM (SELECT CONCAT('view ', TABLE_SCHEMA, '.', TABLE_NAME) what, definer, 'DROP it' cure FROM "
+        "information_schema.VIEWS WHERE SECURITY_TYPE = 'DEFINER' UNION ALL SELECT CONCAT('event ', db, '.', name), "
+        "definer, 'DROP it' FROM mysql.event UNION ALL SELECT CONCAT(LOWER(type), ' ', db, '.', name), definer, "
+        "'DROP it' FROM mysql.proc WHERE security_type = 'DEFINER' UNION ALL SELECT CONCAT('connection ', id), user, "
+        "'KILL it' FROM information_schema.processlist) found WHERE TRIM(TRAILING '@' FROM definer) IN (%s) UNION ALL "
+        "%s",
+        roles, MISSING_PRIVILEGE("SHOW VIEW", "does not see which views have a role''s rights"));
+    if (result.code == LAPSE_FAILED_PRECONDITION) {
+        each(arg, "it can't be seen what works on with the roles' rights: `lapse provisioner --check` says why");
+        return lapse_ok();
+    }
+    return report(rows, result, each, arg);
+}
+
+/* It may have been given while the grant went on, and the account may have another name. */
+static lapse_result find_rest(struct server *server, const struct server_access *access, server_fault_cb each,
+                              void *arg, struct lapse_error *error)
+{
+    bool has_it = false;
+    char hosts[HOSTS_SIZE];
+    struct quoted q;
+    struct lapse_error why;
+    lapse_result result = find_prepared(server, each, arg, error);
+    if (lapse_is_ok(result))
+        result = quote(server, access, &q, error);
+    if (lapse_is_ok(result))
+        result = find_other_way(server, &q, &has_it, error);
+    if (has_it && !lapse_is_ok(server_refuse_role(access, &why)))
+        each(arg, why.message);
+    if (lapse_is_ok(result))
+        result = find_hosts(server, &q, false, hosts, error);
+    return lapse_is_ok(result) && *hosts == '\0' ? lapse_fail(error, LAPSE_NOT_FOUND, "it is gone") : result;
+}
+
+static lapse_result elsewhere(struct server *server, const struct server_access *access, server_fault_cb each,
+                              void *arg, struct lapse_error *error)
+{
+    if (access != NULL)
+        return find_rest(server, access, each, arg, error);
+    lapse_result result = connect_server(server, error);
+    return lapse_is_ok(result) && server->follows == NULL ? find_left_behind(server, each, arg, error) : result;
+}
+
+static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    MYSQL_RES *rows = NULL;
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = tell(server, &rows, error, "SELECT CONCAT_WS(' ', @@hostname, @@port, @@server_id)");
+    if (lapse_is_ok(result))
+        server_compare_identity(server->identity, mysql_fetch_row(rows)[0], each, arg);
+    mysql_free_result(rows);
+    return lapse_is_ok(result) ? find_other_servers(server, each, arg, error) : result;
+}
+
+/* The option file selects the server, so the description has the file's lines that name a host, a port or a socket. */
+static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+{
+    char path[AGENT_PATH_SIZE], line[AGENT_PATH_SIZE], key[8], value[256];
+    size_t len = (size_t)snprintf(description, SERVER_DESCRIPTION_SIZE, "mariadb:%s", address);
+    (void)snprintf(path, sizeof path, "%.*s", (int)strcspn(address, " "), address);
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return true;
+    while (len < SERVER_DESCRIPTION_SIZE && fgets(line, sizeof line, file) != NULL)
+        if (sscanf(line, " %7[a-z] = %255s", key, value) == 2 &&
+            (strcmp(key, "host") == 0 || strcmp(key, "port") == 0 || strcmp(key, "socket") == 0))
+            len += (size_t)snprintf(description + len, SERVER_DESCRIPTION_SIZE - len, ",%s=%s", key, value);
+    (void)fclose(file);
+    return true;
+}
+
+/* ---- What there is */
+
+/* Whoever has it, and may not pass it on. What the server does at their login tells whether it was given here. That is
+ * forgotten when the server is started. */
+static lapse_result list_role(struct server *server, const char *role, server_access_cb each, void *arg,
+                              struct lapse_error *error)
+{
+    struct server_access access = {.deadline_ms = 0};
+    struct quoted q;
+    char at_login[AT_LOGIN_SIZE];
+    MYSQL_RES *rows = NULL;
+    MYSQL_ROW row;
+    (void)snprintf(access.role, sizeof access.role, "%s", role);
+    lapse_result result = quote(server, &access, &q, error);
+    if (lapse_is_ok(result))
+        result = tell(server, &rows, error,
+                      "SELECT DISTINCT User, @@GLOBAL.init_connect, UNIX_TIMESTAMP() - (SELECT VARIABLE_VALUE FROM "
+                      "information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME') FROM mysql.roles_mapping WHERE "
+                      "Role = %s AND Host <> '' AND Admin_option = 'N'",
+                      q.role);
+    if (!lapse_is_ok(result))
+        return result;
+    while ((row = mysql_fetch_row(rows)) != NULL) {
+        (void)snprintf(access.account, sizeof access.account, "%s", row[0] == NULL ? "" : row[0]);
+        write_at_login(server, access.account, q.role, at_login);
+        access.is_ours = row[1] != NULL && strstr(row[1], at_login) != NULL;
+        access.began_before_ms = strtoll(row[2], NULL, 10) * 1000;
+        each(arg, &access);
+    }
+    mysql_free_result(rows);
+    return lapse_ok();
+}
+
+static lapse_result list(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
+{
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
+        result = list_role(server, server->database->roles[i].name, each, arg, error);
+    return result;
+}
+
+/* ---- Whether it can do its work. The server makes the sentences, since it knows what is missing. */
+
+static lapse_result check_self(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    MYSQL_RES *rows = NULL;
+    lapse_result result =
+        tell(server, &rows, error, "%s%s%s",
+             MISSING_PRIVILEGE("CONNECTION ADMIN", "may not end connections") " UNION ALL " MISSING_PRIVILEGE(
+                 "PROCESS", "does not see connections"),
+             server->database->login ? " UNION ALL " : "",
+             server->database->login ? MISSING_PRIVILEGE("CREATE USER", "may not switch logins") : "");
+    return report(rows, result, each, arg);
+}
+
+/* An event or a trigger works on by itself, and who may pass rights on gives them to themselves. */
+static lapse_result check_leftovers(struct server *server, const char *role, server_fault_cb each, void *arg,
+                                    struct lapse_error *error)
+{
+    char quoted[QUOTED_SIZE];
+    MYSQL_RES *rows = NULL;
+    quote_text(server->connection, role, quoted);
+    lapse_result result = tell(
+        server, &rows, error,
+        "SELECT CONCAT('who has the role ', User, ' may leave something that goes on: REVOKE ', CONCAT_WS(', ', "
+        "IF(Event_priv = 'Y', 'EVENT', NULL), IF(Trigger_priv = 'Y', 'TRIGGER', NULL), IF(Grant_priv = 'Y', 'GRANT "
+        "OPTION', NULL)), ' ON ', Db, '.* FROM ', User) FROM mysql.db WHERE User = %s AND Host = '' AND 'Y' IN "
+        "(Event_priv, Trigger_priv, Grant_priv) UNION ALL SELECT CONCAT('who has the role ', User, ' may give ', Role, "
+        "' to "
+        "others: REVOKE ADMIN OPTION FOR ', Role, ' FROM ', User) FROM mysql.roles_mapping WHERE User = %s AND Host = "
+        "'' AND "
+        "Admin_option = 'Y'",
+        quoted, quoted);
+    return report(rows, result, each, arg);
+}
+
+/* What it reads, and for what. */
+static const struct {
+    const char *table, *columns, *why;
+} sights[] = {
+    {"mysql.user", " (User, Host, is_role, Select_priv, Insert_priv, Process_priv)", "which accounts there are"},
+    {"mysql.roles_mapping", "", "who has a role"},
+    {"mysql.db", "", "which accounts may be an application's"},
+    {"mysql.tables_priv", "", "which accounts may be an application's"},
+    {"mysql.procs_priv", "", "which accounts may be an application's"},
+    {"mysql.event", " (db, name, definer)", "which events have a role's rights"},
+    {"mysql.proc", " (db, name, type, definer, security_type)", "which routines have a role's rights"},
+    {"performance_schema.threads", "", "who is inside a routine with its owner's rights"},
+};
+#define SIGHTS_NEEDED 2u /* without the others it works, but knows less */
+
+static lapse_result check_sight(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    bool is_blind = false;
+    for (uint32_t i = 0; i < ARRAY_LEN(sights); i++) {
+        const char *columns = *sights[i].columns == '\0' ? " (1)" : sights[i].columns;
+        MYSQL_RES *rows = NULL;
+        lapse_result result = tell(server, NULL, error, "SELECT %.*s FROM %s LIMIT 0", (int)strlen(columns) - 3,
+                                   columns + 2, sights[i].table);
+        if (result.code == LAPSE_FAILED_PRECONDITION) {
+            result = tell(server, &rows, error,
+                          "SELECT CONCAT(\"the provisioner can't see %s: GRANT SELECT%s ON %s TO \", " SELF ")",
+                          sights[i].why, sights[i].columns, sights[i].table);
+            result = report(rows, result, each, arg);
+            is_blind = is_blind || i < SIGHTS_NEEDED;
+        }
+        if (!lapse_is_ok(result))
+            return result;
+    }
+    return is_blind ? lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                                 "the rest can't be checked without these rights: give them, and run --check again")
+                    : lapse_ok();
+}
+
+static lapse_result check_role(struct server *server, const char *role, server_fault_cb each, void *arg,
+                               struct lapse_error *error)
+{
+    struct server_access access = {.deadline_ms = 0};
+    struct quoted q;
+    MYSQL_RES *rows = NULL;
+    (void)snprintf(access.role, sizeof access.role, "%s", role);
+    lapse_result result = quote(server, &access, &q, error);
+    if (lapse_is_ok(result))
+        result =
+            tell(server, &rows, error,
+                 "SELECT CONCAT('there is no role ', %s, ': CREATE ROLE ', %s) FROM DUAL WHERE NOT EXISTS (SELECT User "
+                 "FROM mysql.user WHERE User = %s AND is_role = 'Y') UNION ALL "
+                 "SELECT CONCAT('the provisioner may not give the role to others: GRANT ', %s, ' TO ', " SELF
+                 ", ' WITH ADMIN OPTION') FROM DUAL WHERE NOT EXISTS (SELECT User FROM mysql.roles_mapping WHERE "
+                 "CONCAT(User, '@', Host) = CURRENT_USER() AND Role = %s AND Admin_option = 'Y')",
+                 q.role, q.role, q.role, q.role, q.role);
+    return report(rows, result, each, arg);
+}
+
+static lapse_result check(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    lapse_result result = connect_server(server, error);
+    if (lapse_is_ok(result))
+        result = check_self(server, each, arg, error);
+    if (lapse_is_ok(result))
+        result = other_servers(server, each, arg, error);
+    if (lapse_is_ok(result))
+        result = elsewhere(server, NULL, each, arg, error);
+    if (server->follows != NULL)
+        return result;
+    if (lapse_is_ok(result))
+        result = check_sight(server, each, arg, error);
+    for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
+        result = check_role(server, server->database->roles[i].name, each, arg, error);
+    for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
+        result = check_leftovers(server, server->database->roles[i].name, each, arg, error);
+    return result;
+}
+
+static lapse_result others(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    MYSQL_RES *rows = NULL;
+    char roles[NAMES_SIZE];
+    quote_roles(server, roles);
+    lapse_result result =
+        tell(server, &rows, error,
+             "SELECT DISTINCT u.User FROM mysql.user u WHERE u.is_role = 'N' AND u.User NOT IN ('', 'root', 'mysql', "
+             "'mariadb.sys', SUBSTRING_INDEX(CURRENT_USER(), '@', 1)) AND EXISTS (" OTHER_RIGHTS
+             " AND Role NOT IN (%s)) ORDER BY 1",
+             "u.User", "u.User", "u.User", "u.User", "u.User", "u.User", roles);
+    if (result.code == LAPSE_FAILED_PRECONDITION) /* `check` has said which right is missing */
+        return lapse_ok();
+    return report(rows, result, each, arg);
+}
+
+const struct server_kind server_mariadb = {open_server,  admit,     begin,         end,     SERVER_ENDS_MAX,
+                                           connections,  elsewhere, list,          check,   others,
+                                           close_server, NULL,      other_servers, describe};

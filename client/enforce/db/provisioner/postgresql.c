@@ -1,0 +1,721 @@
+/* PostgreSQL, by SQL. Roles are memberships; sessions are ended by pg_terminate_backend, never by a signal of ours: when
+ * a backend is killed, the server restarts and ends everybody's. */
+#include <libpq-fe.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/enforce/common/server_locations.h"
+#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/postgres/pg_locks.h"
+#include "client/enforce/db/postgres/pg_message.h"
+#include "client/enforce/db/postgres/pg_receive.h"
+#include "client/enforce/db/provisioner/connect.h"
+#include "client/enforce/db/provisioner/limits.h"
+#include "client/enforce/db/provisioner/server.h"
+
+#define STATEMENT_SIZE 4096 /* with all names at their longest, quoted */
+#define STATEMENTS_MAX (256u * 1024)
+#define UNDEFINED_OBJECT "42704"   /* there is no such role */
+#define LOCK_NOT_AVAILABLE "55P03" /* not within LOCK_MS */
+#define OUT_OF_MEMORY "53200"      /* also of the room for locks */
+#define LOCK_MS 300u
+#define RESERVE_AGAIN_MS 30000 /* to connect takes time, in which nothing is ended */
+
+struct faults {
+    server_fault_cb each;
+    void *arg;
+};
+
+struct server {
+    const struct provisioner_database *database;
+    const char *follows; /* its address, if it has the roles from another server; otherwise NULL */
+    PGconn *connection;  /* NULL: none */
+    char identity[SERVER_IDENTITY_SIZE];
+    char state[6];          /* SQLSTATE of the last refusal */
+    struct server *reserve; /* a second connection, while anybody has a role: see stand_by(); NULL: none */
+    int64_t reserve_due_ms;
+};
+
+static struct server *open_server(const struct provisioner_database *database, const char *address)
+{
+    struct server *server = mem_calloc(1, sizeof *server);
+    server->database = database;
+    server->follows = address;
+    return server;
+}
+
+static void disconnect(struct server *server)
+{
+    PQfinish(server->connection);
+    server->connection = NULL;
+}
+
+static void close_server(struct server *server)
+{
+    if (server == NULL)
+        return;
+    close_server(server->reserve);
+    disconnect(server);
+    free(server);
+}
+
+/* ---- One message to the server, and its answer in time */
+
+static lapse_result fail(enum lapse_code code, const char *said, struct lapse_error *error)
+{
+    char line[LAPSE_ERROR_MESSAGE_SIZE];
+    pg_one_line(said, line, sizeof line);
+    return lapse_fail(error, code, "PostgreSQL: %s", line);
+}
+
+/* After a question was sent. `out`: to be cleared by the caller; NULL: not wanted. */
+static lapse_result finish(struct server *server, int sent, PGresult **out, struct lapse_error *error)
+{
+    /* The server's own limit comes first. */
+    PGresult *answer =
+        sent ? pg_receive(server->connection, clock_boot_ms() + LIMIT_PROVISIONER_STATEMENT_MS * 5 / 4) : NULL;
+    ExecStatusType status = PQresultStatus(answer);
+    lapse_result result = lapse_ok();
+    server->state[0] = '\0';
+    if (answer == NULL || PQstatus(server->connection) != CONNECTION_OK) {
+        const char *said = PQerrorMessage(server->connection);
+        result = fail(LAPSE_UNAVAILABLE, *said == '\0' ? "no answer in time" : said, error);
+        disconnect(server);
+    } else if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) {
+        const char *state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
+        (void)snprintf(server->state, sizeof server->state, "%s", state == NULL ? "" : state);
+        result = fail(LAPSE_FAILED_PRECONDITION, PQresultErrorMessage(answer), error);
+        if (PQtransactionStatus(server->connection) != PQTRANS_IDLE)
+            disconnect(server); /* which rolls back */
+    }
+    if (lapse_is_ok(result) && out != NULL)
+        *out = answer;
+    else
+        PQclear(answer);
+    return result;
+}
+
+/* Names in our statements are PostgreSQL's own, whatever schemas its users make. */
+static lapse_result connect_server(struct server *server, struct lapse_error *error)
+{
+    char sql[128];
+    if (server->connection != NULL && PQstatus(server->connection) == CONNECTION_OK)
+        return lapse_ok();
+    disconnect(server);
+    lapse_result result = connect_postgresql(server->follows == NULL ? server->database->server : server->follows,
+                                             "lapse provisioner", &server->connection, error);
+    if (!lapse_is_ok(result))
+        return result;
+    (void)snprintf(sql, sizeof sql, "SET statement_timeout = %u; SET lock_timeout = %u; SET search_path = pg_catalog",
+                   LIMIT_PROVISIONER_STATEMENT_MS, LOCK_MS);
+    return finish(server, PQsendQuery(server->connection, sql), NULL, error);
+}
+
+/* One statement, with texts for $1 and $2. */
+static lapse_result ask(struct server *server, const char *sql, const char *first, const char *second, PGresult **rows,
+                        struct lapse_error *error)
+{
+    const char *const values[] = {first, second};
+    int n = first == NULL ? 0 : second == NULL ? 1 : 2;
+    lapse_result result = connect_server(server, error);
+    if (!lapse_is_ok(result))
+        return result;
+    return finish(server, PQsendQueryParams(server->connection, sql, n, NULL, values, NULL, NULL, 0), rows, error);
+}
+
+/* ---- Statements that take no parameters */
+
+struct quoted {
+    char *account, *role; /* identifiers */
+    char *name;           /* the account's, as a literal */
+};
+
+static void free_quoted(struct quoted *quoted)
+{
+    PQfreemem(quoted->account);
+    PQfreemem(quoted->role);
+    PQfreemem(quoted->name);
+}
+
+/* Connected afterwards; `quoted` is to be freed. */
+static lapse_result quote(struct server *server, const struct server_access *access, struct quoted *quoted,
+                          struct lapse_error *error)
+{
+    lapse_result result = connect_server(server, error);
+    if (!lapse_is_ok(result))
+        return result;
+    PGconn *connection = server->connection;
+    struct quoted made = {.account = PQescapeIdentifier(connection, access->account, strlen(access->account)),
+                          .role = PQescapeIdentifier(connection, access->role, strlen(access->role)),
+                          .name = PQescapeLiteral(connection, access->account, strlen(access->account))};
+    if (made.account != NULL && made.role != NULL && made.name != NULL) {
+        *quoted = made;
+        return lapse_ok();
+    }
+    free_quoted(&made);
+    return fail(LAPSE_FAILED_PRECONDITION, "a name can't be written in the connection's encoding", error);
+}
+
+/* Several statements make one message. */
+static lapse_result tell(struct server *server, PGresult **rows, struct lapse_error *error, const char *format, ...)
+    LAPSE_PRINTF(4, 5);
+static lapse_result tell(struct server *server, PGresult **rows, struct lapse_error *error, const char *format, ...)
+{
+    char sql[STATEMENT_SIZE];
+    va_list args;
+    va_start(args, format);
+    int len = vsnprintf(sql, sizeof sql, format, args);
+    va_end(args);
+    CHECK(len >= 0 && (size_t)len < sizeof sql);
+    return finish(server, PQsendQuery(server->connection, sql), rows, error);
+}
+
+/* ---- A connection that works when the server has no room for locks: client/enforce/db/postgres/pg_locks.h */
+
+/* It can't be the one for REVOKE, which has to commit. Without it access ends as well, unless somebody takes all locks. */
+static uint32_t stand_by(struct server *server, bool is_needed)
+{
+    struct lapse_error ignored;
+    PGresult *rows = NULL;
+    if (!is_needed) {
+        close_server(server->reserve);
+        server->reserve = NULL;
+        return 0;
+    }
+    if (server->reserve == NULL)
+        server->reserve = open_server(server->database, server->follows);
+    else if (clock_boot_ms() < server->reserve_due_ms)
+        return PG_LOCKS_GIVE_WAY_MS;
+    struct server *reserve = server->reserve;
+    const bool has_locks = PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS &&
+                           lapse_is_ok(tell(reserve, &rows, &ignored, "%s", pg_locks_in_the_way)) &&
+                           PQntuples(rows) == 0;
+    PQclear(rows);
+    server->reserve_due_ms = clock_boot_ms() + PG_LOCKS_GIVE_WAY_MS / 2;
+    if (!has_locks &&
+        !(lapse_is_ok(connect_server(reserve, &ignored)) &&
+          lapse_is_ok(tell(reserve, NULL, &ignored, "%s%s; COMMIT; BEGIN ISOLATION LEVEL READ COMMITTED; %s",
+                           PQtransactionStatus(reserve->connection) == PQTRANS_IDLE ? "BEGIN; " : "",
+                           pg_locks_no_timeout, pg_locks_take))))
+        server->reserve_due_ms = clock_boot_ms() + RESERVE_AGAIN_MS;
+    return PG_LOCKS_GIVE_WAY_MS;
+}
+
+/* ---- Beginning */
+
+/* A role that somebody has for other reasons would not end with the grant. By the roles that we give they may well have
+ * others: one who may write often has the role of those who read. */
+static lapse_result find_other_way(struct server *server, const struct server_access *access, bool *has_it,
+                                   struct lapse_error *error)
+{
+    static const char sql[] =
+        "SELECT a.rolsuper OR EXISTS (SELECT FROM pg_auth_members m JOIN pg_roles g ON g.oid = m.grantor "
+        "WHERE m.member = a.oid AND g.rolname <> current_user AND pg_has_role(m.roleid, r.oid, 'MEMBER')) "
+        "FROM pg_roles a, pg_roles r WHERE a.rolname = $1 AND r.rolname = $2";
+    PGresult *rows = NULL;
+    lapse_result result = ask(server, sql, access->account, access->role, &rows, error);
+    if (lapse_is_ok(result) && PQntuples(rows) == 0)
+        result =
+            lapse_fail(error, LAPSE_NOT_FOUND, "PostgreSQL has no account %s, or no role %s: CREATE ROLE makes them",
+                       access->account, access->role);
+    else if (lapse_is_ok(result))
+        *has_it = *PQgetvalue(rows, 0, 0) == 't';
+    PQclear(rows);
+    return result;
+}
+
+static lapse_result check_is_free(struct server *server, const struct server_access *access, struct lapse_error *error)
+{
+    bool has_it = false;
+    lapse_result result = find_other_way(server, access, &has_it, error);
+    if (result.code == LAPSE_NOT_FOUND)
+        result.code = LAPSE_FAILED_PRECONDITION;
+    return has_it ? server_refuse_role(access, error) : result;
+}
+
+/* An account with other rights may be an application's, whatever the grant calls it, and so may one that is at work
+ * without any. People still own the tables that they leave behind, so tables count only while somebody is connected. */
+#define HAS_OTHER_RIGHTS                                                                                               \
+    "(a.rolcreaterole OR a.rolcreatedb OR a.rolreplication OR a.rolbypassrls OR EXISTS (SELECT FROM pg_auth_members "  \
+    "m JOIN pg_roles g ON g.oid = m.grantor WHERE m.member = a.oid AND g.rolname <> current_user) OR EXISTS (SELECT "  \
+    "FROM pg_shdepend d WHERE d.refclassid = 'pg_authid'::regclass AND d.refobjid = a.oid AND (d.deptype = 'a' OR "    \
+    "d.deptype = 'o' AND (d.classid IN ('pg_database'::regclass, 'pg_namespace'::regclass) OR EXISTS (SELECT FROM "    \
+    "pg_stat_activity s WHERE s.usesysid = a.oid)))) OR EXISTS (SELECT FROM pg_stat_activity s WHERE s.usesysid = "    \
+    "a.oid AND s.state = 'active' AND s.query_start < now() - interval '1 s'))"
+
+static const char is_nobodys[] =
+    "SELECT FROM pg_roles a WHERE a.rolname = $1 AND CASE WHEN $2 <> '' THEN NOT EXISTS (SELECT FROM pg_roles p WHERE "
+    "p.rolname = $2 AND pg_has_role(a.oid, p.oid, 'MEMBER')) ELSE " HAS_OTHER_RIGHTS " END";
+
+static lapse_result check_is_a_persons(struct server *server, const struct server_access *access,
+                                       struct lapse_error *error)
+{
+    PGresult *rows = NULL;
+    if (access->is_known || provisioner_names_account(server->database, access->account))
+        return lapse_ok();
+    lapse_result result = ask(server, is_nobodys, access->account, server->database->people, &rows, error);
+    if (lapse_is_ok(result) && PQntuples(rows) > 0)
+        result = server_refuse_account(server->database, access, error);
+    PQclear(rows);
+    return result;
+}
+
+static lapse_result admit(struct server *server, const struct server_access *access, struct lapse_error *error)
+{
+    lapse_result result = check_is_free(server, access, error);
+    return lapse_is_ok(result) ? check_is_a_persons(server, access, error) : result;
+}
+
+static lapse_result begin(struct server *server, const struct server_access *access, struct lapse_error *error)
+{
+    struct quoted q;
+    char until[32];
+    (void)stand_by(server, true); /* before anybody can take locks */
+    if (server->follows != NULL)
+        return lapse_ok();
+    lapse_result result = quote(server, access, &q, error);
+    if (!lapse_is_ok(result))
+        return result;
+    /* VALID UNTIL stops passwords only, and only new logins: a net for the time in which no provisioner runs. */
+    time_t deadline_s = (time_t)(access->deadline_ms / 1000) + 1;
+    struct tm tm;
+    if (access->deadline_ms == 0 || gmtime_r(&deadline_s, &tm) == NULL ||
+        strftime(until, sizeof until, "%Y-%m-%d %H:%M:%S+00", &tm) == 0)
+        (void)snprintf(until, sizeof until, "infinity");
+    if (server->database->login)
+        result = tell(server, NULL, error, "GRANT %s TO %s; ALTER ROLE %s LOGIN VALID UNTIL '%s'", q.role, q.account,
+                      q.account, until);
+    else
+        result = tell(server, NULL, error, "GRANT %s TO %s", q.role, q.account);
+    free_quoted(&q);
+    return result;
+}
+
+/* ---- Ending */
+
+#define MICROSECONDS(time) "(extract(epoch FROM " time ") * 1000000)::bigint"
+#define END_SESSIONS                                                                                                   \
+    "SELECT " MICROSECONDS("clock_timestamp()") ", count(pg_terminate_backend(pid)) FROM pg_stat_activity "            \
+                                                "WHERE usename "
+
+static lapse_result write_revoke(const struct server *server, const struct quoted *q, enum server_keeps keeps,
+                                 struct buf *sql)
+{
+    lapse_result result = lapse_ok();
+    if (server->follows != NULL)
+        return result;
+    if (keeps != SERVER_KEEPS_ROLE)
+        result = buf_printf(sql, "REVOKE %s FROM %s; ", q->role, q->account);
+    if (lapse_is_ok(result) && keeps == SERVER_KEEPS_NOTHING && server->database->login)
+        result = buf_printf(sql, "ALTER ROLE %s NOLOGIN; ", q->account);
+    return result;
+}
+
+/* Whoever still has the role at a standby gets in there again. */
+static lapse_result check_has_arrived(struct server *server, const struct server_end *ends, uint32_t n,
+                                      struct lapse_error *error)
+{
+    static const char sql[] = "SELECT FROM pg_auth_members m JOIN pg_roles a ON a.oid = m.member JOIN pg_roles r ON "
+                              "r.oid = m.roleid WHERE a.rolname = $1 AND r.rolname = $2";
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
+        PGresult *rows = NULL;
+        if (ends[i].keeps == SERVER_KEEPS_ROLE)
+            continue;
+        result = ask(server, sql, ends[i].access->account, ends[i].access->role, &rows, error);
+        if (lapse_is_ok(result) && PQntuples(rows) > 0)
+            result = lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s still has the role %s at a standby",
+                                ends[i].access->account, ends[i].access->role);
+        PQclear(rows);
+    }
+    return result;
+}
+
+/* BEGIN; REVOKE ...; COMMIT; SELECT ... WHERE usename IN (...). `is_held`: somebody's open transaction is in the way, which may
+ * be their own, such as of ALTER ROLE dev1 PASSWORD: then the connections end first, too. */
+static lapse_result write_ends(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
+                               struct buf *sql, struct lapse_error *error)
+{
+    struct buf names, revokes;
+    struct quoted q;
+    buf_init(&names, STATEMENTS_MAX);
+    buf_init(&revokes, STATEMENTS_MAX);
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < n && lapse_is_ok(result); i++) {
+        result = quote(server, ends[i].access, &q, error);
+        if (!lapse_is_ok(result))
+            break;
+        result = write_revoke(server, &q, ends[i].keeps, &revokes);
+        if (lapse_is_ok(result))
+            result = buf_printf(&names, "%s%s", i == 0 ? "" : ", ", q.name);
+        free_quoted(&q);
+    }
+    if (lapse_is_ok(result) && is_held)
+        result = buf_printf(sql, END_SESSIONS "IN (%.*s); ", (int)names.len, (const char *)names.data);
+    if (lapse_is_ok(result))
+        result = buf_printf(sql, "BEGIN; %.*sCOMMIT; " END_SESSIONS "IN (%.*s)", (int)revokes.len,
+                            (const char *)revokes.data, (int)names.len, (const char *)names.data);
+    buf_free(&names);
+    buf_free(&revokes);
+    return result;
+}
+
+static lapse_result tell_ends(struct server *server, const struct server_end *ends, uint32_t n, bool is_held,
+                              PGresult **rows, struct lapse_error *error)
+{
+    struct buf sql;
+    buf_init(&sql, 2 * STATEMENTS_MAX);
+    lapse_result result = write_ends(server, ends, n, is_held, &sql, error);
+    if (lapse_is_ok(result))
+        result = finish(server, PQsendQuery(server->connection, (const char *)sql.data), rows, error);
+    buf_free(&sql);
+    return result;
+}
+
+/* Their locks go with their sessions, and the next attempt has room. */
+static void end_by_reserve(struct server *reserve, const struct server_end *ends, uint32_t n)
+{
+    struct lapse_error ignored;
+    for (uint32_t i = 0; i < n && PQtransactionStatus(reserve->connection) == PQTRANS_INTRANS; i++) {
+        struct quoted q;
+        if (!lapse_is_ok(quote(reserve, ends[i].access, &q, &ignored)))
+            continue;
+        (void)tell(reserve, NULL, &ignored, "SELECT pg_stat_clear_snapshot(); " END_SESSIONS "= %s", q.name);
+        free_quoted(&q);
+    }
+}
+
+static lapse_result end(struct server *server, const struct server_end *ends, uint32_t n, int64_t *moment,
+                        struct lapse_error *error)
+{
+    PGresult *rows = NULL;
+    lapse_result result = server->follows == NULL ? lapse_ok() : check_has_arrived(server, ends, n, error);
+    if (lapse_is_ok(result))
+        result = tell_ends(server, ends, n, false, &rows, error);
+    if (!lapse_is_ok(result) && strcmp(server->state, LOCK_NOT_AVAILABLE) == 0)
+        result = tell_ends(server, ends, n, true, &rows, error);
+    /* Without room for locks a statement is refused, and so is a new connection. */
+    if (server->reserve != NULL && (result.code == LAPSE_UNAVAILABLE || strcmp(server->state, OUT_OF_MEMORY) == 0))
+        end_by_reserve(server->reserve, ends, n);
+    /* When the role was dropped there is nothing to take away, but there may be connections. */
+    if (!lapse_is_ok(result) && n == 1 && strcmp(server->state, UNDEFINED_OBJECT) == 0)
+        result = ask(server, END_SESSIONS "= $1", ends->access->account, NULL, &rows, error);
+    if (lapse_is_ok(result))
+        *moment = strtoll(PQgetvalue(rows, 0, 0), NULL, 10);
+    PQclear(rows);
+    return result;
+}
+
+static lapse_result connections(struct server *server, server_connection_cb each, void *arg, struct lapse_error *error)
+{
+    PGresult *rows = NULL;
+    lapse_result result = ask(server,
+                              "SELECT usename, " MICROSECONDS("backend_start") " FROM pg_stat_activity "
+                                                                               "WHERE usename IS NOT NULL",
+                              NULL, NULL, &rows, error);
+    for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++)
+        (void)each(arg, PQgetvalue(rows, i, 0), "", strtoll(PQgetvalue(rows, i, 1), NULL, 10));
+    PQclear(rows);
+    return result;
+}
+
+/* ---- Where access can go on that has no connection here */
+
+/* A sentence for each row of one text. `array`: for $1. */
+static lapse_result report_each(struct server *server, const char *sql, const char *array, const char *before,
+                                const char *after, struct faults *faults, struct lapse_error *error)
+{
+    PGresult *rows = NULL;
+    char sentence[LAPSE_ERROR_MESSAGE_SIZE];
+    lapse_result result = ask(server, sql, array, NULL, &rows, error);
+    for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++) {
+        (void)snprintf(sentence, sizeof sentence, "%s%s%s", before, PQgetvalue(rows, i, 0), after);
+        server_tell(faults->each, faults->arg, sentence);
+    }
+    PQclear(rows);
+    return result;
+}
+
+/* {"dev1","orders_read"} */
+static void append_name(struct buf *array, const char *name)
+{
+    bool is_first = array->len == 0;
+    CHECK(lapse_is_ok(buf_printf(array, "%s\"", is_first ? "{" : ",")));
+    for (; *name != '\0'; name++)
+        CHECK(lapse_is_ok(buf_printf(array, "%s%c", *name == '"' || *name == '\\' ? "\\" : "", *name)));
+    CHECK(lapse_is_ok(buf_printf(array, "\"")));
+}
+
+static const char *end_array(struct buf *array)
+{
+    CHECK(lapse_is_ok(buf_append(array, array->len == 0 ? "{}" : "}", array->len == 0 ? 3 : 2)));
+    return (const char *)array->data;
+}
+
+/* Its address, and while it takes writes its timeline, which changes when a standby takes over. */
+static const char which_server[] =
+    "SELECT concat_ws(' ', inet_server_addr(), inet_server_port(), CASE WHEN NOT pg_is_in_recovery() THEN "
+    "left(pg_walfile_name(pg_current_wal_lsn()), 8) END)";
+
+static lapse_result find_other_servers(struct server *server, struct faults *faults, struct lapse_error *error)
+{
+    struct buf names;
+    char process[16];
+    buf_init(&names, STATEMENTS_MAX);
+    for (uint32_t i = 0; i < server->database->n_servers; i++)
+        append_name(&names, server->database->servers[i].name);
+    lapse_result result = report_each(server, pg_other_standbys, end_array(&names), "the standby ",
+                                      " isn't looked after: write server.NAME = ADDRESS into the file", faults, error);
+    buf_free(&names);
+    (void)snprintf(process, sizeof process, "%d", PQbackendPID(server->connection));
+    return lapse_is_ok(result) ? report_each(server, pg_pooler, process, "", "", faults, error) : result;
+}
+
+/* A user who works as a role can give it a password, and then log in as the role itself. */
+static const char open_roles[] =
+    "SELECT format('whoever had the role %I may log in as it: ALTER ROLE %I NOLOGIN', rolname, rolname) FROM pg_roles "
+    "WHERE rolname = ANY ($1::text[]) AND rolcanlogin AND (rolvaliduntil IS NULL OR rolvaliduntil > now()) UNION ALL "
+    "SELECT format('process %s has logged in as the role %I: SELECT pg_terminate_backend(%s)', pid, usename, pid) FROM "
+    "pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid WHERE usename = ANY ($1::text[]) AND NOT r.rolcanlogin";
+
+/* `sql`: for an array of all roles. */
+static lapse_result find_in_roles(struct server *server, const char *sql, struct faults *faults,
+                                  struct lapse_error *error)
+{
+    struct buf roles;
+    buf_init(&roles, STATEMENTS_MAX);
+    for (uint32_t i = 0; i < server->database->n_roles; i++)
+        append_name(&roles, server->database->roles[i].name);
+    lapse_result result = report_each(server, sql, end_array(&roles), "", "", faults, error);
+    buf_free(&roles);
+    return result;
+}
+
+/* `sql`: for an array of the account and the role. */
+static lapse_result find_of_access(struct server *server, const struct server_access *access, const char *sql,
+                                   const char *before, const char *after, struct faults *faults,
+                                   struct lapse_error *error)
+{
+    struct buf names;
+    buf_init(&names, STATEMENTS_MAX);
+    append_name(&names, access->account);
+    append_name(&names, access->role);
+    lapse_result result = report_each(server, sql, end_array(&names), before, after, faults, error);
+    buf_free(&names);
+    return result;
+}
+
+/* What somebody has left where their own account may create things: it reads on as the role that owns it. A rule makes a view.
+ * And whom a role that may has given another one. */
+static const char left_behind[] =
+    "SELECT format('%s works on with the rights of %I: DROP it, or give it another owner', d.what, r.rolname) FROM "
+    "pg_roles r, LATERAL (SELECT pg_describe_object('pg_proc'::regclass, p.oid, 0) FROM pg_proc p WHERE p.proowner = "
+    "r.oid AND p.prosecdef AND NOT pg_is_other_temp_schema(p.pronamespace) UNION ALL SELECT "
+    "pg_describe_object('pg_class'::regclass, c.oid, 0) FROM pg_class c WHERE c.relowner = r.oid AND c.relhasrules AND "
+    "c.relpersistence <> 't') d(what) WHERE r.rolname = ANY ($1::text[]) UNION ALL "
+    "SELECT format('who had the role %I has given %I to %I: REVOKE %I FROM %I', r.rolname, g.rolname, a.rolname, "
+    "g.rolname, a.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.grantor JOIN pg_roles g ON g.oid = "
+    "m.roleid JOIN pg_roles a ON a.oid = m.member WHERE r.rolname = ANY ($1::text[])";
+
+/* A user who works as a table's owner can grant rights on it, and those remain. A grant to PUBLIC counts while the
+ * account can connect. */
+static const char given_away[] =
+    "SELECT DISTINCT format('%I has given away rights for %s: REVOKE ALL ON %s FROM %s', r.rolname, t.id::regclass, "
+    "t.id::regclass, CASE x.grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(a.rolname) END) FROM pg_roles a, pg_roles r, "
+    "(SELECT oid, relacl FROM pg_class WHERE relacl IS NOT NULL UNION ALL SELECT attrelid, attacl FROM pg_attribute "
+    "WHERE attacl IS NOT NULL) t(id, acl), LATERAL aclexplode(t.acl) x WHERE a.rolname = ($1::text[])[1] AND r.rolname "
+    "= "
+    "($1::text[])[2] AND x.grantor = r.oid AND x.grantee IN (0, a.oid) AND has_database_privilege(a.oid, "
+    "current_database(), 'CONNECT')";
+
+/* It runs as whoever changes the table, an application say, and does what its owner wants. */
+static const char triggers[] =
+    "SELECT format('the trigger %I of %s runs %s, which is %I''s: DROP it', t.tgname, c.oid::regclass, "
+    "p.oid::regprocedure, o.rolname) FROM pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_proc p ON p.oid = "
+    "t.tgfoid JOIN pg_roles o ON o.oid = p.proowner WHERE NOT t.tgisinternal AND o.rolname = ANY ($1::text[]) AND "
+    "c.relowner <> o.oid";
+
+/* A session survives DROP ROLE, and keeps the role that it has set. The server no longer shows its account's name,
+ * and the name may exist again, so the session counts for every account. */
+static const char orphaned_sessions[] = "SELECT format('process %s of a dropped account may still use the role: SELECT "
+                                        "pg_terminate_backend(%s)', pid, pid) "
+                                        "FROM pg_stat_activity WHERE usesysid IS NOT NULL AND usename IS NULL";
+
+/* It may have been given while the grant went on. */
+static lapse_result find_rest(struct server *server, const struct server_access *access, struct faults *faults,
+                              struct lapse_error *error)
+{
+    bool has_it = false;
+    struct lapse_error why;
+    lapse_result result = find_of_access(server, access, pg_prepared_transactions, "the prepared transaction ",
+                                         " goes on", faults, error);
+    if (lapse_is_ok(result))
+        result = find_of_access(server, access, given_away, "", "", faults, error);
+    if (lapse_is_ok(result))
+        result = find_of_access(server, access, triggers, "", "", faults, error);
+    if (lapse_is_ok(result))
+        result = report_each(server, orphaned_sessions, NULL, "", "", faults, error);
+    if (lapse_is_ok(result))
+        result = find_other_way(server, access, &has_it, error);
+    if (has_it && !lapse_is_ok(server_refuse_role(access, &why)))
+        faults->each(faults->arg, why.message);
+    return result;
+}
+
+static lapse_result elsewhere(struct server *server, const struct server_access *access, server_fault_cb each,
+                              void *arg, struct lapse_error *error)
+{
+    struct faults faults = {each, arg};
+    if (access != NULL)
+        return find_rest(server, access, &faults, error);
+    if (server->follows != NULL)
+        return lapse_ok();
+    lapse_result result = find_in_roles(server, open_roles, &faults, error);
+    return lapse_is_ok(result) ? find_in_roles(server, left_behind, &faults, error) : result;
+}
+
+static lapse_result other_servers(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    PGresult *rows = NULL;
+    lapse_result result = ask(server, which_server, NULL, NULL, &rows, error);
+    if (lapse_is_ok(result))
+        server_compare_identity(server->identity, PQgetvalue(rows, 0, 0), each, arg);
+    PQclear(rows);
+    return lapse_is_ok(result) ? find_other_servers(server, &(struct faults){each, arg}, error) : result;
+}
+
+/* ---- Its location */
+
+/* Returns the value of a connection parameter, or its default from the environment. */
+static const char *find_parameter(const PQconninfoOption *options, const char *keyword)
+{
+    for (; options->keyword != NULL; options++)
+        if (strcmp(options->keyword, keyword) == 0) {
+            const char *value =
+                options->val != NULL || options->envvar == NULL ? options->val : getenv(options->envvar);
+            return value == NULL ? "" : value;
+        }
+    return "";
+}
+
+static bool has_local_host(const char *hosts)
+{
+    for (const char *at = hosts; *hosts != '\0' && at != NULL; at = strchr(at, ',')) {
+        at += *at == ',';
+        if (*at == ',' || server_host_is_local(at))
+            return true;
+    }
+    return false;
+}
+
+static bool describe(const char *address, char description[SERVER_DESCRIPTION_SIZE])
+{
+    PQconninfoOption *options = PQconninfoParse(address, NULL);
+    if (options == NULL) { /* It is a database name, or it is invalid and may contain a password. */
+        (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s", strpbrk(address, "=:") ? "" : address);
+        return true;
+    }
+    const char *host = find_parameter(options, "host"), *ip = find_parameter(options, "hostaddr");
+    const char *port = find_parameter(options, "port"), *service = find_parameter(options, "service");
+    const char *user = find_parameter(options, "user");
+    (void)snprintf(description, SERVER_DESCRIPTION_SIZE, "postgresql:%s@%s:%s/%s%s%s", user, *ip != '\0' ? ip : host,
+                   *port != '\0' ? port : "5432", find_parameter(options, "dbname"),
+                   *service != '\0' ? ",service=" : "", service);
+    /* A service file and the default user name belong to this host. */
+    const bool is_local =
+        *service != '\0' || *user == '\0' || (*ip == '\0' && *host == '\0') || has_local_host(*ip != '\0' ? ip : host);
+    PQconninfoFree(options);
+    return is_local;
+}
+
+/* ---- What there is */
+
+/* The provisioner's memberships are those that it has granted itself: others stay. */
+static lapse_result list(struct server *server, server_access_cb each, void *arg, struct lapse_error *error)
+{
+    static const char sql[] = "SELECT a.rolname FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN "
+                              "pg_roles a ON a.oid = m.member "
+                              "JOIN pg_roles g ON g.oid = m.grantor WHERE r.rolname = $1 AND g.rolname = current_user";
+    lapse_result result = lapse_ok();
+    for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++) {
+        struct server_access access = {.is_ours = true};
+        PGresult *rows = NULL;
+        memcpy(access.role, server->database->roles[i].name, sizeof access.role);
+        result = ask(server, sql, access.role, NULL, &rows, error);
+        for (int row = 0; lapse_is_ok(result) && row < PQntuples(rows); row++) {
+            (void)snprintf(access.account, sizeof access.account, "%s", PQgetvalue(rows, row, 0));
+            each(arg, &access);
+        }
+        PQclear(rows);
+    }
+    return result;
+}
+
+/* ---- Whether it can do its work. The server makes the sentences, since it knows what is missing. */
+
+static const char check_self[] =
+    "SELECT format('%I is a superuser: make a role of its own for the provisioner', rolname) FROM pg_roles "
+    "WHERE rolname = current_user AND rolsuper UNION ALL "
+    "SELECT format('%I may not end sessions: GRANT pg_signal_backend TO %I', rolname, rolname) FROM pg_roles "
+    "WHERE rolname = current_user AND NOT pg_has_role(oid, 'pg_signal_backend', 'MEMBER') UNION ALL "
+    "SELECT format('%I does not see who is at work, and where standbys are: GRANT pg_read_all_stats TO %I', rolname, "
+    "rolname) FROM pg_roles WHERE rolname = current_user AND NOT pg_has_role(oid, 'pg_read_all_stats', 'MEMBER')";
+
+static const char check_login[] =
+    "SELECT format('%I may not switch logins: ALTER ROLE %I CREATEROLE, or take login = yes out of the file', rolname, "
+    "rolname) FROM pg_roles WHERE rolname = current_user AND NOT rolcreaterole AND NOT rolsuper";
+
+static const char check_role[] =
+    "SELECT format('there is no role %I: CREATE ROLE %I; GRANT %I TO %I WITH ADMIN OPTION', $1::text, $1::text, "
+    "$1::text, current_user) "
+    "WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = $1) UNION ALL "
+    "SELECT format('%I may not give the role %I to others: GRANT %I TO %I WITH ADMIN OPTION', u.rolname, r.rolname, "
+    "r.rolname, u.rolname) FROM pg_roles r, pg_roles u WHERE r.rolname = $1 AND u.rolname = current_user "
+    "AND NOT pg_has_role(u.oid, r.oid, 'MEMBER WITH ADMIN OPTION') UNION ALL "
+    "SELECT format('%I has the role %I for good, by a GRANT of %I: REVOKE %I FROM %I', a.rolname, r.rolname, "
+    "g.rolname, "
+    "r.rolname, a.rolname) FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = "
+    "m.member JOIN pg_roles g ON g.oid = m.grantor "
+    "WHERE r.rolname = $1 AND a.rolcanlogin AND a.rolname <> current_user AND g.rolname <> current_user";
+
+static lapse_result report(struct server *server, const char *sql, const char *role, server_fault_cb each, void *arg,
+                           struct lapse_error *error)
+{
+    PGresult *rows = NULL;
+    lapse_result result = ask(server, sql, role, NULL, &rows, error);
+    for (int i = 0; lapse_is_ok(result) && i < PQntuples(rows); i++)
+        server_tell(each, arg, PQgetvalue(rows, i, 0));
+    PQclear(rows);
+    return result;
+}
+
+static lapse_result check(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    lapse_result result = report(server, check_self, NULL, each, arg, error);
+    if (lapse_is_ok(result))
+        result = other_servers(server, each, arg, error);
+    if (lapse_is_ok(result))
+        result = elsewhere(server, NULL, each, arg, error);
+    if (!lapse_is_ok(result) || server->follows != NULL)
+        return result;
+    if (server->database->login)
+        result = report(server, check_login, NULL, each, arg, error);
+    for (uint32_t i = 0; i < server->database->n_roles && lapse_is_ok(result); i++)
+        result = report(server, check_role, server->database->roles[i].name, each, arg, error);
+    return result;
+}
+
+static lapse_result others(struct server *server, server_fault_cb each, void *arg, struct lapse_error *error)
+{
+    static const char sql[] = "SELECT a.rolname FROM pg_roles a WHERE a.rolcanlogin AND NOT a.rolsuper AND a.rolname "
+                              "<> current_user AND " HAS_OTHER_RIGHTS " ORDER BY 1";
+    return report(server, sql, NULL, each, arg, error);
+}
+
+const struct server_kind server_postgresql = {open_server,  admit,     begin,         end,     SERVER_ENDS_MAX,
+                                              connections,  elsewhere, list,          check,   others,
+                                              close_server, stand_by,  other_servers, describe};

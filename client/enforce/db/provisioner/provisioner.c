@@ -1,0 +1,325 @@
+#include "client/enforce/db/provisioner/provisioner.h"
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "client/limits.h"
+#include "client/enforce/common/point.h"
+#include "client/enforce/db/provisioner/database.h"
+#include "client/enforce/db/provisioner/origin.h"
+#include "client/enforce/db/provisioner/servers.h"
+
+#define END_MS_MAX 1500u     /* for an access to end, before it is reported as failed */
+#define REPORT_MS_MAX 10000u /* for the report, which waits for a statement that is under way */
+
+struct provisioner {
+    struct point point;
+    const char *file;
+    struct provisioner_config *config;
+    struct active_grants grants;
+    _Atomic(bool) has_databases; /* callbacks may look at them */
+    struct database *databases[LIMIT_PROVISIONER_DATABASES];
+    _Atomic(bool) wants_scan;     /* on_scan was called, and the databases have not received the request yet */
+    _Atomic(uint32_t) n_scanning; /* databases whose scan is not complete */
+    struct scanner *scanners[LIMIT_PROVISIONER_DATABASES]; /* NULL: a program switches access there */
+};
+
+/* ---- What the guard calls back, on its own thread */
+
+static void look(struct provisioner *provisioner)
+{
+    for (uint32_t i = 0; provisioner->has_databases && i < provisioner->config->n_databases; i++)
+        database_look(provisioner->databases[i]);
+}
+
+/* The guard can request a scan before the databases exist. */
+static void start_scan_if_wanted(struct provisioner *provisioner)
+{
+    if (!provisioner->has_databases || !atomic_exchange(&provisioner->wants_scan, false))
+        return;
+    provisioner->n_scanning = provisioner->config->n_databases;
+    for (uint32_t i = 0; i < provisioner->config->n_databases; i++)
+        database_scan(provisioner->databases[i]);
+}
+
+static void on_scan(void *point)
+{
+    struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    provisioner->wants_scan = true;
+    start_scan_if_wanted(provisioner);
+}
+
+static void on_state(void *point, enum lapse_guard_state state, const char *message)
+{
+    (void)state, (void)message;
+    look(CONTAINER_OF(point, struct provisioner, point));
+}
+
+static void on_grant(void *point, const struct lapse_grant *grant)
+{
+    struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    active_grants_take(&provisioner->grants, grant);
+    look(provisioner);
+}
+
+static void on_grant_gone(void *point, const char *grant)
+{
+    active_grants_remove(&CONTAINER_OF(point, struct provisioner, point)->grants, grant);
+}
+
+/* ---- What the point calls back */
+
+static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+{
+    const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    struct provisioner_config *fresh = mem_calloc(1, sizeof *fresh);
+    lapse_result result = provisioner_config_load(provisioner->file, fresh, error);
+    if (lapse_is_ok(result))
+        result = point_config_check(&fresh->point, error);
+    if (lapse_is_ok(result)) {
+        provisioner_config_take_live(provisioner->config, fresh, changed, held);
+        log_setup(fresh->point.log_level, fresh->point.log_format, STDERR_FILENO);
+        for (uint32_t i = 0; i < provisioner->config->n_databases; i++)
+            scanner_update(provisioner->scanners[i], provisioner_standing_target(provisioner->config, i));
+    }
+    free(fresh);
+    return result;
+}
+
+static void on_stop(struct point *point, int signal)
+{
+    (void)signal;
+    log_info("stopping; roles stay as they are");
+    uv_stop(&point->loop);
+}
+
+/* A locked point has no successor, so it exits only after it has removed its roles. */
+static void on_tick(struct point *point)
+{
+    const struct provisioner *provisioner = CONTAINER_OF(point, struct provisioner, point);
+    struct lapse_guard_status status;
+    if (!point->put_out)
+        return;
+    lapse_guard_get_status(point->guard, &status);
+    for (uint32_t i = 0; status.is_locked && i < provisioner->config->n_databases; i++)
+        if (!database_is_cleared(provisioner->databases[i]))
+            return;
+    uv_stop(&point->loop);
+}
+
+static void add_catalog(struct point *point, struct point_catalog *served)
+{
+    const struct provisioner_config *config = CONTAINER_OF(point, struct provisioner, point)->config;
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        point_catalog_add(served, config->databases[i].resource, config->databases[i].roles,
+                          config->databases[i].n_roles);
+}
+
+static void write_metrics(void *point, struct exposition *page)
+{
+    scanners_write_metrics(CONTAINER_OF(point, struct provisioner, point)->scanners, LIMIT_PROVISIONER_DATABASES, page);
+}
+
+/* ---- From beginning to end */
+
+static lapse_result begin(struct provisioner *provisioner, bool accept_new_history, struct lapse_error *error)
+{
+    const struct provisioner_config *config = provisioner->config;
+    const char *scope[LIMIT_PROVISIONER_DATABASES];
+    struct server_locations locations = {0};
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        scope[i] = config->databases[i].resource;
+        servers_add_locations(&config->databases[i], &locations);
+    }
+    server_locations_fit(&locations);
+    const struct point_options options = {
+        .config = &config->point,
+        .accept_new_history = accept_new_history,
+        .guard = {.scope = scope,
+                  .n_scope = config->n_databases,
+                  .locations = locations.items,
+                  .n_locations = locations.n,
+                  .ends = LAPSE_POINT_ENDS_SESSIONS,
+                  .misses_use = true, /* people log in at the server, which is only looked at from time to time */
+                  /* Less than the lease, after which the cluster records a failure by itself, without our reason. */
+                  .session_end_ms = (uint32_t)min_i64(config->point.lease_ms * 5 / 6, REPORT_MS_MAX)},
+        .callbacks = {.guard = {.on_state = on_state,
+                                .on_end_session = database_on_end_session,
+                                .on_move_session = database_on_move_session,
+                                .on_grant = on_grant,
+                                .on_grant_gone = on_grant_gone,
+                                .on_scan = on_scan},
+                      .reload = reload,
+                      .stop = on_stop,
+                      .tick = on_tick,
+                      .tick_ms = 500,
+                      .catalog = add_catalog,
+                      .metrics = write_metrics}};
+    lapse_result result = point_begin(&provisioner->point, &options, error);
+    server_locations_free(&locations);
+    return result;
+}
+
+/* On a database's thread. */
+static void on_scanned(void *arg)
+{
+    struct provisioner *provisioner = arg;
+    if (atomic_fetch_sub(&provisioner->n_scanning, 1) != 1)
+        return;
+    log_info("what an earlier process had left behind is dealt with");
+    lapse_guard_scan_complete(provisioner->point.guard);
+}
+
+lapse_result provisioner_run(const char *file, struct provisioner_config *config, bool accept_new_history,
+                             struct lapse_error *error)
+{
+    struct provisioner provisioner = {.file = file, .config = config};
+    log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    (void)umask(0077);
+    active_grants_init(&provisioner.grants);
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        if (config->databases[i].kind != PROVISIONER_EXEC)
+            provisioner.scanners[i] = scanner_start(provisioner_standing_target(config, i));
+    lapse_result result = begin(&provisioner, accept_new_history, error);
+    if (lapse_is_ok(result)) {
+        for (uint32_t i = 0; i < config->n_databases; i++) {
+            const struct database_options options = {.config = &config->databases[i],
+                                                     .point = &config->point,
+                                                     .guard = provisioner.point.guard,
+                                                     .grants = &provisioner.grants,
+                                                     .end_ms =
+                                                         (uint32_t)min_i64(config->point.lease_ms / 2, END_MS_MAX),
+                                                     .lease_ms = config->point.lease_ms,
+                                                     .on_scanned = on_scanned,
+                                                     .arg = &provisioner};
+            provisioner.databases[i] = database_start(&options);
+        }
+        provisioner.has_databases = true;
+        start_scan_if_wanted(&provisioner);
+        look(&provisioner);
+        result = point_serve(&provisioner.point, error);
+        for (uint32_t i = 0; i < config->n_databases; i++)
+            database_stop(provisioner.databases[i]);
+        point_end(&provisioner.point);
+        for (uint32_t i = 0; i < config->n_databases; i++)
+            database_free(provisioner.databases[i]);
+    }
+    scanners_stop(provisioner.scanners, config->n_databases);
+    active_grants_free(&provisioner.grants);
+    return result;
+}
+
+/* ---- lapse provisioner --check */
+
+struct checking {
+    struct origin origin;
+    bool is_silent; /* the cluster */
+    const struct provisioner_database *database;
+    const char *follower; /* NULL: the first server */
+    provisioner_fault_cb each;
+    void *arg;
+    uint32_t n;
+};
+
+static void on_fault(void *arg, const char *fault)
+{
+    struct checking *checking = arg;
+    char named[LAPSE_ERROR_MESSAGE_SIZE + LIMIT_PROVISIONER_NAME + 16];
+    (void)snprintf(named, sizeof named, "server.%s: %s", checking->follower == NULL ? "" : checking->follower, fault);
+    checking->each(checking->arg, checking->database->name, checking->follower == NULL ? fault : named);
+    checking->n++;
+}
+
+/* Roles that somebody else has given stay, and no grant can end them. */
+static void on_access(void *arg, const struct server_access *found)
+{
+    struct checking *checking = arg;
+    char fault[2 * LIMIT_PROVISIONER_NAME + 128];
+    struct lapse_error error;
+    bool is_a_grant = false;
+    lapse_result result = lapse_ok();
+    if (!found->is_ours && !checking->is_silent)
+        result = origin_is_a_grant(&checking->origin, checking->database, found, &is_a_grant, &error);
+    checking->is_silent = checking->is_silent || !lapse_is_ok(result);
+    if (found->is_ours || is_a_grant)
+        return;
+    (void)snprintf(fault, sizeof fault, "%s has the role %s, which %s: it stays, unless you take it away",
+                   found->account, found->role,
+                   checking->is_silent ? "may be from a grant, but the cluster doesn't answer" : "no grant has given");
+    on_fault(arg, fault);
+}
+
+/* ", app, dev1", cut off where it is full. */
+struct names {
+    const struct provisioner_database *database;
+    char text[512];
+    size_t len;
+};
+
+static void append_name(void *arg, const char *name)
+{
+    struct names *names = arg;
+    if (names->len < sizeof names->text && !provisioner_names_account(names->database, name))
+        names->len += (size_t)snprintf(names->text + names->len, sizeof names->text - names->len, ", %s", name);
+    if (names->len >= sizeof names->text)
+        memcpy(names->text + sizeof names->text - 4, "...", 4);
+}
+
+/* Every server with an application has some, so that isn't a fault. */
+static lapse_result tell_who_gets_nothing(struct checking *checking, struct server *server, struct lapse_error *error)
+{
+    const struct server_kind *kind = server_kind_of(checking->database);
+    struct names names = {.database = checking->database};
+    char said[sizeof names.text + 256];
+    if (kind->others == NULL || *checking->database->people != '\0')
+        return lapse_ok();
+    lapse_result result = kind->others(server, append_name, &names, error);
+    if (!lapse_is_ok(result) || names.len == 0)
+        return result;
+    (void)snprintf(said, sizeof said,
+                   "grants have no effect for accounts with other rights, which may be applications': %s. For a "
+                   "person's write account.NAME = user:NAME into [database %s], or see people in lapse-provisioner(5)",
+                   names.text + 2, checking->database->name);
+    checking->each(checking->arg, checking->database->name, said);
+    return result;
+}
+
+/* `follower` NULL: the first server. */
+static void check_server(struct checking *checking, const struct provisioner_server *follower)
+{
+    struct lapse_error error;
+    const struct server_kind *kind = server_kind_of(checking->database);
+    struct server *server = kind->open(checking->database, follower == NULL ? NULL : follower->address);
+    checking->follower = follower == NULL ? NULL : follower->name;
+    lapse_result result = kind->check(server, on_fault, checking, &error);
+    if (lapse_is_ok(result) && follower == NULL)
+        result = kind->list(server, on_access, checking, &error);
+    if (lapse_is_ok(result) && follower == NULL)
+        result = tell_who_gets_nothing(checking, server, &error);
+    if (!lapse_is_ok(result))
+        on_fault(checking, error.message);
+    kind->close(server);
+}
+
+uint32_t provisioner_check(const struct provisioner_config *config, provisioner_fault_cb each, void *arg)
+{
+    struct checking checking = {.each = each, .arg = arg, .origin = {.point = &config->point}};
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        const struct provisioner_database *database = checking.database = &config->databases[i];
+        check_server(&checking, NULL);
+        for (uint32_t j = 0; j < database->n_servers; j++)
+            if (*database->servers[j].address != '\0')
+                check_server(&checking, &database->servers[j]);
+        if (database->kind != PROVISIONER_EXEC)
+            standing_check(provisioner_standing_target(config, i), each, arg);
+    }
+    origin_close(&checking.origin);
+    return checking.n;
+}

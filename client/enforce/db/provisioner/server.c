@@ -1,0 +1,65 @@
+#include "client/enforce/db/provisioner/server.h"
+
+#include <stdio.h>
+
+#include "base/text.h"
+
+const struct server_kind *server_kind_of(const struct provisioner_database *database)
+{
+    static const struct server_kind *const kinds[] = {
+        [PROVISIONER_POSTGRESQL] = &server_postgresql,
+#ifdef LAPSE_MARIADB
+        [PROVISIONER_MARIADB] = &server_mariadb,
+#endif
+        [PROVISIONER_EXEC] = &server_exec,
+    };
+    return kinds[database->kind];
+}
+
+bool server_access_is_same(const struct server_access *a, const struct server_access *b)
+{
+    return strcmp(a->account, b->account) == 0 && strcmp(a->role, b->role) == 0;
+}
+
+lapse_result server_refuse_account(const struct provisioner_database *database, const struct server_access *access,
+                                   struct lapse_error *error)
+{
+    if (*database->people != '\0')
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s isn't a person's account: it doesn't have the role %s. If it is one, GRANT %s TO %s",
+                          access->account, database->people, database->people, access->account);
+    return lapse_fail(
+        error, LAPSE_FAILED_PRECONDITION,
+        "%s has other rights here, so it may be an application's account, whose connections would end with "
+        "the grant. If it is a person's, write account.%s = %s into [database %s]",
+        access->account, access->account, access->subject, database->name);
+}
+
+lapse_result server_refuse_role(const struct server_access *access, struct lapse_error *error)
+{
+    return lapse_fail(
+        error, LAPSE_FAILED_PRECONDITION,
+        "%s has the role %s anyway, by somebody else's GRANT or as a superuser, so that no grant of Lapse's "
+        "can end it: take it away at the server",
+        access->account, access->role);
+}
+
+void server_tell(server_fault_cb each, void *arg, const char *sentence)
+{
+    char readable[LAPSE_ERROR_MESSAGE_SIZE + TEXT_SHOWN_SIZE], shown[TEXT_SHOWN_SIZE];
+    struct slice rest = slice_str(sentence);
+    size_t len = 0;
+    while (rest.len > 0 && len < LAPSE_ERROR_MESSAGE_SIZE) {
+        (void)text_show(&rest, shown);
+        len += (size_t)snprintf(readable + len, sizeof readable - len, "%s", shown);
+    }
+    readable[len] = '\0';
+    each(arg, readable);
+}
+
+void server_compare_identity(char kept[SERVER_IDENTITY_SIZE], const char *now, server_fault_cb each, void *arg)
+{
+    if (kept[0] != '\0' && strncmp(kept, now, SERVER_IDENTITY_SIZE - 1) != 0)
+        each(arg, "another server has taken over: sessions may go on at the old one");
+    (void)snprintf(kept, SERVER_IDENTITY_SIZE, "%s", now);
+}

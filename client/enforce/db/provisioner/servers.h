@@ -1,0 +1,46 @@
+/* The servers of one database: the first, where roles are given, and its followers, which have the roles from there. A
+ * follower that is silent is left alone for a while, since everybody else would wait for it. */
+#ifndef LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVERS_H
+#define LAPSE_CLIENT_ENFORCE_DB_PROVISIONER_SERVERS_H
+
+#include "client/enforce/common/server_locations.h"
+#include "client/enforce/db/provisioner/limits.h"
+#include "client/enforce/db/provisioner/server.h"
+
+#define SERVERS_MAX (1 + LIMIT_PROVISIONER_SERVERS)
+#define ELSEWHERE_SIZE (LIMIT_RECEIPT_REASON + 1)
+
+struct servers {
+    const struct provisioner_database *config;
+    const struct server_kind *kind;
+    struct {
+        struct server *server;
+        const char *name;          /* of a follower */
+        int64_t again_us;          /* it is silent, and not asked before; 0: it answers */
+        struct lapse_error silent; /* why */
+    } all[SERVERS_MAX];
+    uint32_t n;
+    /* Results of servers_look_elsewhere. A session on another server can outlive the finding, so `unmanaged` is kept. */
+    char remaining[ELSEWHERE_SIZE];  /* ways in which access remained usable at the last successful check */
+    char unmanaged[ELSEWHERE_SIZE];  /* other servers, as they were last found */
+    int64_t unmanaged_us, looked_us; /* times of that finding and of the last successful check; 0: never */
+};
+
+/* Connects to none yet. */
+void servers_open(struct servers *servers, const struct provisioner_database *config);
+void servers_close(struct servers *servers);
+/* Adds the locations that a scan of this database covers: each role on the first server, and each follower. A scan
+ * derives accounts and roles from grants, so each location also includes the settings that determine them. */
+void servers_add_locations(const struct provisioner_database *config, struct server_locations *locations);
+
+/* Why follower `i` isn't to be asked now; NULL: it may be. The first server always may. */
+const struct lapse_error *servers_silence(const struct servers *servers, uint32_t i);
+/* After each question to server `i`. */
+void servers_note(struct servers *servers, uint32_t i, lapse_result result, const struct lapse_error *error);
+
+/* Whether access can go on where no connection is seen; the log is told of news. UNAVAILABLE: one of them didn't answer. */
+lapse_result servers_look_elsewhere(struct servers *servers, struct lapse_error *error);
+/* A server_fault_cb that appends to a text of ELSEWHERE_SIZE. */
+void servers_append(void *text, const char *where);
+
+#endif

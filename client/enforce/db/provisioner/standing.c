@@ -1,0 +1,99 @@
+/* How the provisioner looks for standing access: at the first server of a database, since the others have its accounts. */
+#include <libpq-fe.h>
+#ifdef LAPSE_MARIADB
+#include <mysql.h>
+#endif
+
+#include "client/limits.h"
+#include "client/enforce/db/provisioner/connect.h"
+#include "client/enforce/db/provisioner/origin.h"
+#include "client/enforce/db/provisioner/provisioner.h"
+#include "client/enforce/db/scanner/servers.h"
+
+#ifdef LAPSE_MARIADB
+#define BY_HAND_MAX (512u * 1024)
+
+/* Who has one of Lapse's roles at MariaDB from somebody else. A server that was started again has lost the provisioner's
+ * traces; then an active grant explains a role. One that has ended doesn't: a role that was known to be somebody else's stays. */
+struct by_hand {
+    const struct provisioner_database *database;
+    struct origin origin;
+    struct buf list;
+    lapse_result result;
+    struct lapse_error error;
+};
+
+static void on_access(void *arg, const struct server_access *found)
+{
+    struct by_hand *by_hand = arg;
+    bool is_a_grant = false;
+    if (found->is_ours || !lapse_is_ok(by_hand->result))
+        return;
+    by_hand->result = origin_is_a_grant(&by_hand->origin, by_hand->database, found, &is_a_grant, &by_hand->error);
+    if (lapse_is_ok(by_hand->result) && !is_a_grant &&
+        !lapse_is_ok(standing_add_by_hand(&by_hand->list, found->account, found->role)))
+        by_hand->result = lapse_fail(&by_hand->error, LAPSE_RESOURCE_EXHAUSTED, "too many accounts have them by hand");
+}
+
+static lapse_result look_at_mariadb(const struct provisioner_database *database, const struct point_config *point,
+                                    const struct standing_own *own, struct findings *findings,
+                                    struct lapse_error *error)
+{
+    struct by_hand by_hand = {
+        .database = database, .origin = {.point = point, .only_active = true}, .result = lapse_ok()};
+    struct server *server = server_mariadb.open(database, NULL);
+    MYSQL *connection = NULL;
+    buf_init(&by_hand.list, BY_HAND_MAX);
+    lapse_result result = server_mariadb.list(server, on_access, &by_hand, error);
+    server_mariadb.close(server);
+    origin_close(&by_hand.origin);
+    if (lapse_is_ok(result) && !lapse_is_ok(by_hand.result))
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "it isn't known who has Lapse's roles from a grant: %s",
+                            by_hand.error.message);
+    if (lapse_is_ok(result))
+        result = connect_mariadb(database->server, LIMIT_STANDING_STATEMENT_MS / 1000, &connection, error);
+    if (lapse_is_ok(result)) {
+        result = standing_scan_mariadb(connection, own, buf_slice(&by_hand.list), findings, error);
+        mysql_close(connection);
+    }
+    buf_free(&by_hand.list);
+    return result;
+}
+#endif
+
+static lapse_result look(const void *section, const struct point_config *point, struct findings *findings,
+                         struct lapse_error *error)
+{
+    const struct provisioner_database *database = section;
+    const struct standing_own own = {database->roles, database->n_roles, .gives_roles = true,
+                                     .switches_logins = database->login, .people = database->people};
+    PGconn *connection = NULL;
+#ifdef LAPSE_MARIADB
+    if (database->kind == PROVISIONER_MARIADB)
+        return look_at_mariadb(database, point, &own, findings, error);
+#else
+    (void)point;
+#endif
+    lapse_result result = connect_postgresql(database->server, "lapse provisioner: scan", &connection, error);
+    if (lapse_is_ok(result))
+        result = standing_scan_postgresql(connection, &own, findings, error);
+    PQfinish(connection);
+    return result;
+}
+
+static bool subject_of(const void *section, const char *account, char out[LIMIT_SUBJECT + 1])
+{
+    return provisioner_subject_of(section, account, out);
+}
+
+struct standing_target provisioner_standing_target(const struct provisioner_config *config, uint32_t i)
+{
+    const struct provisioner_database *database = &config->databases[i];
+    static const struct standing_program program = {"provisioner",
+                                                    sizeof *database,
+                                                    offsetof(struct provisioner_database, resource),
+                                                    offsetof(struct provisioner_database, standing),
+                                                    look,
+                                                    subject_of};
+    return (struct standing_target){&program, database, &config->point};
+}

@@ -1,0 +1,316 @@
+/* lapse proxy --check: what would let somebody past the proxy, or keep it from its work. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "base/log.h"
+#include "client/limits.h"
+#include "client/enforce/db/postgres/pg_elsewhere.h"
+#include "client/enforce/db/proxy/proxy.h"
+#include "client/enforce/db/proxy/server.h"
+
+/* A balancer that leads connections to several servers shows itself by then. */
+#define CONNECTIONS 6
+
+struct checking {
+    const struct proxy_database *database;
+    proxy_fault_cb each;
+    void *arg;
+    uint32_t n;
+    bool asks_only;   /* by one connection */
+    char known[4096]; /* standbys that somebody has named: an array of PostgreSQL */
+};
+
+static void fault(struct checking *checking, const char *format, ...) LAPSE_PRINTF(2, 3);
+static void fault(struct checking *checking, const char *format, ...)
+{
+    char text[3 * LAPSE_ERROR_MESSAGE_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    checking->each(checking->arg, checking->database->name, text);
+    checking->n++;
+}
+
+/* ---- Roles */
+
+/* Each asks for faults of role $1, one a row; $2 is the role that ends sessions. */
+static const char *const of_role[] = {
+    "select 'the role ' || $1 || ' does not exist: CREATE ROLE ' || quote_ident($1) || ' LOGIN'"
+    " where not exists (select from pg_roles where rolname = $1) and $2 <> ''",
+    "select 'the role ' || $1 || ' may do more than work in the database: ALTER ROLE ' || quote_ident($1) ||"
+    " ' NOSUPERUSER NOCREATEROLE NOCREATEDB NOREPLICATION NOBYPASSRLS'"
+    " from pg_roles where rolname = $1 and $2 <> '' and (rolsuper or rolcreaterole or rolcreatedb or rolreplication or"
+    " rolbypassrls)",
+    "select 'the role ' || $1 || ' is a member of ' || m.roleid::regrole || ', and can become that: REVOKE ' ||"
+    " m.roleid::regrole || ' FROM ' || quote_ident($1)"
+    " from pg_auth_members m join pg_roles r on r.oid = m.member where r.rolname = $1 and $2 <> ''",
+    "select 'the role ' || $1 || ' has been given settings that concern everybody who uses it (' ||"
+    " array_to_string(s.setconfig, ', ') || '): ALTER ROLE ' || quote_ident($1) || ' RESET ALL'"
+    " from pg_db_role_setting s join pg_roles r on r.oid = s.setrole where r.rolname = $1 and $2 <> ''",
+    /* A role can change its own password, but not until when that is valid. */
+    "select 'whoever has worked as ' || $1 || ' can have given it a password, and needs no proxy then: ALTER ROLE ' ||"
+    " quote_ident($1) || ' VALID UNTIL ''1970-01-01'''"
+    " from pg_roles where rolname = $1 and $2 <> '' and (rolvaliduntil < now()) is not true",
+    /* Up to PostgreSQL 14 whoever works as a role can grant it. From 16 on its maker is a member that administers it
+     * only. */
+    "select string_agg(m.member::regrole::text, ', ') || ' can become ' || $1 || ' without the proxy: REVOKE ' ||"
+    " quote_ident($1) || ' FROM ' || string_agg(m.member::regrole::text, ', ')"
+    " from pg_auth_members m join pg_roles r on r.oid = m.roleid, to_jsonb(m) j where r.rolname = $1 and $2 <> ''"
+    " and coalesce((j->>'set_option')::bool or (j->>'inherit_option')::bool, true)",
+};
+/* Objects created as role $1 remain when their creator's access has ended. That is right for an action that is meant to
+ * create. */
+static const char *const of_what_stays[] = {
+    "select 'what is created as ' || $1 || ' stays, in ' || string_agg(place, ', ') ||"
+    " ': unless its action is meant to create, REVOKE CREATE there from it and from PUBLIC'"
+    " from pg_roles r, lateral (select 'schema ' || quote_ident(nspname) from pg_namespace"
+    " where has_schema_privilege(r.oid, oid, 'CREATE') and nspname !~ '^pg_' union all select 'database ' ||"
+    " quote_ident(current_database()) where has_database_privilege(r.oid, current_database(), 'CREATE')) p(place)"
+    " where rolname = $1 and $2 <> ''",
+    "select 'created as ' || $1 || ', and still there: ' || string_agg(what, ', ')"
+    " from pg_roles r, lateral (select pg_describe_object(classid, objid, objsubid) from pg_shdepend"
+    " where refclassid = 'pg_authid'::regclass and refobjid = r.oid and deptype = 'o'"
+    " and dbid = (select oid from pg_database where datname = current_database())) d(what)"
+    " where rolname = $1 and $2 <> '' and what !~ ' pg_temp_'",
+    /* GRANT ALL gives it. The server doesn't know who has made a trigger. */
+    "select 'whoever works as ' || $1 || ' can leave triggers behind, which run for everybody who writes, on ' ||"
+    " min(c.oid::regclass::text) || case when count(*) > 1 then ' and ' || count(*) - 1 || ' more' else '' end ||"
+    " ': REVOKE TRIGGER there from it and from PUBLIC' from pg_roles r, pg_class c where r.rolname = $1 and $2 <> ''"
+    " and c.relkind in ('r', 'p', 'v', 'f') and c.relowner <> r.oid and c.relnamespace::regnamespace::text !~ '^pg_'"
+    " and has_table_privilege(r.oid, c.oid, 'TRIGGER') having count(*) > 0",
+};
+static const char *const of_control[] = {
+    "select $1 || ' can''t end sessions: GRANT pg_signal_backend TO ' || quote_ident($1)"
+    " where not pg_has_role($1, 'pg_signal_backend', 'member') and $2 <> ''",
+    "select 'PostgreSQL ' || current_setting('server_version') || ' is too old: 14 or later'"
+    " where current_setting('server_version_num')::int < 140000 and $1 <> '' and $2 <> ''",
+};
+
+static void ask_each(struct checking *checking, PGconn *server, const char *const *questions, size_t n,
+                     const char *role)
+{
+    char answer[LAPSE_ERROR_MESSAGE_SIZE];
+    struct lapse_error error;
+    const char *const parameters[] = {role, checking->database->control};
+    for (size_t i = 0; i < n; i++) {
+        if (!lapse_is_ok(server_ask(server, questions[i], parameters, 2, answer, sizeof answer, &error)))
+            fault(checking, "%s", error.message);
+        else if (answer[0] != '\0')
+            fault(checking, "%s", answer);
+    }
+}
+
+/* The proxy's way in must not be one that people can take. */
+static void check_login(struct checking *checking, const char *role)
+{
+    PGconn *server = NULL;
+    struct lapse_error error;
+    const struct server_login login = {.role = role, .application = "lapse proxy: check", .for_people = true};
+    if (!lapse_is_ok(server_connect(checking->database, &login, &server, &error))) {
+        fault(checking, "%s", error.message);
+    } else if (PQconnectionUsedPassword(server)) {
+        fault(checking,
+              "the proxy is let in as %s by a password, which whoever works as it can change, and use without "
+              "the proxy: let it in by its certificate, or by the server's socket (peer)",
+              role);
+    }
+    PQfinish(server);
+}
+
+/* ---- Servers: can sessions be ended where they are, and is that the only place? */
+
+/* `at`: as for server_login. NULL: it is a fault. */
+static PGconn *connect_as_control(struct checking *checking, const char *at)
+{
+    PGconn *server = NULL;
+    struct lapse_error error;
+    const struct server_login login = {
+        .role = checking->database->control, .application = "lapse proxy: check", .at = at};
+    if (lapse_is_ok(server_connect(checking->database, &login, &server, &error)))
+        return server;
+    fault(checking, "%s: %s", *at == '\0' ? checking->database->server : at, error.message);
+    return NULL;
+}
+
+/* All rows as one text. True: there are some. */
+static bool ask(struct checking *checking, PGconn *server, const char *sql, const char *parameter, char *answer,
+                size_t size)
+{
+    char all[2048];
+    struct lapse_error error;
+    (void)snprintf(all, sizeof all, "with found(name) as (%s) select string_agg(name, ', ') from found", sql);
+    if (lapse_is_ok(server_ask(server, all, &parameter, parameter == NULL ? 0 : 1, answer, size, &error)))
+        return answer[0] != '\0';
+    fault(checking, "%s", error.message);
+    return false;
+}
+
+static bool is_pooled(struct checking *checking, PGconn *server)
+{
+    char pid[16], answer[LAPSE_ERROR_MESSAGE_SIZE];
+    (void)snprintf(pid, sizeof pid, "%d", PQbackendPID(server));
+    if (!ask(checking, server, pg_pooler, pid, answer, sizeof answer))
+        return false;
+    fault(checking, "sessions can't be ended: %s. Let `server` name the server itself", answer);
+    return true;
+}
+
+static bool is_over_network(struct checking *checking, PGconn *server)
+{
+    static const char sql[] = "select host(inet_server_addr()) where inet_client_addr() is not null";
+    char address[64];
+    if (!proxy_database_is_beside(checking->database) || !ask(checking, server, sql, NULL, address, sizeof address))
+        return false;
+    fault(checking, "the socket leads over the network, to %s: name that server as HOST:PORT", address);
+    return true;
+}
+
+static bool is_balanced(struct checking *checking, PGconn *first)
+{
+    PGconn *others[CONNECTIONS] = {NULL};
+    char which[96], other[96];
+    bool differs = false, known = ask(checking, first, pg_which_server, NULL, which, sizeof which);
+    for (int i = 0; i < CONNECTIONS && known && !differs; i++) {
+        others[i] = connect_as_control(checking, "");
+        known = others[i] != NULL && ask(checking, others[i], pg_which_server, NULL, other, sizeof other);
+        differs = known && strcmp(which, other) != 0;
+    }
+    for (int i = 0; i < CONNECTIONS; i++)
+        PQfinish(others[i]);
+    if (differs)
+        fault(checking,
+              "%s leads to several servers: there is a balancer in between, and sessions may be where they can't "
+              "be ended. Let `server` name the servers themselves, with commas between them",
+              checking->database->server);
+    return differs;
+}
+
+static void each_server(struct checking *checking, void (*look)(struct checking *checking, PGconn *server))
+{
+    char at[AGENT_PATH_SIZE];
+    const char *servers = checking->database->server;
+    while (*servers != '\0') {
+        size_t len = strcspn(servers, ",");
+        (void)snprintf(at, sizeof at, "%.*s", (int)len, servers);
+        PGconn *server = connect_as_control(checking, at);
+        if (server != NULL)
+            look(checking, server);
+        PQfinish(server);
+        servers += len + (servers[len] == ',');
+    }
+}
+
+static void know_address(struct checking *checking, PGconn *server)
+{
+    char address[64];
+    (void)server_add_name(checking->known, sizeof checking->known, slice_str(PQhost(server)));
+    if (ask(checking, server, "select host(inet_server_addr())", NULL, address, sizeof address))
+        (void)server_add_name(checking->known, sizeof checking->known, slice_str(address));
+}
+
+static void find_standbys(struct checking *checking, PGconn *server)
+{
+    char names[LAPSE_ERROR_MESSAGE_SIZE];
+    if (ask(checking, server, pg_other_standbys, checking->known, names, sizeof names))
+        fault(checking,
+              "there are standbys, which have the same roles, and where this proxy ends nothing: %s. See that their "
+              "pg_hba.conf lets nobody in either, and name them: standbys = ADDRESS",
+              names);
+}
+
+static void find_prepared(struct checking *checking, PGconn *server)
+{
+    char answer[LAPSE_ERROR_MESSAGE_SIZE], roles[SERVER_NAMES_SIZE(LIMIT_DATABASE_ROLES)] = "";
+    for (uint32_t i = 0; i < checking->database->n_roles; i++)
+        (void)server_add_name(roles, sizeof roles, slice_str(checking->database->roles[i].name));
+    if (ask(checking, server, pg_prepared_transactions, roles, answer, sizeof answer))
+        fault(checking, "there are prepared transactions, which hold their locks without a session: %s", answer);
+    if (ask(checking, server, pg_prepared_max, NULL, answer, sizeof answer))
+        fault(checking,
+              "prepared transactions outlive their session, and the proxy has to roll them back: set "
+              "max_prepared_transactions to 0, it is %s",
+              answer);
+}
+
+static void check_database(struct checking *checking)
+{
+    const struct proxy_database *database = checking->database;
+    PGconn *server = NULL;
+    struct lapse_error error;
+    const struct server_login login = {.role = database->control, .application = "lapse proxy: check"};
+    if (!lapse_is_ok(server_connect(database, &login, &server, &error))) {
+        fault(checking, "%s", error.message);
+        return;
+    }
+    ask_each(checking, server, of_control, ARRAY_LEN(of_control), database->control);
+    if (!checking->asks_only && !is_pooled(checking, server) && !is_over_network(checking, server) &&
+        !is_balanced(checking, server)) {
+        checking->known[0] = '\0';
+        server_add_list(checking->known, sizeof checking->known, database->standbys);
+        each_server(checking, know_address);
+        each_server(checking, find_standbys);
+        find_prepared(checking, server);
+    }
+    for (uint32_t i = 0; i < database->n_roles; i++) {
+        ask_each(checking, server, of_role, ARRAY_LEN(of_role), database->roles[i].name);
+        if (checking->asks_only)
+            continue;
+        check_login(checking, database->roles[i].name);
+        /* Worth knowing, but not a fault. */
+        uint32_t n = checking->n;
+        ask_each(checking, server, of_what_stays, ARRAY_LEN(of_what_stays), database->roles[i].name);
+        checking->n = n;
+    }
+    PQfinish(server);
+}
+
+static uint32_t check_all(const struct proxy_config *config, struct checking *checking)
+{
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        checking->database = &config->databases[i];
+        check_database(checking);
+    }
+    return checking->n;
+}
+
+uint32_t proxy_check(const struct proxy_config *config, proxy_fault_cb each, void *arg)
+{
+    const uint32_t n = check_all(config, &(struct checking){.each = each, .arg = arg});
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        standing_check(proxy_standing_target(config, i), each, arg);
+    return n;
+}
+
+/* ---- While the proxy runs */
+
+struct check_job {
+    struct agent_job job;
+    struct proxy_config config;
+};
+
+static void log_fault(void *arg, const char *database, const char *text)
+{
+    (void)arg;
+    log_warn("something at the server lets people past the proxy, or keeps it from its work",
+             LOG_STR("database", database), LOG_STR("error", text));
+}
+
+static void run_check(struct agent_job *job)
+{
+    struct check_job *check = CONTAINER_OF(job, struct check_job, job);
+    (void)check_all(&check->config, &(struct checking){.each = log_fault, .asks_only = true});
+    free(check);
+}
+
+void proxy_check_aside(const struct proxy_config *config, struct worker_pool *pool)
+{
+    struct check_job *check = mem_calloc(1, sizeof *check);
+    check->job.run = run_check;
+    check->config = *config;
+    if (!worker_pool_submit(pool, &check->job))
+        free(check);
+}

@@ -1,0 +1,230 @@
+#include "client/enforce/db/proxy/config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/limits.h"
+#include "client/enforce/db/proxy/limits.h"
+
+/* ---- [proxy] */
+
+static lapse_result set_address(const struct setting *setting, const char *value, void *config,
+                                struct lapse_error *error)
+{
+    static const char scheme[] = "postgresql://";
+    if (strncmp(value, scheme, sizeof scheme - 1) != 0 || strchr(value + sizeof scheme - 1, ':') == NULL ||
+        strpbrk(value + sizeof scheme - 1, "/ ?@") != NULL)
+        return setting_refuse(setting, value, error);
+    return setting_text(setting, value, config, error);
+}
+
+static const struct setting of_proxy[] = {
+#define MEMBER(name) SETTING_MEMBER(struct proxy_config, name)
+    {"proxy", "listen", setting_text, MEMBER(listen), .help = "HOST:PORT, for example 0.0.0.0:6432"},
+    {"proxy", "address", set_address, MEMBER(address), .fallback = "", .accepted = "postgresql://HOST:PORT"},
+    {"proxy", "connections-max", setting_number, MEMBER(connections_max), .fallback = "", .min = 1,
+     .max = LIMIT_PROXY_CONNECTIONS, .live = true},
+    {"proxy", "person-connections-max", setting_number, MEMBER(person_connections_max), .fallback = "", .min = 1,
+     .max = LIMIT_PROXY_CONNECTIONS, .live = true},
+    {.key = NULL},
+#undef MEMBER
+};
+
+/* ---- [database NAME] */
+
+bool proxy_setting_is_name(const char *name)
+{
+    static const char accepted[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.";
+    return *name != '\0' && strspn(name, accepted) == strlen(name);
+}
+
+static lapse_result add_setting(void *config, const char *name, const char *value, struct lapse_error *error)
+{
+    struct proxy_database *database = config;
+    struct proxy_setting *setting = &database->settings[database->n_settings];
+    if (!proxy_setting_is_name(name))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "\"%s\" is not the name of a setting of PostgreSQL", name);
+    if (database->n_settings == LIMIT_PROXY_SETTINGS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u settings", LIMIT_PROXY_SETTINGS);
+    lapse_result result = setting_take_text(name, setting->name, sizeof setting->name, error);
+    if (lapse_is_ok(result))
+        result = setting_take_text(value, setting->value, sizeof setting->value, error);
+    database->n_settings += lapse_is_ok(result);
+    return result;
+}
+
+static lapse_result add_role(void *config, const char *action, const char *value, struct lapse_error *error)
+{
+    struct proxy_database *database = config;
+    return databases_add_role(database->roles, &database->n_roles, LIMIT_DATABASE_NAME, action, value, error);
+}
+
+static const struct setting of_database[] = {
+#define MEMBER(name) SETTING_MEMBER(struct proxy_database, name)
+    {NULL, "resource", databases_set_resource, MEMBER(resource)},
+    {NULL, "server", setting_text, MEMBER(server)},
+    {NULL, "standbys", setting_text, MEMBER(standbys), .live = true},
+    {NULL, "database", setting_text, MEMBER(database)},
+    {NULL, "control-role", setting_text, MEMBER(control), .fallback = "lapse_proxy"},
+    {NULL, "certificate", setting_text, MEMBER(certificate), .live = true},
+    {NULL, "key", setting_text, MEMBER(key), .live = true},
+    {NULL, "authorities", setting_text, MEMBER(authorities), .live = true},
+    {NULL, "password-file", setting_text, MEMBER(passwords), .live = true},
+    {NULL, "statements", setting_text, MEMBER(statements)},
+    {NULL, "statement-values", setting_switch, MEMBER(keeps_values), .live = true},
+    {NULL, "role.", NULL, SETTING_MEMBERS(struct proxy_database, n_roles, roles), .add = add_role, .live = true},
+    {NULL, "set.", NULL, SETTING_MEMBERS(struct proxy_database, n_settings, settings), .add = add_setting,
+     .live = true},
+    {NULL, "user", setting_text, MEMBER(user), .fallback = DATABASES_NAME, .live = true},
+    STANDING_SETTINGS(struct proxy_database),
+    {.key = NULL},
+#undef MEMBER
+};
+
+static struct databases databases_of(struct proxy_config *config)
+{
+    return (struct databases){.program = "proxy",
+                              .table = of_database,
+                              .first = config->databases,
+                              .size = sizeof config->databases[0],
+                              .n = &config->n_databases,
+                              .n_max = LIMIT_PROXY_DATABASES,
+                              .name_max = LIMIT_DATABASE_NAME};
+}
+
+static lapse_result get_database(void *config, const char *name, uint32_t line, void **item, struct lapse_error *error)
+{
+    const struct databases databases = databases_of(config);
+    lapse_result result = databases_get(&databases, name, item, error);
+    struct proxy_database *database = *item;
+    if (lapse_is_ok(result) && database->line == 0) {
+        database->line = line;
+        (void)snprintf(database->database, sizeof database->database, "%s", name);
+    }
+    return result;
+}
+
+/* ---- The file */
+
+bool proxy_database_is_beside(const struct proxy_database *database)
+{
+    return strncmp(database->server, "unix:/", 6) == 0;
+}
+
+static const char *missing_in(const struct proxy_database *database)
+{
+    if (*database->resource == '\0')
+        return "resource must be set: of which resource is this the database?";
+    if (*database->server == '\0')
+        return "server must be set: unix:/run/postgresql/.s.PGSQL.5432, or HOST:PORT";
+    if (proxy_database_is_beside(database) && strstr(database->server, "/.s.PGSQL.") == NULL)
+        return "server: PostgreSQL's socket is called .s.PGSQL.PORT: unix:/run/postgresql/.s.PGSQL.5432";
+    if (!proxy_database_is_beside(database) && strchr(database->server, ':') == NULL)
+        return "server: a port is missing: HOST:PORT";
+    if (!proxy_database_is_beside(database) && *database->authorities == '\0')
+        return "authorities must be set: which authority has signed the server's certificate?";
+    return database->n_roles == 0 ? "role.ACTION must be set: which role does an action stand for?" : NULL;
+}
+
+static lapse_result complete(const char *file, const struct proxy_config *config, struct lapse_error *error)
+{
+    if (strchr(config->listen, ':') == NULL)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "%s: proxy.listen must be set: HOST:PORT, for example "
+                          "0.0.0.0:6432",
+                          file);
+    if (config->n_databases == 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [database NAME]: nothing to do",
+                          file);
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        const struct proxy_database *database = &config->databases[i];
+        if (missing_in(database) != NULL)
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: database %s: %s", file, database->line,
+                              database->name, missing_in(database));
+    }
+    return lapse_ok();
+}
+
+lapse_result proxy_config_load(const char *file, struct proxy_config *config, struct lapse_error *error)
+{
+    struct proxy_config *made = mem_calloc(1, sizeof *made);
+    const struct settings_part parts[] = {
+        {of_proxy, made, .last_counts = true},
+        {of_database, made, .prefix = "database ", .get = get_database, .last_counts = true}};
+    made->connections_max = LIMIT_PROXY_CONNECTIONS_DEFAULT;
+    made->person_connections_max = LIMIT_PROXY_PERSON_CONNECTIONS_DEFAULT;
+    lapse_result result = point_config_load(file, parts, ARRAY_LEN(parts), &made->point, error);
+    if (lapse_is_ok(result))
+        result = point_config_resolve_stale(file, &made->point, END_WHEN_STALE_YES, error);
+    if (lapse_is_ok(result))
+        result = complete(file, made, error);
+    if (lapse_is_ok(result))
+        *config = *made;
+    free(made);
+    return result;
+}
+
+/* ---- A running proxy */
+
+static bool has_all_roles(const struct proxy_database *database, const struct proxy_database *other)
+{
+    for (uint32_t i = 0; i < other->n_roles; i++) {
+        uint32_t j = 0;
+        while (j < database->n_roles && strcmp(database->roles[j].name, other->roles[i].name) != 0)
+            j++;
+        if (j == database->n_roles)
+            return false;
+    }
+    return true;
+}
+
+/* The registered locations name the roles that another proxy must scan, so a session must not use any other role. */
+static void hold_unregistered_roles(const struct proxy_database *running, const struct proxy_database *registered,
+                                    struct proxy_config *fresh, struct buf *held)
+{
+    char section[sizeof "database " + sizeof running->name];
+    for (struct proxy_database *each = fresh->databases; each < fresh->databases + fresh->n_databases; each++) {
+        if (strcmp(each->name, running->name) != 0 || has_all_roles(registered, each))
+            continue;
+        each->n_roles = running->n_roles;
+        memcpy(each->roles, running->roles, sizeof each->roles);
+        (void)snprintf(section, sizeof section, "database %s", running->name);
+        settings_append_name(held, section, "role.");
+    }
+}
+
+void proxy_config_take_live(struct proxy_config *config, const struct proxy_config *registered,
+                            struct proxy_config *fresh, struct buf *changed, struct buf *held)
+{
+    for (uint32_t i = 0; i < config->n_databases; i++)
+        hold_unregistered_roles(&config->databases[i], &registered->databases[i], fresh, held);
+    settings_take_live(point_settings, NULL, &config->point, &fresh->point, changed, held);
+    settings_take_live(of_proxy, NULL, config, fresh, changed, held);
+    const struct databases databases = databases_of(config), others = databases_of(fresh);
+    databases_take_live(&databases, &others, changed, held);
+}
+
+const char proxy_config_example[] = "# lapse proxy FILE; see lapse-proxy(5).\n"
+                                    "\n"
+                                    "[cluster]\n"
+                                    "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
+                                    "certificate = /etc/lapse/proxy.pem\n"
+                                    "key = /etc/lapse/proxy.key\n"
+                                    "authorities = /etc/lapse/ca.pem\n"
+                                    "\n"
+                                    "[point]\n"
+                                    "id = orders-db\n"
+                                    "\n"
+                                    "[proxy]\n"
+                                    "listen = 0.0.0.0:6432\n"
+                                    "# What `lapse connect` is told.\n"
+                                    "address = postgresql://db1.example.com:6432\n"
+                                    "\n"
+                                    "# An action stands for a role at the server; the smallest useful one first.\n"
+                                    "[database orders]\n"
+                                    "resource = db/prod/orders\n"
+                                    "server = unix:/run/postgresql/.s.PGSQL.5432\n"
+                                    "role.read = orders_read\n"
+                                    "role.write = orders_write\n"
+                                    "statements = /var/log/lapse/orders.jsonl\n";

@@ -1,0 +1,23 @@
+/* Rolls back prepared transactions, which outlive their sessions. Each function may block for some seconds. */
+#ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_LEFTOVERS_H
+#define LAPSE_CLIENT_ENFORCE_DB_PROXY_LEFTOVERS_H
+
+#include "client/limits.h"
+#include "client/enforce/db/proxy/places.h"
+
+/* Rolls back the transactions that `role` prepared between two times, in seconds by the server's clock. `until` may be
+ * "infinity". Returns false, and sets `error`, if some are left. */
+bool leftovers_roll_back_role(const struct proxy_database *database, const struct place *place, const char *role,
+                              const char *since, const char *until, struct lapse_error *error);
+
+/* Those that a session can have prepared. */
+struct left_transactions {
+    unsigned role;     /* the server's number of its role */
+    const char *since; /* seconds by the server's clock */
+    bool may_be_others;
+};
+/* Rolls them back. False: some are left, and `error` names them. */
+bool leftovers_roll_back(const struct proxy_database *database, struct place *place,
+                         const struct left_transactions *transactions, struct lapse_error *error);
+
+#endif

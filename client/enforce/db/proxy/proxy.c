@@ -1,0 +1,399 @@
+#include "client/enforce/db/proxy/proxy.h"
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/random.h"
+#include "client/limits.h"
+#include "client/enforce/db/proxy/limits.h"
+#include "client/enforce/db/proxy/scan.h"
+#include "client/enforce/db/proxy/session.h"
+
+/* After a revocation the server has so long to end a session, before the session becomes an exposure. */
+#define SESSION_END_MS 2000u
+
+/* A client that doesn't read has so long to take the last message. */
+#define LAST_WORDS_MS 3000u
+
+/* Time that a stopping proxy gives the watchdogs to terminate or abandon lost sessions. */
+#define LOST_DRAIN_MS 1000
+
+struct proxy {
+    struct point point;
+    const char *file;
+    const struct proxy_config *registered; /* the configuration at the start */
+    struct session_host host;
+    struct tls_identity *identity;
+    struct tls_listener *listener; /* NULL: it has stopped listening */
+    uv_prepare_t before_poll;
+    uv_poll_t watchdogs[LIMIT_PROXY_DATABASES];
+    uint32_t n_watchdogs;
+    struct scanner *scanners[LIMIT_PROXY_DATABASES];
+    struct scan *scans[LIMIT_PROXY_DATABASES];
+    _Atomic(int64_t) scan_requested_us; /* when the guard requested the pending scan; 0: none is pending */
+    int64_t drain_until_ms;             /* lost sessions delay the exit until then */
+    bool has_checked, watchdog_died;
+};
+
+static const struct proxy_config *config_of(const struct proxy *proxy)
+{
+    return &proxy->host.settings->config;
+}
+
+/* ---- What the guard calls back, on its own thread */
+
+static void on_move_session(void *point, struct lapse_guard_session *session, const char *grant)
+{
+    const struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    if (lapse_guard_session_data(session) != NULL)
+        session_on_move(session, grant);
+    else
+        for (uint32_t i = 0; i < LIMIT_PROXY_DATABASES && proxy->host.upstreams[i].open_roles != NULL; i++)
+            open_roles_on_move(proxy->host.upstreams[i].open_roles, session, grant);
+}
+
+static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    const struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    if (lapse_guard_session_data(session) != NULL)
+        session_on_end(session, ending);
+    else
+        for (uint32_t i = 0; i < LIMIT_PROXY_DATABASES && proxy->host.upstreams[i].open_roles != NULL; i++)
+            open_roles_on_end(proxy->host.upstreams[i].open_roles, session);
+}
+
+static void on_scan(void *point)
+{
+    CONTAINER_OF(point, struct proxy, point)->scan_requested_us = clock_boot_us();
+}
+
+/* ---- Databases */
+
+/* Runs the scans that the guard or an open role needs. */
+static void step_scans(struct proxy *proxy)
+{
+    const int64_t requested_us = proxy->scan_requested_us;
+    bool is_complete = requested_us != 0;
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++) {
+        struct open_roles *open_roles = proxy->host.upstreams[i].open_roles;
+        struct scan *scan = proxy->scans[i];
+        open_roles_release(open_roles, scan_verified_us(scan));
+        if (scan_verified_us(scan) < requested_us || open_roles_need_scan(open_roles))
+            scan_step(scan, &proxy->host, requested_us);
+        is_complete = is_complete && scan_verified_us(scan) >= requested_us;
+    }
+    if (!is_complete)
+        return;
+    proxy->scan_requested_us = 0;
+    log_info("what an earlier process had left behind is dealt with");
+    lapse_guard_scan_complete(proxy->point.guard);
+}
+
+/* Checks the servers' settings once, when each watchdog has reached its server. */
+static void check_when_ready(struct proxy *proxy)
+{
+    const char *trouble;
+    bool all = !proxy->has_checked;
+    for (uint32_t i = 0; i < proxy->n_watchdogs && all; i++)
+        all = watchdog_is_ready(proxy->host.upstreams[i].watchdog, &trouble);
+    if (!all)
+        return;
+    proxy->has_checked = true;
+    proxy_check_aside(config_of(proxy), proxy->host.upstreams[0].logins);
+}
+
+static void on_watchdog(uv_poll_t *poll, int status, int events)
+{
+    struct proxy *proxy = poll->data;
+    const char *trouble;
+    bool changed = false;
+    uint32_t i = (uint32_t)(poll - proxy->watchdogs);
+    struct watchdog *watchdog = proxy->host.upstreams[i].watchdog;
+    (void)events;
+    if (status < 0 || !watchdog_listen(watchdog, session_on_word, &changed)) {
+        proxy->watchdog_died = true;
+        (void)uv_poll_stop(poll);
+        return;
+    }
+    check_when_ready(proxy);
+    if (!changed)
+        return;
+    if (watchdog_is_ready(watchdog, &trouble))
+        log_info("sessions can be ended at the server", LOG_STR("database", config_of(proxy)->databases[i].name),
+                 LOG_STR("but_not_at", trouble));
+    else
+        log_warn("sessions can't be ended at the server; nobody is let in",
+                 LOG_STR("database", config_of(proxy)->databases[i].name), LOG_STR("error", trouble));
+}
+
+/* The orders of this turn leave together. A watchdog that has died can't say any more that a session is over, so nobody
+ * waits for that. */
+static void before_poll(uv_prepare_t *prepare)
+{
+    struct proxy *proxy = prepare->data;
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
+        watchdog_flush(proxy->host.upstreams[i].watchdog);
+    if (!proxy->host.draining)
+        return;
+    if (!session_host_is_drained(&proxy->host))
+        proxy->drain_until_ms = 0;
+    else if (proxy->drain_until_ms == 0)
+        proxy->drain_until_ms = clock_boot_ms() + LOST_DRAIN_MS;
+    if (proxy->host.n_sessions == 0 || proxy->watchdog_died ||
+        (proxy->drain_until_ms != 0 && clock_boot_ms() >= proxy->drain_until_ms))
+        uv_stop(prepare->loop);
+}
+
+/* ---- The port */
+
+static lapse_result load_identity(const struct proxy_config *config, struct tls_identity **identity,
+                                  struct lapse_error *error)
+{
+    const struct tls_files files = {
+        .certificate = config->point.certificate, .key = config->point.key, .authorities = config->point.authorities};
+    return tls_identity_load(&files, identity, error);
+}
+
+static lapse_result listen_for_clients(struct proxy *proxy, struct lapse_error *error)
+{
+    const struct proxy_config *config = config_of(proxy);
+    char host[AGENT_PATH_SIZE];
+    const char *colon = strrchr(config->listen, ':');
+    bool bracketed = config->listen[0] == '[';
+    /* A person may page through a result for an hour; the end of their access doesn't wait for that. */
+    const struct tls_options options = {.alpn = "postgresql",
+                                        .stall_timeout_ms = 3600 * 1000,
+                                        .drain_timeout_ms = LAST_WORDS_MS,
+                                        .strangers_max = LIMIT_STRANGERS,
+                                        .opening = session_open_in_clear,
+                                        .foreign_clients = true};
+    (void)snprintf(host, sizeof host, "%.*s", (int)(colon - config->listen) - 2 * bracketed,
+                   config->listen + bracketed);
+    lapse_result result = load_identity(config, &proxy->identity, error);
+    if (lapse_is_ok(result))
+        result = tls_listen(&proxy->point.loop, host, (uint16_t)atoi(colon + 1), TLS_PORT_ALONE, proxy->identity,
+                            &options, session_accept, &proxy->host, &proxy->listener, error);
+    if (lapse_is_ok(result))
+        log_info("listening for clients", LOG_STR("host", host), LOG_U64("port", tls_listener_port(proxy->listener)));
+    return result;
+}
+
+static void on_renewed(struct point *point)
+{
+    struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    struct tls_identity *fresh = NULL;
+    struct lapse_error error;
+    if (!lapse_is_ok(load_identity(config_of(proxy), &fresh, &error)))
+        return; /* the guard has said what is wrong */
+    if (proxy->listener != NULL)
+        tls_listener_set_identity(proxy->listener, fresh);
+    tls_identity_unref(proxy->identity);
+    proxy->identity = fresh;
+}
+
+static void stop_listening(struct proxy *proxy)
+{
+    proxy->host.draining = true;
+    if (proxy->listener != NULL)
+        tls_listener_close(proxy->listener, NULL, NULL);
+    proxy->listener = NULL;
+}
+
+/* ---- What the point calls back */
+
+/* Also for whoever has renamed the files of statements. Open sessions go on with the settings that they began with. */
+static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+{
+    struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    struct proxy_settings *old = proxy->host.settings, *fresh;
+    struct proxy_config *loaded = mem_calloc(1, sizeof *loaded);
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
+        if (proxy->host.upstreams[i].log != NULL &&
+            !lapse_is_ok(statement_log_reopen(proxy->host.upstreams[i].log, error)))
+            log_error("the old file stays in use", LOG_STR("error", error->message));
+    lapse_result result = proxy_config_load(proxy->file, loaded, error);
+    if (lapse_is_ok(result))
+        result = point_config_check(&loaded->point, error);
+    if (lapse_is_ok(result)) {
+        proxy->host.settings = fresh = mem_calloc(1, sizeof *fresh);
+        *fresh = (struct proxy_settings){.config = old->config, .refs = 1};
+        proxy_config_take_live(&fresh->config, proxy->registered, loaded, changed, held);
+        proxy_settings_unref(old);
+        log_setup(fresh->config.point.log_level, fresh->config.point.log_format, STDERR_FILENO);
+        proxy_check_aside(&fresh->config, proxy->host.upstreams[0].logins);
+        for (uint32_t i = 0; i < fresh->config.n_databases; i++)
+            scanner_update(proxy->scanners[i], proxy_standing_target(&fresh->config, i));
+    }
+    free(loaded);
+    return result;
+}
+
+static void on_stop(struct point *point, int signal)
+{
+    struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    log_info(signal == SIGTERM ? "no new sessions; ends when the last one has ended" : "stopping",
+             LOG_U64("sessions", proxy->host.n_sessions));
+    stop_listening(proxy);
+    if (signal == SIGINT)
+        session_end_all(&proxy->host, "the proxy is being restarted: connect again");
+}
+
+static void on_tick(struct point *point)
+{
+    struct proxy *proxy = CONTAINER_OF(point, struct proxy, point);
+    struct lapse_guard_status status;
+    lapse_guard_get_status(point->guard, &status);
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
+        session_host_renew_watchdog(&proxy->host, proxy->host.upstreams[i].watchdog);
+    session_host_tick(&proxy->host);
+    if (status.state == LAPSE_GUARD_DECIDING && !proxy->host.draining)
+        step_scans(proxy);
+    if (point->put_out)
+        stop_listening(proxy);
+    if (proxy->watchdog_died && !proxy->host.draining) {
+        stop_listening(proxy);
+        session_end_all(&proxy->host, "the proxy is being restarted: connect again");
+    }
+}
+
+static void add_catalog(struct point *point, struct point_catalog *served)
+{
+    const struct proxy_config *config = config_of(CONTAINER_OF(point, struct proxy, point));
+    served->catalog.connects = config->address[0] != '\0';
+    for (const struct proxy_database *each = config->databases;
+         each < ARRAY_END(config->databases, config->n_databases); each++)
+        point_catalog_add(served, each->resource, each->roles, each->n_roles);
+}
+
+static void write_metrics(void *point, struct exposition *page)
+{
+    scanners_write_metrics(CONTAINER_OF(point, struct proxy, point)->scanners, LIMIT_PROXY_DATABASES, page);
+}
+
+/* ---- From beginning to end */
+
+static lapse_result begin(struct proxy *proxy, const struct proxy_config *config, bool accept_new_history,
+                          struct lapse_error *error)
+{
+    uint32_t most_ms = config->point.lease_ms * 5 / 6;
+    const char *scope[LIMIT_PROXY_DATABASES];
+    struct server_locations locations = {0};
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        scope[i] = config->databases[i].resource;
+        scan_add_locations(&config->databases[i], &locations);
+    }
+    server_locations_fit(&locations);
+    const struct point_options options = {
+        .config = &config->point,
+        .accept_new_history = accept_new_history,
+        .guard = {.scope = scope,
+                  .n_scope = config->n_databases,
+                  .address = config->address[0] == '\0' ? NULL : config->address,
+                  .locations = locations.items,
+                  .n_locations = locations.n,
+                  /* Not ALWAYS: a statement continues while the proxy and its watchdogs are paused. */
+                  .ends = LAPSE_POINT_ENDS_SESSIONS,
+                  .session_end_ms = SESSION_END_MS < most_ms ? SESSION_END_MS : most_ms},
+        .callbacks = {.guard = {.on_end_session = on_end_session,
+                                .on_move_session = on_move_session,
+                                .on_warn_session = session_on_warn,
+                                .on_scan = on_scan},
+                      .reload = reload,
+                      .renewed = on_renewed,
+                      .stop = on_stop,
+                      .tick = on_tick,
+                      .tick_ms = 100,
+                      .catalog = add_catalog,
+                      .metrics = write_metrics}};
+    lapse_result result = point_begin(&proxy->point, &options, error);
+    server_locations_free(&locations);
+    return result;
+}
+
+static lapse_result serve(struct proxy *proxy, struct lapse_error *error)
+{
+    session_host_init(&proxy->host, &proxy->point);
+    CHECK(uv_prepare_init(&proxy->point.loop, &proxy->before_poll) == 0);
+    CHECK(uv_prepare_start(&proxy->before_poll, before_poll) == 0);
+    proxy->before_poll.data = proxy;
+    for (; proxy->n_watchdogs < config_of(proxy)->n_databases; proxy->n_watchdogs++) {
+        uv_poll_t *poll = &proxy->watchdogs[proxy->n_watchdogs];
+        CHECK(uv_poll_init(&proxy->point.loop, poll, watchdog_fd(proxy->host.upstreams[proxy->n_watchdogs].watchdog)) ==
+              0);
+        CHECK(uv_poll_start(poll, UV_READABLE, on_watchdog) == 0);
+        poll->data = proxy;
+    }
+    lapse_result result = listen_for_clients(proxy, error);
+    if (lapse_is_ok(result))
+        result = point_serve(&proxy->point, error);
+    if (!session_host_is_drained(&proxy->host)) {
+        /* As after a crash: all connections close at once, and the next start ends what is left at the server. */
+        log_error("the process that ends sessions at the server has died: start the proxy again");
+        _exit(EXIT_FAILURE);
+    }
+    stop_listening(proxy);
+    for (uint32_t i = 0; i < proxy->n_watchdogs; i++)
+        uv_close((uv_handle_t *)&proxy->watchdogs[i], NULL);
+    uv_close((uv_handle_t *)&proxy->before_poll, NULL);
+    session_host_close(&proxy->host);
+    point_end(&proxy->point);
+    session_host_free(&proxy->host);
+    if (proxy->watchdog_died)
+        return lapse_fail(error, LAPSE_INTERNAL,
+                          "the process that ends sessions at the server has died: start the proxy again");
+    return result;
+}
+
+lapse_result proxy_run(const char *file, const struct proxy_config *config, bool accept_new_history,
+                       struct lapse_error *error)
+{
+    struct proxy *proxy = mem_calloc(1, sizeof *proxy);
+    struct upstream *upstreams = proxy->host.upstreams;
+    log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    (void)umask(0027);
+    proxy->file = file;
+    proxy->registered = config;
+    proxy->host.settings = mem_calloc(1, sizeof *proxy->host.settings);
+    *proxy->host.settings = (struct proxy_settings){.config = *config, .refs = 1};
+    uint8_t id[8];
+    char application[sizeof WATCHDOG_APPLICATION + 2 * sizeof id] = WATCHDOG_APPLICATION;
+    random_bytes(id, sizeof id);
+    slice_to_hex(slice_of(id, sizeof id), application + strlen(WATCHDOG_APPLICATION));
+    lapse_result result = lapse_ok();
+    /* Before there are threads: each watchdog is a copy of this process. */
+    for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
+        result = watchdog_start(&config->databases[i], application, &upstreams[i].watchdog, error);
+    for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++) {
+        upstreams[i].logins = worker_pool_new(LIMIT_PROXY_LOGINS);
+        upstreams[i].open_roles = open_roles_new();
+        proxy->scans[i] = scan_new(config, i, application);
+        if (config->databases[i].statements[0] != '\0')
+            result = statement_log_open(config->databases[i].statements, &upstreams[i].log, error);
+    }
+    for (uint32_t i = 0; i < config->n_databases && lapse_is_ok(result); i++)
+        proxy->scanners[i] = scanner_start(proxy_standing_target(config, i));
+    if (lapse_is_ok(result))
+        result = begin(proxy, config, accept_new_history, error);
+    if (lapse_is_ok(result))
+        result = serve(proxy, error);
+    for (uint32_t i = 0; i < config->n_databases; i++) {
+        watchdog_stop(upstreams[i].watchdog);
+        statement_log_close(upstreams[i].log);
+        worker_pool_end(upstreams[i].logins);
+        worker_pool_free(upstreams[i].logins);
+        scan_free(proxy->scans[i]);
+        open_roles_free(upstreams[i].open_roles);
+    }
+    scanners_stop(proxy->scanners, config->n_databases);
+    tls_identity_unref(proxy->identity);
+    proxy_settings_unref(proxy->host.settings);
+    free(proxy);
+    return result;
+}

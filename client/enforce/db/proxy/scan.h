@@ -1,0 +1,29 @@
+/* Scans the servers of one database for the work of other proxies (docs/revocations.md).
+ *
+ *   LISTING: record the roles' backends --> TERMINATING: those that are not this proxy's, and prepared transactions --> DONE
+ *
+ * The server does not record which proxy opened a backend. While another proxy's watchdog is connected to the database, the
+ * scan therefore terminates nothing, and waits until the listed backends have exited. The scan is also incomplete while a
+ * role accepts passwords (open_roles.h), or while one of the servers is unreachable.
+ *
+ * All functions run on the proxy's loop. The queries run on a login worker, so they never delay the watchdog. */
+#ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SCAN_H
+#define LAPSE_CLIENT_ENFORCE_DB_PROXY_SCAN_H
+
+#include "client/enforce/common/server_locations.h"
+#include "client/enforce/db/proxy/session.h"
+
+struct scan;
+
+/* Adds the locations that a scan of the database covers: each role on each server. */
+void scan_add_locations(const struct proxy_database *database, struct server_locations *locations);
+/* Borrows `config`, which has the registered roles, and `watchdog`, the application_name of this proxy's watchdogs. */
+struct scan *scan_new(const struct proxy_config *config, uint32_t database, const char *watchdog);
+/* Call it after the login workers have ended. Accepts NULL. */
+void scan_free(struct scan *scan);
+/* Continues the running scan, unless that started before `since_us`; otherwise starts one. Call it periodically. */
+void scan_step(struct scan *scan, const struct session_host *host, int64_t since_us);
+/* Returns when the last successful scan started; 0: none has succeeded. */
+int64_t scan_verified_us(const struct scan *scan);
+
+#endif

@@ -1,0 +1,250 @@
+#include "client/enforce/db/proxy/server.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/check.h"
+#include "client/limits.h"
+#include "client/enforce/db/postgres/pg_message.h"
+#include "net/resolver.h"
+
+#define CONNECT_TIMEOUT_S "5"
+/* A server that has gone, or a network that has, is noticed within it, and as long after a connection fell silent. */
+#define TCP_TIMEOUT_MS "10000"
+#define TCP_SILENCE_S "10"
+/* How long to wait for the resolver before a name is left to libpq. */
+#define RESOLVE_TIMEOUT_MS 250
+/* Upper bound for the list of all addresses of a database's servers. */
+#define LIST_BYTES_MAX (AGENT_PATH_SIZE * LIMIT_RESOLVER_ADDRESSES * RESOLVER_ADDRESS_SIZE)
+
+struct parameters {
+    const char *names[24], *values[24];
+    size_t n;
+};
+
+static void add(struct parameters *parameters, const char *name, const char *value)
+{
+    CHECK(parameters->n < ARRAY_LEN(parameters->names) - 1);
+    if (*value == '\0')
+        return;
+    parameters->names[parameters->n] = name;
+    parameters->values[parameters->n++] = value;
+}
+
+/* ---- Where */
+
+/* The values of libpq's parameters host, hostaddr and port: comma-separated lists of equal length. */
+struct address {
+    struct buf hosts, numeric_hosts, ports;
+};
+
+static void append_item(struct buf *list, bool is_first, struct slice item)
+{
+    CHECK(lapse_is_ok(buf_printf(list, "%s%.*s", is_first ? "" : ",", (int)item.len, (const char *)item.data)));
+}
+
+/* Appends one item for each address of the host, because libpq would block for a DNS lookup at every connection. If no
+ * address is known, hostaddr is empty and libpq resolves the name. */
+static void append_host(struct address *place, struct slice host, struct slice port)
+{
+    char name[AGENT_PATH_SIZE];
+    struct resolver_addresses found;
+    if (!slice_to_cstr(host, name, sizeof name) ||
+        !lapse_is_ok(resolver_resolve(name, RESOLVER_VERIFIED, RESOLVE_TIMEOUT_MS, &found, NULL)))
+        found = (struct resolver_addresses){.count = 1};
+    for (unsigned i = 0; i < found.count; i++) {
+        const bool is_first = place->hosts.len == 0;
+        append_item(&place->hosts, is_first, host);
+        append_item(&place->numeric_hosts, is_first, slice_str(found.items[i]));
+        append_item(&place->ports, is_first, port);
+    }
+}
+
+/* "a:1,[::1]:2" as libpq has it: "a,::1" and "1,2". */
+static void split_hosts(const char *server, struct address *place)
+{
+    while (*server != '\0') {
+        size_t len = strcspn(server, ",");
+        const char *colon = server + len;
+        while (colon > server && *colon != ':')
+            colon--;
+        bool bracketed = *server == '[' && colon[-1] == ']';
+        append_host(place, slice_of(server + bracketed, (size_t)(colon - server - 2 * bracketed)),
+                    slice_of(colon + 1, (size_t)(server + len - colon - 1)));
+        server += len + (server[len] == ',');
+    }
+}
+
+static void split_socket(const char *server, struct address *place)
+{
+    const char *path = server + strlen("unix:"), *name = strstr(path, "/.s.PGSQL.");
+    CHECK(name != NULL); /* config.c */
+    append_item(&place->hosts, true, slice_of(path, (size_t)(name - path)));
+    append_item(&place->ports, true, slice_str(name + strlen("/.s.PGSQL.")));
+}
+
+static void add_list(struct parameters *parameters, const char *name, struct buf *list)
+{
+    CHECK(lapse_is_ok(buf_append(list, "", 1)));
+    add(parameters, name, (const char *)list->data);
+}
+
+static void add_place(struct parameters *parameters, const struct proxy_database *database, const char *at,
+                      struct address *place)
+{
+    bool beside = proxy_database_is_beside(database);
+    const char *server = at == NULL || *at == '\0' ? database->server : at;
+    (beside ? split_socket : split_hosts)(server, place);
+    add_list(parameters, "host", &place->hosts);
+    add_list(parameters, "hostaddr", &place->numeric_hosts);
+    add_list(parameters, "port", &place->ports);
+    add(parameters, "passfile", database->passwords);
+    if (beside)
+        return;
+    add(parameters, "sslmode", "verify-full");
+    add(parameters, "sslrootcert", database->authorities);
+    add(parameters, "sslcert", database->certificate);
+    add(parameters, "sslkey", database->key);
+    add(parameters, "tcp_user_timeout", TCP_TIMEOUT_MS);
+    add(parameters, "keepalives_idle", TCP_SILENCE_S);
+    add(parameters, "keepalives_interval", "2");
+    if (strchr(server, ',') != NULL)
+        add(parameters, "target_session_attrs", "read-write");
+}
+
+/* ---- How */
+
+/* Settings for the proxy's own connections: whatever has been set for the database or the role is meant for people. A
+ * serializable transaction may wait for other transactions before a SELECT begins, and a COMMIT may wait for a standby
+ * that is gone. */
+static const struct proxy_setting own[] = {{"search_path", "pg_catalog"},
+                                           {"statement_timeout", "0"},
+                                           {"lock_timeout", "0"},
+                                           {"idle_session_timeout", "0"},
+                                           {"idle_in_transaction_session_timeout", "0"},
+                                           {"default_transaction_isolation", "read committed"},
+                                           {"synchronous_commit", "local"},
+                                           {"local_preload_libraries", ""}};
+
+/* "-c NAME=VALUE"; a backslash before what would end the value, and begin an option that the client has made up. */
+static void write_option(struct buf *out, const char *name, const char *value)
+{
+    lapse_result result = buf_printf(out, "%s-c %s=", out->len == 0 ? "" : " ", name);
+    for (; *value != '\0' && lapse_is_ok(result); value++) {
+        if (*value == '\\' || isspace((unsigned char)*value))
+            result = buf_append(out, "\\", 1);
+        if (lapse_is_ok(result))
+            result = buf_append(out, value, 1);
+    }
+    CHECK(lapse_is_ok(result)); /* each of them has its limit */
+}
+
+static lapse_result fail(const char *said, struct lapse_error *error)
+{
+    char line[LAPSE_ERROR_MESSAGE_SIZE];
+    pg_one_line(said, line, sizeof line);
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", line);
+}
+
+typedef PGconn *(*connect_cb)(const char *const *names, const char *const *values, int expand);
+
+static PGconn *make(const struct proxy_database *database, const struct server_login *login, connect_cb connect)
+{
+    struct parameters parameters = {.n = 0};
+    struct address place;
+    struct buf options;
+    buf_init(&place.hosts, LIST_BYTES_MAX);
+    buf_init(&place.numeric_hosts, LIST_BYTES_MAX);
+    buf_init(&place.ports, LIST_BYTES_MAX);
+    buf_init(&options, 256 * 1024);
+    /* PostgreSQL takes the last of several values, so the person's wishes come after the file's settings. */
+    const char *wish = login->wishes == NULL ? "" : login->wishes;
+    for (uint32_t i = 0; i < database->n_settings && login->for_people; i++)
+        write_option(&options, database->settings[i].name, database->settings[i].value);
+    for (; *wish != '\0'; wish += strlen(wish) + 1) {
+        const char *value = strchr(wish, '=');
+        char name[LIMIT_DATABASE_NAME + 1];
+        if (slice_to_cstr(slice_of(wish, (size_t)(value - wish)), name, sizeof name))
+            write_option(&options, name, value + 1);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(own) && !login->for_people; i++)
+        write_option(&options, own[i].name, own[i].value);
+    CHECK(lapse_is_ok(buf_append(&options, "", 1)));
+    add_place(&parameters, database, login->at, &place);
+    add(&parameters, "user", login->role);
+    add(&parameters, "dbname", database->database);
+    add(&parameters, "application_name", login->application);
+    add(&parameters, "options", (const char *)options.data);
+    add(&parameters, "connect_timeout", CONNECT_TIMEOUT_S);
+    add(&parameters, "gssencmode", "disable");
+    PGconn *made = connect(parameters.names, parameters.values, 0);
+    buf_free(&options);
+    buf_free(&place.hosts);
+    buf_free(&place.numeric_hosts);
+    buf_free(&place.ports);
+    return made;
+}
+
+lapse_result server_connect(const struct proxy_database *database, const struct server_login *login,
+                            PGconn **connection, struct lapse_error *error)
+{
+    PGconn *made = make(database, login, PQconnectdbParams);
+    if (PQstatus(made) == CONNECTION_OK) {
+        *connection = made;
+        return lapse_ok();
+    }
+    lapse_result result = fail(made == NULL ? "out of memory" : PQerrorMessage(made), error);
+    PQfinish(made);
+    return result;
+}
+
+PGconn *server_begin(const struct proxy_database *database, const struct server_login *login)
+{
+    return make(database, login, PQconnectStartParams);
+}
+
+lapse_result server_ask(PGconn *connection, const char *sql, const char *const *parameters, int n, char *value,
+                        size_t size, struct lapse_error *error)
+{
+    PGresult *answer = PQexecParams(connection, sql, n, NULL, parameters, NULL, NULL, 0);
+    ExecStatusType status = PQresultStatus(answer);
+    bool good = status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK;
+    const char *sqlstate = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
+    bool has_run_out = sqlstate != NULL && strncmp(sqlstate, "53", 2) == 0;
+    lapse_result result = good ? lapse_ok() : fail(PQerrorMessage(connection), error);
+    if (!good && has_run_out)
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "the server has run out of something: %s",
+                            PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY));
+    if (good && size > 0)
+        (void)snprintf(value, size, "%s", PQntuples(answer) > 0 ? PQgetvalue(answer, 0, 0) : "");
+    PQclear(answer);
+    return result;
+}
+
+bool server_add_name(char *array, size_t size, struct slice name)
+{
+    size_t len = strlen(array);
+    if (len + 2 * name.len + 5 > size)
+        return false;
+    len = len == 0 ? 0 : len - 1; /* its "}" */
+    len += (size_t)snprintf(array + len, size - len, "%s\"", len == 0 ? "{" : ",");
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.data[i] == '"' || name.data[i] == '\\')
+            array[len++] = '\\';
+        array[len++] = (char)name.data[i];
+    }
+    (void)snprintf(array + len, size - len, "\"}");
+    return true;
+}
+
+void server_add_list(char *array, size_t size, const char *list)
+{
+    (void)server_add_name(array, size, slice_str(""));
+    while (*(list += strspn(list, ", ")) != '\0') {
+        size_t len = strcspn(list, ", ");
+        (void)server_add_name(array, size, slice_of(list, len));
+        list += len;
+    }
+}

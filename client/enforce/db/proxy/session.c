@@ -1,0 +1,320 @@
+/* A session's life, its client's connection, and what other threads have told about it. */
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/duration.h"
+#include "base/log.h"
+#include "client/enforce/db/proxy/limits.h"
+#include "client/enforce/db/proxy/session_internal.h"
+
+/* When a client has left, its server process has so long to end by itself. */
+#define LEFT_MS 100
+/* Grace period before a lost session becomes an exposure. The watchdog may need another session of the same revocation to
+ * end first. */
+#define LOST_GRACE_MS 600
+
+/* ---- Beginning and end */
+
+void proxy_settings_unref(struct proxy_settings *settings)
+{
+    if (settings != NULL && --settings->refs == 0)
+        free(settings);
+}
+
+/* The only place where a session is freed: when nobody has it any more. */
+void session_settle(struct session *session)
+{
+    struct session_host *host = session->host;
+    if (session->client != NULL || session->server != NULL || session->working || session->watched ||
+        session->access != NULL)
+        return;
+    CHECK(pthread_mutex_lock(&host->lock) == 0);
+    if (session->noted)
+        TAILQ_REMOVE(&host->noted, session, note);
+    CHECK(pthread_mutex_unlock(&host->lock) == 0);
+    TAILQ_REMOVE(&host->sessions, session, entry);
+    host->n_sessions--;
+    OPENSSL_cleanse(session->token_sha256, sizeof session->token_sha256);
+    buf_free(&session->input);
+    buf_free(&session->held);
+    pg_frames_free(&session->from_client);
+    pg_frames_free(&session->from_server);
+    proxy_settings_unref(session->settings);
+    free(session);
+}
+
+/* ---- Words to the client */
+
+/* A client that doesn't read isn't told: its connection ends soon, or has ended. */
+void session_send(struct stream *stream, const struct buf *bytes)
+{
+    lapse_result sent = stream == NULL ? lapse_ok() : stream_write(stream, buf_slice(bytes));
+    (void)sent;
+}
+
+void session_say(struct session *session, const struct pg_complaint *complaint)
+{
+    struct buf out;
+    buf_init(&out, PG_OPENING_MAX);
+    if (lapse_is_ok(pg_write_complaint(&out, complaint)))
+        session_send(session->client, &out);
+    buf_free(&out);
+}
+
+/* Nothing is open at the server. */
+void session_refuse(struct session *session, const char *sqlstate, const char *message, const char *hint)
+{
+    session_say(session, &(struct pg_complaint){"FATAL", sqlstate, message, hint});
+    session->state = SESSION_OVER;
+    if (session->client != NULL)
+        stream_close(session->client, NULL);
+}
+
+void session_leave_access(struct session *session, const char *record, const char *failure)
+{
+    struct lapse_guard_session *access = session->access;
+    session->access = NULL;
+    if (access != NULL)
+        lapse_guard_session_ended(access, &(struct lapse_guard_session_end){.record = record, .failure = failure});
+}
+
+/* ---- The client's connection */
+
+static void on_client_open(struct stream *client, const struct stream_peer *peer)
+{
+    struct session *session = client->owner;
+    const char *colon = strrchr(peer->address, ':');
+    bool bracketed = peer->address[0] == '[';
+    session->peer = *peer;
+    (void)snprintf(session->address, sizeof session->address, "%.*s", (int)(colon - peer->address) - 2 * bracketed,
+                   peer->address + bracketed);
+    session->state = SESSION_STARTUP;
+}
+
+static void on_client_data(struct stream *client, struct slice bytes)
+{
+    struct session *session = client->owner;
+    if (session->state == SESSION_OPEN)
+        session_hear(session, bytes);
+    else if (session->state < SESSION_OPEN)
+        session_hear_early(session, bytes);
+}
+
+/* A server process that waits for a statement ends by itself when it is told goodbye; any other is ended by the
+ * watchdog. After half a message the server would take the goodbye for the other half, and run what the client never
+ * finished: so there is none. */
+static void on_client_closed(struct stream *client, const struct lapse_error *why)
+{
+    struct session *session = client->owner;
+    struct buf goodbye;
+    (void)why;
+    session->client = NULL;
+    if (session->state == SESSION_OPEN) {
+        buf_init(&goodbye, 16);
+        session_finish(session);
+        session->end_at_ms = clock_boot_ms() + LEFT_MS;
+        if (pg_frames_is_between(&session->from_client) && lapse_is_ok(pg_write(&goodbye, 'X', slice_of(NULL, 0))))
+            session_send(session->server, &goodbye);
+        buf_free(&goodbye);
+    }
+    session_settle(session);
+}
+
+bool session_accept(void *arg, struct stream *client, const char *address)
+{
+    static const struct stream_handler handler = {.on_open = on_client_open,
+                                                  .on_data = on_client_data,
+                                                  .on_drain = session_on_client_drained,
+                                                  .on_close = on_client_closed};
+    struct session_host *host = arg;
+    if (host->n_sessions >= LIMIT_PROXY_CONNECTIONS + LIMIT_STRANGERS)
+        return false;
+    struct session *session = mem_calloc(1, sizeof *session);
+    session->host = host;
+    session->settings = host->settings;
+    session->settings->refs++;
+    session->client = client;
+    (void)snprintf(session->peer.address, sizeof session->peer.address, "%s", address);
+    buf_init(&session->input, PG_OPENING_MAX);
+    buf_init(&session->held, SESSION_HOLD_MAX);
+    pg_frames_init(&session->from_client, PG_TRACE_FRONT_MAX);
+    pg_frames_init(&session->from_server, 1024);
+    TAILQ_INSERT_TAIL(&host->sessions, session, entry);
+    host->n_sessions++;
+    stream_set_handler(client, handler, session);
+    return true;
+}
+
+/* ---- News from other threads: the guard's, and the workers' */
+
+void session_news_end(struct session *session)
+{
+    struct session_host *host = session->host;
+    if (!session->noted)
+        TAILQ_INSERT_TAIL(&host->noted, session, note);
+    session->noted = true;
+    if (!host->is_closed)
+        async_notify_send(&host->notify);
+    CHECK(pthread_mutex_unlock(&host->lock) == 0);
+}
+
+void session_on_end(struct lapse_guard_session *access, const struct lapse_guard_ending *ending)
+{
+    struct session *session = lapse_guard_session_data(access);
+    CHECK(pthread_mutex_lock(&session->host->lock) == 0);
+    (void)snprintf(session->news.why, sizeof session->news.why, "%s%s%s", ending->reason,
+                   *ending->detail == '\0' ? "" : ": ", ending->detail);
+    session->news.revision = ending->revision;
+    session->news.must_end = true;
+    session_news_end(session);
+}
+
+void session_on_move(struct lapse_guard_session *access, const char *grant)
+{
+    struct session *session = lapse_guard_session_data(access);
+    CHECK(pthread_mutex_lock(&session->host->lock) == 0);
+    (void)snprintf(session->news.grant, sizeof session->news.grant, "%s", grant);
+    session_news_end(session);
+}
+
+void session_on_warn(void *point, struct lapse_guard_session *access, const struct lapse_guard_ending *ending)
+{
+    struct session *session = lapse_guard_session_data(access);
+    char end[DURATION_END_SIZE]; /* a program may show it later */
+    (void)point;
+    if (session == NULL)
+        return;
+    duration_format_end(ending->left_ms, end);
+    CHECK(pthread_mutex_lock(&session->host->lock) == 0);
+    (void)snprintf(session->news.warning, sizeof session->news.warning, "your access ends at %s (grant %s)", end,
+                   ending->grant);
+    session->news.warned = true;
+    session_news_end(session);
+}
+
+/* One session's news after the other's, until there are none. */
+static void on_notified(struct async_notify *notify)
+{
+    struct session_host *host = CONTAINER_OF(notify, struct session_host, notify);
+    for (;;) {
+        struct session_news news;
+        CHECK(pthread_mutex_lock(&host->lock) == 0);
+        struct session *session = TAILQ_FIRST(&host->noted);
+        if (session != NULL) {
+            TAILQ_REMOVE(&host->noted, session, note);
+            session->noted = false;
+            news = session->news;
+            session->news = (struct session_news){0};
+        }
+        CHECK(pthread_mutex_unlock(&host->lock) == 0);
+        if (session == NULL)
+            return;
+        if (news.grant[0] != '\0')
+            (void)snprintf(session->grant, sizeof session->grant, "%s", news.grant);
+        if (news.warned) {
+            char hint[120];
+            if (session->state == SESSION_OPEN && !session->halfway) {
+                (void)snprintf(hint, sizeof hint, "For longer: lapse extend %s --duration 1h --justification WHY",
+                               session->grant);
+                session_say(session, &(struct pg_complaint){"WARNING", "01000", news.warning, hint});
+            }
+        }
+        if (news.must_end) {
+            session->revision = news.revision;
+            session->report_lost_ms = clock_boot_ms() + LOST_GRACE_MS;
+            session_end_for(session, news.why);
+        }
+        if (news.logged_in)
+            session_on_logged_in(session); /* it may be gone behind this */
+    }
+}
+
+/* ---- All of them */
+
+void session_host_init(struct session_host *host, struct point *point)
+{
+    host->point = point;
+    TAILQ_INIT(&host->sessions);
+    TAILQ_INIT(&host->noted);
+    CHECK(pthread_mutex_init(&host->lock, NULL) == 0);
+    CHECK(async_notify_init(&host->notify, &point->loop, on_notified));
+}
+
+bool session_host_is_drained(const struct session_host *host)
+{
+    const struct session *session;
+    TAILQ_FOREACH (session, &host->sessions, entry)
+        if (session->lost[0] == '\0' || session->client != NULL || session->server != NULL)
+            return false;
+    return true;
+}
+
+void session_host_close(struct session_host *host)
+{
+    CHECK(session_host_is_drained(host));
+    CHECK(pthread_mutex_lock(&host->lock) == 0);
+    host->is_closed = true;
+    CHECK(pthread_mutex_unlock(&host->lock) == 0);
+    async_notify_close(&host->notify, NULL);
+}
+
+void session_host_free(struct session_host *host)
+{
+    struct session *session;
+    while ((session = TAILQ_FIRST(&host->sessions)) != NULL) {
+        session->access = NULL;
+        session->watched = false;
+        session_end_access(session, NULL);
+        session_settle(session);
+    }
+}
+
+bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
+                                struct buf *pids)
+{
+    const struct session *session;
+    TAILQ_FOREACH (session, &host->sessions, entry)
+        if (session->upstream == upstream && session->working && session->login_us <= since_us)
+            return false;
+    CHECK(lapse_is_ok(buf_printf(pids, "{0")));
+    TAILQ_FOREACH (session, &host->sessions, entry)
+        if (session->upstream == upstream && session->watched)
+            CHECK(lapse_is_ok(buf_printf(pids, ",%d", session->backend)));
+    CHECK(lapse_is_ok(buf_append(pids, "}", 2)));
+    return true;
+}
+
+void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog)
+{
+    struct lapse_guard_status status;
+    lapse_guard_get_status(host->point->guard, &status);
+    watchdog_order(watchdog, &(struct order){.kind = ORDER_ALLOW,
+                                             .is_stopping = host->draining,
+                                             .until_ms = clock_boot_ms() + status.sessions_valid_for_ms});
+}
+
+void session_host_tick(struct session_host *host)
+{
+    int64_t now_ms = clock_boot_ms();
+    struct session *session;
+    TAILQ_FOREACH (session, &host->sessions, entry) {
+        if (session->watched)
+            session_check_watched(session);
+        if (session->state == SESSION_ENDING && now_ms >= session->end_at_ms)
+            session_end_backend(session);
+    }
+}
+
+void session_end_all(struct session_host *host, const char *why)
+{
+    struct session *session, *next;
+    for (session = TAILQ_FIRST(&host->sessions); session != NULL; session = next) {
+        next = TAILQ_NEXT(session, entry);
+        session_end_for(session, why);
+        if (session->state < SESSION_LOGIN)
+            session_refuse(session, "57P01", why, NULL);
+    }
+}

@@ -1,0 +1,93 @@
+/* One client's connection, from its first byte until nothing of it is left at the server.
+ *
+ *   OPENING --> STARTUP --> (PASSWORD) --> LOGIN --> OPEN --> ENDING --> OVER
+ *   TLS         who, where   a token       a worker   relay    the server's     the last words
+ *               and what                   logs in             process ends     to the client
+ *
+ * On the way to OPEN it may end anywhere, with a reason for the person. From LOGIN on it is a session at the guard,
+ * which is over only when the server has closed its side: PostgreSQL does that last, when nothing of a session is left.
+ * All on the proxy's loop; the guard's callbacks leave a note (session_on_*). */
+#ifndef LAPSE_CLIENT_ENFORCE_DB_PROXY_SESSION_H
+#define LAPSE_CLIENT_ENFORCE_DB_PROXY_SESSION_H
+
+#include <sys/queue.h>
+#include <uv.h>
+
+#include "base/async_notify.h"
+#include "client/limits.h"
+#include "client/enforce/common/point.h"
+#include "client/enforce/common/worker_pool.h"
+#include "client/enforce/db/proxy/config.h"
+#include "client/enforce/db/proxy/open_roles.h"
+#include "client/enforce/db/proxy/statement_log.h"
+#include "client/enforce/db/proxy/watchdog.h"
+#include "net/tls/tls.h"
+
+struct session;
+TAILQ_HEAD(session_list, session);
+
+/* What all sessions at one database share; the same from the proxy's start to its end. */
+struct upstream {
+    struct watchdog *watchdog;
+    struct statement_log *log; /* NULL: statements aren't written down */
+    struct worker_pool *logins;
+    struct open_roles *open_roles;
+};
+
+/* A configuration lives as long as a session that began with it. */
+struct proxy_settings {
+    struct proxy_config config;
+    uint32_t refs;
+};
+
+/* What a session needs of its proxy. */
+struct session_host {
+    struct point *point;
+    struct proxy_settings *settings;
+    struct upstream upstreams[LIMIT_PROXY_DATABASES];
+    struct session_list sessions;
+    uint32_t n_sessions;
+    bool draining; /* nobody new is let in */
+
+    /* Notes from other threads. */
+    pthread_mutex_t lock;
+    struct session_list noted;
+    struct async_notify notify;
+    bool is_closed; /* `notify` must not be used */
+};
+
+/* Borrows the point, which has begun. */
+void session_host_init(struct session_host *host, struct point *point);
+/* Returns true if no session is left but lost ones, which have no connection and whose termination is not verified. */
+bool session_host_is_drained(const struct session_host *host);
+/* Call it when the host is drained. Lost sessions keep their guard sessions, so the point leaves with an exposure. */
+void session_host_close(struct session_host *host);
+/* Frees the lost sessions, after the guard was closed. */
+void session_host_free(struct session_host *host);
+/* Appends the process IDs of the sessions at `upstream`, as a PostgreSQL array with a final NUL. Returns false, and appends
+ * nothing, while a login that began before `since_us` is in progress. */
+bool session_host_list_backends(const struct session_host *host, const struct upstream *upstream, int64_t since_us,
+                                struct buf *pids);
+
+/* tls_accept_cb and tls_opening_cb of the proxy's listener; `arg` is the host. */
+bool session_accept(void *arg, struct stream *client, const char *address);
+enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *answer);
+
+/* The guard's callbacks. Its sessions without data are of open_roles.h: nothing to end there. */
+void session_on_end(struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+void session_on_move(struct lapse_guard_session *session, const char *grant);
+void session_on_warn(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending);
+
+/* The watchdogs' word about a session: a watchdog_word_cb. */
+void session_on_word(void *session, enum watchdog_word word, const char *why);
+
+/* Every now and then: what can't be ended is tried again. */
+void session_host_tick(struct session_host *host);
+/* Sends the watchdog the time at which it must terminate all sessions if this process freezes. */
+void session_host_renew_watchdog(const struct session_host *host, struct watchdog *watchdog);
+/* Ends all that there are; `why` is told to the people. */
+void session_end_all(struct session_host *host, const char *why);
+
+void proxy_settings_unref(struct proxy_settings *settings);
+
+#endif

@@ -1,0 +1,231 @@
+/* The end of a session, and the proof of it.
+ *
+ *   access ends (the guard), or the client leaves
+ *     --> session_end_for, session_finish: nobody is served any more; the watchdog ends the server's process
+ *     --> session_on_server_closed: the client hears why; the watchdog looks whether anything is left
+ *     --> session_on_word(GONE): the guard hears that the session has ended, and so does the revocation
+ *
+ * A connection that has closed proves nothing: what it ran may go on at the server. So only the watchdog's word counts,
+ * also at the beginning: a session that the watchdog doesn't see at the server is not begun, because nobody could end
+ * it. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "client/enforce/db/proxy/session_internal.h"
+#include "proto/grant/reasons.h"
+
+#define FAILURE_SIZE (LAPSE_ERROR_MESSAGE_SIZE + 100)
+/* The watchdog enforces a deadline this much later, so that a running proxy acts first and reports the reason. */
+#define DEADLINE_GRACE_MS 1000
+/* The estimate of a deadline changes with each lease renewal. Smaller changes are not sent to the watchdog. */
+#define DEADLINE_TOLERANCE_MS 250
+
+/* From here on nobody is served, and the server's process has to end. Does nothing when the session ends already. */
+void session_finish(struct session *session)
+{
+    if (session->state != SESSION_OPEN)
+        return;
+    session->state = SESSION_ENDING;
+    if (session->client != NULL)
+        stream_pause_reading(session->client, true);
+    if (session->server != NULL)
+        stream_pause_reading(session->server, false); /* its end must be seen */
+    session->end_at_ms = 0;
+}
+
+void session_end_backend(struct session *session)
+{
+    watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_END, .session = session});
+    session->end_at_ms = clock_boot_ms() + 1000;
+}
+
+/* The guard says that access has ended. That can come at any moment of the session's life. */
+void session_end_for(struct session *session, const char *why)
+{
+    if (session->why[0] == '\0')
+        (void)snprintf(session->why, sizeof session->why, "%s", why);
+    if (session->state != SESSION_OPEN)
+        return; /* a login that is under way looks at `why` when it is done */
+    session_finish(session);
+    session_end_backend(session);
+}
+
+/* The record for the audit is "backend=4711 session=... statements=12 sha256=...". */
+void session_end_access(struct session *session, const char *failure)
+{
+    char record[513]; /* as much as the guard takes */
+    const char *standbys;
+    int len = snprintf(record, sizeof record, "backend=%d ", session->backend);
+    if (watchdog_is_ready(session->upstream->watchdog, &standbys) && *standbys != '\0')
+        len += snprintf(record + len, sizeof record - (size_t)len, "standbys-not-looked-at=(%.150s) ", standbys);
+    if (session->takes_passwords)
+        len += snprintf(record + len, sizeof record - (size_t)len, "passwords-valid-for=%s ", session->role->name);
+    if (session->lines != NULL) {
+        uint64_t unseen = pg_trace_unseen(session->trace);
+        pg_trace_free(session->trace, clock_boot_us());
+        statement_lines_end(session->lines, session->grant, unseen, record + len, sizeof record - (size_t)len);
+    }
+    session->trace = NULL;
+    session->lines = NULL;
+    session_leave_access(session, record, failure);
+}
+
+/* Sends the final error. `why` is the guard's code, optionally with a colon and a detail, or a sentence of the proxy. */
+static void send_termination_error(struct session *session)
+{
+    char message[300], code[32], hint[REASON_MESSAGE_SIZE];
+    (void)snprintf(code, sizeof code, "%.*s", (int)strcspn(session->why, ":"), session->why);
+    const bool is_code = reason_text(code) != code;
+    const char *failure = reason_point_failure(code);
+    if (!is_code)
+        (void)snprintf(message, sizeof message, "terminating connection: %s (grant %s)", session->why, session->grant);
+    else if (failure != NULL)
+        (void)snprintf(message, sizeof message,
+                       "terminating connection because the proxy %s (%s); grant %s may still be active", failure, code,
+                       session->grant);
+    else
+        (void)snprintf(message, sizeof message, "your access has ended: %s (grant %s)", session->why, session->grant);
+    const struct reason_case about = {session->database->resource, session->role->action, session->grant};
+    if (failure != NULL)
+        (void)reason_advice(code, &about, hint);
+    else
+        (void)reason_explain(code, &about, hint);
+    session_say(session, &(struct pg_complaint){"FATAL", "57P01", message, is_code ? hint : NULL});
+}
+
+/* Tells the person at once. The guard is told when the watchdog has looked for what is left at the server. */
+void session_on_server_closed(struct stream *server, const struct lapse_error *why)
+{
+    struct session *session = server->owner;
+    (void)why;
+    session->server = NULL;
+    /* The watchdog may have ended the session before the guard's word came. */
+    if (session->why[0] == '\0' && session->state == SESSION_OPEN && !lapse_guard_session_may_pass(session->access)) {
+        struct lapse_guard_session_status status;
+        lapse_guard_session_get_status(session->access, &status);
+        CHECK(pthread_mutex_lock(&session->host->lock) == 0);
+        (void)snprintf(session->why, sizeof session->why, "%s",
+                       session->news.must_end ? session->news.why : status.end_reason);
+        session->revision = session->news.revision;
+        CHECK(pthread_mutex_unlock(&session->host->lock) == 0);
+    }
+    session_finish(session);
+    if (session->client != NULL) {
+        if (session->why[0] != '\0' && !session->halfway && stream_pending(session->client) < LIMIT_STREAM_LOW_WATER)
+            send_termination_error(session);
+        stream_close(session->client, NULL);
+    }
+    watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
+}
+
+/* ---- The watchdog's word */
+
+/* Sends the session's deadline to the watchdog if it has changed. Otherwise a frozen proxy that keeps its sessions without
+ * a lease would keep them past their deadlines. */
+static void update_deadline(struct session *session)
+{
+    struct lapse_guard_session_status status;
+    if (session->access == NULL || session->settings->config.point.end_when_stale == END_WHEN_STALE_YES)
+        return;
+    lapse_guard_session_get_status(session->access, &status);
+    const struct order order = {
+        .kind = ORDER_DEADLINE, .session = session, .until_ms = clock_boot_ms() + status.left_ms + DEADLINE_GRACE_MS};
+    if (llabs(order.until_ms - session->watchdog_deadline_ms) > DEADLINE_TOLERANCE_MS &&
+        watchdog_order(session->upstream->watchdog, &order))
+        session->watchdog_deadline_ms = order.until_ms;
+}
+
+static void drop_connection(struct session *session)
+{
+    PQfinish(session->connection);
+    session->connection = NULL;
+}
+
+static void on_unseen(struct session *session, const char *why)
+{
+    session->watched = false;
+    drop_connection(session);
+    log_warn("a session could not be ended at the server, so it does not begin",
+             LOG_STR("database", session->database->name), LOG_STR("error", why));
+    session_leave_access(session, "not begun", NULL);
+    if (session->state == SESSION_LOGIN)
+        session_refuse(session, "08001", why, "Who operates the proxy finds out more by: lapse proxy --check");
+}
+
+/* Cuts the person off. The session counts as open until the watchdog sees that it is gone. */
+static void on_lost(struct session *session, const char *why)
+{
+    log_error("a session may go on at the server", LOG_STR("grant", session->grant),
+              LOG_STR("subject", session->subject), LOG_STR("session", session->id),
+              LOG_U64("backend", session->backend), LOG_STR("error", why));
+    (void)snprintf(session->lost, sizeof session->lost, "%s", why);
+    if (session->server == NULL)
+        return;
+    session_end_for(session, "the proxy can't end this session any more");
+    stream_close(session->server, NULL);
+}
+
+static void describe_failure(const struct session *session, char failure[FAILURE_SIZE])
+{
+    (void)snprintf(failure, FAILURE_SIZE, "session %s, process %d at the server: %s", session->id, session->backend,
+                   session->lost);
+}
+
+void session_on_word(void *arg, enum watchdog_word word, const char *why)
+{
+    struct session *session = arg;
+    if (word == WATCHDOG_SEEN) {
+        update_deadline(session);
+        if (session->state == SESSION_LOGIN)
+            session_serve(session);
+        else
+            session_leave_access(session, "not begun", NULL);
+        drop_connection(session);
+        if (session->server == NULL)
+            watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_LEFT, .session = session});
+    } else if (word == WATCHDOG_UNSEEN) {
+        on_unseen(session, why);
+    } else if (word == WATCHDOG_LOST) {
+        on_lost(session, why);
+    } else if (word == WATCHDOG_ABANDONED) {
+        char failure[FAILURE_SIZE];
+        on_lost(session, why);
+        describe_failure(session, failure);
+        session->watched = false;
+        session_end_access(session, failure);
+        session->state = SESSION_OVER;
+    } else {
+        session->watched = false;
+        log_info("session ended", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
+                 LOG_STR("session", session->id), LOG_U64("revision", session->revision),
+                 LOG_STR("reason", session->why[0] == '\0' ? "disconnected" : session->why));
+        session_end_access(session, NULL);
+        session->state = SESSION_OVER;
+    }
+    session_settle(session);
+}
+
+/* Opens an exposure for a lost session whose access has ended. WATCHDOG_GONE resolves it. */
+static void report_lost(struct session *session)
+{
+    char failure[FAILURE_SIZE];
+    if (session->lost[0] == '\0' || session->access == NULL || session->is_lost_reported ||
+        session->report_lost_ms == 0 || clock_boot_ms() < session->report_lost_ms)
+        return;
+    describe_failure(session, failure);
+    lapse_guard_session_failed(session->access, failure);
+    session->is_lost_reported = true;
+}
+
+void session_check_watched(struct session *session)
+{
+    const char *trouble;
+    update_deadline(session);
+    if (session->state != SESSION_LOGIN)
+        report_lost(session);
+    else if (!watchdog_is_ready(session->upstream->watchdog, &trouble))
+        session_refuse(session, "57P03", trouble, "Who operates the proxy finds out more by: lapse proxy --check");
+}

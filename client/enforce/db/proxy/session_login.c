@@ -1,0 +1,266 @@
+/* May they, and as which role? Then a worker logs in at the server. */
+#include <stdio.h>
+#include <strings.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "client/limits.h"
+#include "client/enforce/db/proxy/session_internal.h"
+#include "client/enforce/db/proxy/shared_role.h"
+#include "proto/grant/reasons.h"
+
+#define USE_TIMEOUT_MS 5000u
+
+/* ---- LOGIN */
+
+static void write_query(const struct session *session, const char *action, struct lapse_guard_query *query)
+{
+    const struct stream_peer *peer = &session->peer;
+    *query = (struct lapse_guard_query){
+        .resource = session->database->resource, .action = action, .address = session->address};
+    if (peer->principal[0] != '\0') {
+        query->subject = query->spiffe_id = peer->principal;
+        query->certificate_sha256 = (struct lapse_bytes){peer->certificate_sha256, sizeof peer->certificate_sha256};
+        query->key_sha256 = (struct lapse_bytes){peer->key_sha256, sizeof peer->key_sha256};
+        query->login_signer = peer->login_signer;
+    }
+    if (session->has_token)
+        query->token_sha256 = (struct lapse_bytes){session->token_sha256, sizeof session->token_sha256};
+}
+
+/* The session at the guard begins before the login, so that no end comes in between. A grant that counts its uses
+ * spends one for each connection. */
+static lapse_result begin_access(struct session *session)
+{
+    char description[LIMIT_SESSION_DESCRIPTION + 1];
+    struct lapse_guard_query query;
+    struct lapse_guard *guard = session->host->point->guard;
+    bool counted = !session->decision.permit;
+    lapse_result result = lapse_ok();
+    write_query(session, session->role->action, &query);
+    if (counted)
+        result = lapse_guard_use(guard, &query, USE_TIMEOUT_MS, &session->decision, &session->fault);
+    if (!lapse_is_ok(result) || !session->decision.permit)
+        return result;
+    int len =
+        snprintf(description, sizeof description, "postgresql %s as %.*s from %s, session %s", session->database->name,
+                 LIMIT_DATABASE_NAME, session->role->name, session->peer.address, session->id);
+    if (*session->requester != '\0')
+        (void)snprintf(description + len, sizeof description - (size_t)len, ", by a token that may be with %s",
+                       session->requester);
+    const struct lapse_guard_session_options options = {
+        .query = query, .grant = counted ? session->decision.grant : NULL, .description = description, .data = session};
+    return lapse_guard_session_begin(guard, &options, &session->decision, &session->access, &session->fault);
+}
+
+static lapse_result log_in(struct session *session)
+{
+    /* PostgreSQL takes 63 bytes of ASCII. The end must be the session's id, by which the watchdog finds it. */
+    char application[64];
+    const char *client = session->application;
+    struct lapse_guard_query query;
+    (void)snprintf(application, sizeof application, "lapse:%s:%.13s%s%s", session->decision.grant, client,
+                   *client == '\0' ? "" : ":", session->id);
+    for (char *at = application; *at != '\0'; at++)
+        if (*at < ' ' || *at > '~')
+            *at = '?';
+    const struct server_login login = {
+        .role = session->role->name, .application = application, .wishes = session->wishes, .for_people = true};
+    lapse_result result =
+        shared_role_log_in(session->database, &login, &session->connection, &session->takes_passwords, &session->fault);
+    if (!lapse_is_ok(result) || !session->takes_passwords)
+        return result;
+    write_query(session, session->role->action, &query);
+    result = open_roles_add(session->upstream->open_roles, session->host->point->guard, &query, session->decision.grant,
+                            session->role->name, &session->fault);
+    if (!lapse_is_ok(result)) {
+        PQfinish(session->connection);
+        session->connection = NULL;
+    }
+    return result;
+}
+
+/* On a worker. */
+static void run_login(struct agent_job *job)
+{
+    struct session *session = CONTAINER_OF(job, struct session, job);
+    /* Denials are counted where the client is told. */
+    int64_t began_us = clock_boot_us();
+    lapse_result result = begin_access(session);
+    session->deciding_us += clock_boot_us() - began_us;
+    if (!lapse_is_ok(result) || session->access != NULL)
+        (void)counters_count(&session->host->point->counters, lapse_is_ok(result) ? "ALLOWS" : "NOT_KNOWN",
+                             session->deciding_us, clock_boot_us());
+    if (lapse_is_ok(result) && session->access != NULL)
+        result = log_in(session);
+    session->failed = !lapse_is_ok(result);
+    CHECK(pthread_mutex_lock(&session->host->lock) == 0);
+    session->news.logged_in = true;
+    session_news_end(session);
+}
+
+static void deny(struct session *session)
+{
+    char message[LIMIT_RESOURCE + 200], hint[REASON_MESSAGE_SIZE];
+    const char *verdict = session->decision.verdict;
+    (void)snprintf(message, sizeof message, "no access to %s: %s (%s)", session->database->resource,
+                   reason_text(verdict), verdict);
+    (void)reason_advice(
+        verdict, &(struct reason_case){session->database->resource, session->role->action, session->decision.grant},
+        hint);
+    if (counters_count(&session->host->point->counters, verdict, session->deciding_us, clock_boot_us()))
+        log_info("denied", LOG_STR("subject", session->peer.principal),
+                 LOG_STR("resource", session->database->resource), LOG_STR("action", session->role->action),
+                 LOG_STR("reason", verdict), LOG_STR("address", session->peer.address));
+    session_refuse(session, "28000", message, hint);
+}
+
+void session_on_logged_in(struct session *session)
+{
+    session->working = false;
+    if (session->grant[0] == '\0') /* it has not been moved since */
+        (void)snprintf(session->grant, sizeof session->grant, "%s", session->decision.grant);
+    if (session->connection != NULL) { /* the client waits until the watchdog has seen the session at the server */
+        struct order take = {.kind = ORDER_TAKE, .pid = PQbackendPID(session->connection), .session = session};
+        memcpy(take.id, session->id, sizeof take.id);
+        session->backend = take.pid;
+        session->watched = true;
+        session_host_renew_watchdog(session->host,
+                                    session->upstream->watchdog); /* the lease may be newer than the last tick */
+        watchdog_order(session->upstream->watchdog, &take);
+    } else if (session->failed) {
+        log_warn("a login failed", LOG_STR("database", session->database->name), LOG_STR("role", session->role->name),
+                 LOG_STR("error", session->fault.message));
+        session_leave_access(session, "not logged in at the server", NULL);
+        session_refuse(session, "08001", session->fault.message,
+                       "Who operates the proxy finds out more by: lapse proxy --check");
+    } else {
+        deny(session);
+    }
+    session_settle(session);
+}
+
+/* ---- STARTUP: who may what */
+
+static const struct database_role *role_named(const struct proxy_database *database, const char *action)
+{
+    for (uint32_t i = 0; i < database->n_roles; i++)
+        if (strcasecmp(database->roles[i].action, action) == 0)
+            return &database->roles[i];
+    return NULL;
+}
+
+static bool check(struct session *session, const struct database_role *role)
+{
+    struct lapse_guard_query query;
+    session->role = role;
+    write_query(session, role->action, &query);
+    query.only_asks = true; /* the session that follows is the use */
+    (void)lapse_guard_check(session->host->point->guard, &query, &session->decision);
+    return session->decision.permit || strcmp(session->decision.verdict, "USES") == 0;
+}
+
+/* The action that the client names as its user; else the first, so the smallest, that the person has. */
+static bool choose_role(struct session *session)
+{
+    const struct proxy_database *database = session->database;
+    const struct database_role *named = role_named(database, session->user);
+    if (named != NULL)
+        return check(session, named);
+    for (uint32_t i = 0; i < database->n_roles; i++)
+        if (check(session, &database->roles[i]))
+            return true;
+    return check(session, &database->roles[0]);
+}
+
+/* Counts the connections of people who were let in; the others have a limit of their own. `own`: this person's at this
+ * database. */
+static uint32_t count_connections(const struct session *session, uint32_t *own)
+{
+    uint32_t n = 0;
+    const struct session *other;
+    *own = 0;
+    TAILQ_FOREACH (other, &session->host->sessions, entry)
+        if (other->state >= SESSION_LOGIN && other->state < SESSION_OVER && other->lost[0] == '\0') {
+            n++;
+            /* Whoever comes with a token that somebody else asked for takes no places from the person themselves. */
+            *own += other->upstream == session->upstream && strcmp(other->subject, session->subject) == 0 &&
+                    strcmp(other->requester, session->requester) == 0;
+        }
+    return n;
+}
+
+static bool has_room(struct session *session)
+{
+    char message[200];
+    const struct proxy_config *config = &session->settings->config;
+    uint32_t max = config->person_connections_max, own, all = count_connections(session, &own);
+    if (session->host->draining || all >= config->connections_max) {
+        session_refuse(session, "53300",
+                       session->host->draining ? "the proxy is going: connect again"
+                                               : "the proxy has too many connections: try again later",
+                       NULL);
+        return false;
+    }
+    if (own < max)
+        return true;
+    (void)snprintf(message, sizeof message, "you have %u connections to %s, and may not have more", max,
+                   session->database->name);
+    session_refuse(session, "53300", message,
+                   "Close some, or ask who operates the proxy for more: person-connections-max.");
+    return false;
+}
+
+static void start_login(struct session *session)
+{
+    uint8_t id[8];
+    struct lapse_guard_query query;
+    (void)snprintf(session->subject, sizeof session->subject, "%s", session->decision.subject);
+    write_query(session, session->role->action, &query);
+    lapse_guard_requester(session->host->point->guard, &query, session->requester);
+    if (!has_room(session))
+        return;
+    random_bytes(id, sizeof id);
+    slice_to_hex(slice_of(id, sizeof id), session->id);
+    tls_stream_welcome(session->client);
+    stream_pause_reading(session->client, true);
+    session->state = SESSION_LOGIN;
+    session->job.run = run_login;
+    session->working = true;
+    session->login_us = clock_boot_us();
+    if (worker_pool_submit(session->upstream->logins, &session->job))
+        return;
+    session->working = false;
+    session_refuse(session, "53300", "too many are logging in at once: try again in a moment", NULL);
+}
+
+static bool can_be_ended(struct session *session)
+{
+    const char *trouble = "";
+    char message[LAPSE_ERROR_MESSAGE_SIZE + 100];
+    if (!watchdog_is_ready(session->upstream->watchdog, &trouble))
+        (void)snprintf(message, sizeof message, "the proxy can't end sessions at the server now, so it begins none: %s",
+                       trouble);
+    else if (session->upstream->log != NULL && !statement_log_works(session->upstream->log, &trouble))
+        (void)snprintf(message, sizeof message, "statements can't be written down now, so nobody is let in: %s",
+                       trouble);
+    else
+        return true;
+    session_refuse(session, "57P03", message, "Who operates the proxy finds out more by: lapse proxy --check");
+    return false;
+}
+
+void session_decide(struct session *session)
+{
+    if (!can_be_ended(session))
+        return;
+    int64_t began_us = clock_boot_us();
+    bool chosen = choose_role(session);
+    session->deciding_us = clock_boot_us() - began_us;
+    if (chosen)
+        start_login(session);
+    else
+        deny(session);
+}

@@ -1,0 +1,252 @@
+/* OPEN: what client and server say is passed on, and statements are written down. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/random.h"
+#include "client/enforce/db/proxy/session_internal.h"
+#include "net/tcp_stream.h"
+#include "net/tls/tls_adopt.h"
+
+/* ---- OPEN: what both say */
+
+static void on_statement(void *arg, const struct pg_statement *statement)
+{
+    struct session *session = arg;
+    if (!statement_lines_write(session->lines, session->grant, statement))
+        session_end_for(session, "statements can't be written down now");
+}
+
+/* The client has to wait until the server has taken what it said, and has answered most of it. */
+static bool is_ahead(const struct session *session)
+{
+    return stream_pending(session->server) >= LIMIT_STREAM_LOW_WATER ||
+           (session->trace != NULL && pg_trace_is_full(session->trace));
+}
+
+static void let_client_speak(const struct session *session)
+{
+    if (session->client != NULL && session->state == SESSION_OPEN && !is_ahead(session))
+        stream_pause_reading(session->client, false);
+}
+
+/* Backpressure: more is read when the other side has taken this. */
+static void pass(struct session *session, struct stream *from, struct stream *to, struct slice bytes)
+{
+    if (bytes.len == 0 || to == NULL)
+        return;
+    if (!lapse_is_ok(stream_send(to, bytes)))
+        session_finish(session);
+    else if (from != NULL && stream_pending(to) >= LIMIT_STREAM_LOW_WATER)
+        stream_pause_reading(from, true);
+}
+
+void session_on_client_drained(struct stream *client)
+{
+    const struct session *session = client->owner;
+    if (session->server != NULL)
+        stream_pause_reading(session->server, false);
+}
+
+static void on_server_drained(struct stream *server)
+{
+    let_client_speak(server->owner);
+}
+
+static void on_client_message(void *arg, char type, struct slice front, uint32_t len)
+{
+    struct session *session = arg;
+    if (session->trace != NULL)
+        pg_trace_client(session->trace, type, front, len, session->heard_us);
+}
+
+void session_hear(struct session *session, struct slice bytes)
+{
+    if (!lapse_guard_session_may_pass(session->access))
+        return; /* on_end_session tells why */
+    session->heard_us = clock_boot_us();
+    (void)pg_frames_take(&session->from_client, bytes, on_client_message, session);
+    if (session->trace != NULL && (session->from_client.broken || !pg_trace_can_follow(session->trace)))
+        session_end_for(session, "the client sent a message that can't be written down");
+    if (session->state != SESSION_OPEN)
+        return; /* also when its text could not be written down */
+    pass(session, NULL, session->server, bytes);
+    if (is_ahead(session))
+        stream_pause_reading(session->client, true);
+}
+
+static void on_server_message(void *arg, char type, struct slice front, uint32_t len)
+{
+    struct session *session = arg;
+    (void)len;
+    if (type == 'C' && slice_starts_with(front, slice_str("PREPARE TRANSACTION")))
+        watchdog_order(session->upstream->watchdog, &(struct order){.kind = ORDER_PREPARED, .session = session});
+    if (session->trace != NULL)
+        pg_trace_server(session->trace, type, front, session->heard_us);
+}
+
+/* Keeps the beginning of a message, unless that is long, or has gone out already. */
+static void hold(struct session *session, struct slice rest)
+{
+    if (!session->halfway && session->held.len + rest.len <= SESSION_HOLD_MAX) {
+        CHECK(lapse_is_ok(buf_append(&session->held, rest.data, rest.len)));
+        return;
+    }
+    session->halfway = true;
+    pass(session, session->server, session->client, buf_slice(&session->held));
+    buf_clear(&session->held);
+    pass(session, session->server, session->client, rest);
+}
+
+static void on_server_data(struct stream *server, struct slice bytes)
+{
+    struct session *session = server->owner;
+    bool was_full = session->trace != NULL && pg_trace_is_full(session->trace);
+    session->heard_us = clock_boot_us();
+    size_t complete = pg_frames_take(&session->from_server, bytes, on_server_message, session);
+    if (session->state != SESSION_OPEN || !lapse_guard_session_may_pass(session->access))
+        return;
+    if (complete > 0) {
+        pass(session, session->server, session->client, buf_slice(&session->held));
+        buf_clear(&session->held);
+        pass(session, session->server, session->client, slice_of(bytes.data, complete));
+        session->halfway = false;
+    }
+    if (complete < bytes.len && session->state == SESSION_OPEN)
+        hold(session, slice_of(bytes.data + complete, bytes.len - complete));
+    if (session->held.len == 0)
+        buf_free(&session->held); /* an idle session holds no buffer */
+    if (was_full)
+        let_client_speak(session);
+}
+
+/* ---- LOGIN is done: from here on both sides are heard */
+
+/* What a client expects of a server that let it in. */
+static void welcome(struct session *session)
+{
+    static const char *const told[] = {"server_version",  "server_encoding",
+                                       "client_encoding", "application_name",
+                                       "DateStyle",       "IntervalStyle",
+                                       "TimeZone",        "integer_datetimes",
+                                       "is_superuser",    "session_authorization",
+                                       "in_hot_standby",  "default_transaction_read_only",
+                                       "search_path",     "standard_conforming_strings"};
+    uint8_t key[8];
+    struct buf out, body;
+    buf_init(&out, 64 * 1024);
+    buf_init(&body, 8 * 1024);
+    lapse_result result = pg_write_number(&out, 'R', 0);
+    for (size_t i = 0; i < ARRAY_LEN(told) && lapse_is_ok(result); i++) {
+        const char *value = PQparameterStatus(session->connection, told[i]);
+        buf_clear(&body);
+        if (value == NULL)
+            continue;
+        result = buf_printf(&body, "%s%c%s%c", told[i], '\0', value, '\0');
+        if (lapse_is_ok(result))
+            result = pg_write(&out, 'S', buf_slice(&body));
+    }
+    random_bytes(&session->secret, sizeof session->secret);
+    for (int i = 0; i < 4; i++) {
+        key[i] = (uint8_t)((uint32_t)session->backend >> (24 - 8 * i));
+        key[4 + i] = (uint8_t)(session->secret >> (24 - 8 * i));
+    }
+    if (lapse_is_ok(result))
+        result = pg_write(&out, 'K', slice_of(key, sizeof key));
+    if (lapse_is_ok(result))
+        result = pg_write(&out, 'Z', slice_str("I"));
+    if (lapse_is_ok(result) && session->client != NULL)
+        result = stream_write(session->client, buf_slice(&out));
+    if (!lapse_is_ok(result))
+        session_finish(session);
+    buf_free(&out);
+    buf_free(&body);
+}
+
+static void begin_lines(struct session *session)
+{
+    if (session->upstream->log == NULL)
+        return;
+    const struct statement_author author = {.session = session->id,
+                                            .subject = session->subject,
+                                            .requester = *session->requester == '\0' ? NULL : session->requester,
+                                            .application = *session->application == '\0' ? NULL : session->application,
+                                            .database = session->database->name,
+                                            .role = session->role->name,
+                                            .backend = session->backend};
+    session->lines = statement_lines_new(session->upstream->log, &author);
+    session->trace = pg_trace_new(on_statement, session);
+    if (session->database->keeps_values)
+        pg_trace_keep_values(session->trace);
+    /* Statements can read these settings, and run them. */
+    struct buf text;
+    buf_init(&text, sizeof session->wishes);
+    for (const char *wish = session->wishes; *wish != '\0'; wish += strlen(wish) + 1)
+        CHECK(lapse_is_ok(buf_printf(&text, "%s%s", text.len == 0 ? "" : "\n", wish)));
+    if (text.len > 0)
+        on_statement(session, &(struct pg_statement){.text = buf_slice(&text),
+                                                     .len = (uint32_t)text.len,
+                                                     .result = slice_str("(settings at the start)")});
+    buf_free(&text);
+}
+
+static void finish_connection(void *connection)
+{
+    PQfinish(connection);
+}
+
+/* The server's side as a stream. Over TLS libpq's connection lives on in it. */
+static lapse_result take_server(struct session *session)
+{
+    const struct stream_handler handler = {
+        .on_data = on_server_data, .on_drain = on_server_drained, .on_close = session_on_server_closed};
+    /* Rows may wait for hours until a client reads on: a person with a pager. */
+    const struct tcp_options options = {.stall_timeout_ms = UINT32_MAX, .send_max = LIMIT_STREAM_SEND};
+    PGconn *connection = session->connection;
+    uv_loop_t *loop = &session->host->point->loop;
+    (void)PQsetnonblocking(connection, 1); /* its goodbye waits for nobody */
+    if (PQsslInUse(connection))
+        return tls_adopt(loop, PQsslStruct(connection, "OpenSSL"), PQsocket(connection), finish_connection, connection,
+                         handler, session, &session->server, &session->fault);
+    /* libpq's connection would keep some 40 KiB for each session. So the socket is taken out of it, and libpq says
+     * goodbye to /dev/null. */
+    int fd = fcntl(PQsocket(connection), F_DUPFD_CLOEXEC, 3), nobody = open("/dev/null", O_RDWR | O_CLOEXEC);
+    if (fd >= 0 && nobody >= 0)
+        CHECK(dup3(nobody, PQsocket(connection), O_CLOEXEC) >= 0);
+    if (nobody >= 0)
+        (void)close(nobody);
+    if (fd < 0)
+        return lapse_fail(&session->fault, LAPSE_RESOURCE_EXHAUSTED, "the proxy has no file descriptors left");
+    return tcp_adopt(loop, fd, &options, handler, session, &session->server, &session->fault);
+}
+
+void session_serve(struct session *session)
+{
+    if (!lapse_is_ok(take_server(session))) {
+        session_leave_access(session, "the server's connection could not be used", NULL);
+        session_refuse(session, "53300", session->fault.message, "Try again later.");
+        return;
+    }
+    begin_lines(session);
+    session->state = SESSION_OPEN;
+    log_info("session began", LOG_STR("grant", session->grant), LOG_STR("subject", session->subject),
+             LOG_STR("session", session->id), LOG_STR("role", session->role->name),
+             LOG_U64("backend", session->backend), LOG_STR("address", session->peer.address));
+    welcome(session);
+    if (PQsslInUse(session->connection))
+        session->connection = NULL; /* the stream's */
+    if (session->client == NULL || session->why[0] != '\0') {
+        session_finish(session);
+        session_end_backend(session);
+        return;
+    }
+    stream_pause_reading(session->client, false);
+    struct buf early = session->input;
+    buf_init(&session->input, PG_OPENING_MAX);
+    if (early.len > 0 && session->state == SESSION_OPEN)
+        session_hear(session, buf_slice(&early));
+    buf_free(&early);
+}

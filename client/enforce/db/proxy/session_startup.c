@@ -1,0 +1,301 @@
+/* What a client says before it is let in: TLS, who it is, and which database and settings it wants. */
+#include <stdio.h>
+#include <strings.h>
+
+#include "base/check.h"
+#include "client/limits.h"
+#include "client/enforce/db/proxy/session_internal.h"
+
+#define TLS_RECORD_HANDSHAKE 0x16
+/* What ends a word of PostgreSQL's `options`. */
+#define PG_BLANKS " \t\n\v\f\r"
+
+/* ---- What a client says before it is let in */
+
+/* What a client can set when it begins, the server judges as the role, as it judges a SET afterwards. These it would
+ * not let anybody SET, or they would say who somebody is. */
+static bool may_wish(const char *name)
+{
+    static const char *const refused[] = {"role", "session_authorization", "ignore_system_indexes", "post_auth_delay",
+                                          "local_preload_libraries"};
+    for (size_t i = 0; i < ARRAY_LEN(refused); i++)
+        if (strcasecmp(refused[i], name) == 0)
+            return false;
+    return proxy_setting_is_name(name);
+}
+
+static void keep(char *out, size_t size, const char *value)
+{
+    (void)snprintf(out, size, "%s", value);
+}
+
+/* Where a client wants to be. */
+struct target {
+    char database[LIMIT_RESOURCE + 1];
+    char resource[LIMIT_RESOURCE + 1]; /* and nowhere else; "": wherever it may */
+};
+
+/* False: refused. */
+static bool take_wish(struct session *session, const char *name, const char *value)
+{
+    char message[300];
+    size_t len = strlen(name) + strlen(value) + 2;
+    if (may_wish(name) && session->n_wishes + len < sizeof session->wishes) {
+        (void)snprintf(session->wishes + session->n_wishes, len, "%s=%s", name, value);
+        session->n_wishes += len;
+        return true;
+    }
+    (void)snprintf(message, sizeof message, "a connection can't begin with %.100s set%s", name,
+                   may_wish(name) ? ": its settings are too long" : "");
+    session_refuse(session, "0A000", message, "SET it after connecting.");
+    return false;
+}
+
+/* The next word of PostgreSQL's `options`, where a backslash keeps what follows it. False: there is none. */
+static bool next_option(const char **options, char *out, size_t size)
+{
+    size_t len = 0;
+    const char *at = *options + strspn(*options, PG_BLANKS);
+    bool is_there = *at != '\0';
+    for (; *at != '\0' && strchr(PG_BLANKS, *at) == NULL; at++) {
+        at += *at == '\\' && at[1] != '\0';
+        if (len < size - 1)
+            out[len++] = *at;
+    }
+    out[len] = '\0';
+    *options = at;
+    return is_there;
+}
+
+/* "-c NAME=VALUE", "-cNAME=VALUE" or "--NAME=VALUE", again and again. False: refused. */
+static bool take_options(struct session *session, const char *options)
+{
+    char word[SESSION_WISHES_MAX];
+    while (next_option(&options, word, sizeof word)) {
+        bool apart = strcmp(word, "-c") == 0,
+             sets = apart || strncmp(word, "-c", 2) == 0 || strncmp(word, "--", 2) == 0;
+        char *name = apart ? word : word + 2;
+        char *value = sets && (!apart || next_option(&options, word, sizeof word)) ? strchr(name, '=') : NULL;
+        if (value == NULL) {
+            session_refuse(session, "0A000", "of a connection's options only settings are taken",
+                           "Write each as: -c NAME=VALUE");
+            return false;
+        }
+        *value = '\0';
+        for (char *dash = name; (dash = strchr(dash, '-')) != NULL;)
+            *dash = '_';
+        if (!take_wish(session, name, value + 1))
+            return false;
+    }
+    return true;
+}
+
+/* False: refused. */
+static bool take_parameter(struct session *session, const struct pg_parameter *parameter, struct target *target)
+{
+    const char *name = parameter->name, *value = parameter->value;
+    if (strcmp(name, "user") == 0) {
+        keep(session->user, sizeof session->user, value);
+    } else if (strcmp(name, "database") == 0) {
+        keep(target->database, sizeof target->database, value);
+    } else if (strcmp(name, PG_ONLY_RESOURCE) == 0) {
+        keep(target->resource, sizeof target->resource, value);
+    } else if (strcmp(name, "application_name") == 0) {
+        keep(session->application, sizeof session->application, value);
+    } else if (strncmp(name, "_pq_.", 5) == 0) {
+        session->asked_minor = true; /* it is told that there is none of that */
+    } else if (strcmp(name, "options") == 0) {
+        return take_options(session, value);
+    } else if (strcmp(name, "replication") != 0) {
+        return take_wish(session, name, value);
+    } else if (*value != '\0') {
+        session_refuse(session, "0A000", "replication does not go through the proxy",
+                       "A grant allows work in the database, not a copy of it. Use pg_dump, or ask the database's "
+                       "operator.");
+        return false;
+    }
+    return true;
+}
+
+static void ask_for_token(struct session *session)
+{
+    struct buf out;
+    buf_init(&out, 64);
+    CHECK(lapse_is_ok(pg_write_number(&out, 'R', 3))); /* AuthenticationCleartextPassword, inside of TLS */
+    session_send(session->client, &out);
+    buf_free(&out);
+    session->state = SESSION_PASSWORD;
+}
+
+/* By `lapse connect`, which has access to one resource: another database is another resource's, beside it if we don't
+ * know better. */
+static void refuse_other(struct session *session, const struct target *target, const struct proxy_database *other)
+{
+    char message[2 * LIMIT_RESOURCE + 100], hint[2 * LIMIT_RESOURCE + LIMIT_DATABASE_NAME + 100];
+    const char *slash = strrchr(target->resource, '/');
+    int beside = slash == NULL || strchr(target->database, '/') != NULL ? 0 : (int)(slash - target->resource) + 1;
+    (void)snprintf(message, sizeof message, "this connection is for %s, not for the database \"%s\"", target->resource,
+                   target->database);
+    (void)snprintf(hint, sizeof hint, "For that type: lapse connect %.*s%s --action %s", other == NULL ? beside : 0,
+                   target->resource, other == NULL ? target->database : other->resource, session->user);
+    session_refuse(session, "3D000", message, hint);
+}
+
+/* False: refused. */
+static bool find_target(struct session *session, const struct target *target)
+{
+    char message[LIMIT_RESOURCE + 100];
+    const char *name = *target->database == '\0' ? session->user : target->database;
+    const struct proxy_config *config = &session->settings->config;
+    const struct proxy_database *found = NULL;
+    for (uint32_t i = 0; i < config->n_databases && found == NULL; i++)
+        if (strcmp(config->databases[i].name, name) == 0 || strcmp(config->databases[i].resource, name) == 0)
+            found = &config->databases[i];
+    if (*target->resource != '\0' && (found == NULL || strcmp(found->resource, target->resource) != 0)) {
+        refuse_other(session, target, found);
+    } else if (found == NULL) {
+        (void)snprintf(message, sizeof message, "there is no database \"%s\" here", name);
+        session_refuse(session, "3D000", message, "lapse points shows what each proxy guards.");
+    } else {
+        session->database = found;
+        session->upstream = &session->host->upstreams[found - config->databases];
+    }
+    return session->database != NULL;
+}
+
+static void on_startup(struct session *session, const struct pg_opening *opening)
+{
+    struct target target = {.database = ""};
+    struct pg_parameter parameter;
+    struct slice rest = opening->parameters;
+    session->minor = opening->minor;
+    while (pg_parameter_next(&rest, &parameter))
+        if (!take_parameter(session, &parameter, &target))
+            return;
+    if (!find_target(session, &target))
+        return;
+    /* A client of a newer minor version is told that 3.0 is spoken. */
+    struct buf out;
+    const uint8_t body[8] = {0, 0, 0, 0, 0, 0, 0, 0}; /* the newest minor version; how many options aren't known */
+    buf_init(&out, 64);
+    if (session->minor > 0 || session->asked_minor)
+        CHECK(lapse_is_ok(pg_write(&out, 'v', slice_of(body, sizeof body))));
+    if (out.len > 0)
+        session_send(session->client, &out);
+    buf_free(&out);
+    if (session->peer.principal[0] != '\0')
+        session_decide(session);
+    else
+        ask_for_token(session);
+}
+
+/* Somebody wants to stop what another connection of theirs runs: who knows its key is taken for its owner, as at the
+ * server. */
+static void on_cancel(struct session_host *host, const struct pg_opening *opening)
+{
+    struct session *other;
+    TAILQ_FOREACH (other, &host->sessions, entry)
+        if (other->state == SESSION_OPEN && (uint32_t)other->backend == opening->pid &&
+            other->secret == opening->secret)
+            watchdog_order(other->upstream->watchdog, &(struct order){.kind = ORDER_CANCEL, .session = other});
+}
+
+/* Returns how many bytes it took; 0: more has to come. */
+static size_t take_startup(struct session *session)
+{
+    struct pg_opening opening;
+    struct lapse_error error;
+    size_t used = 0;
+    if (!lapse_is_ok(pg_opening_read(buf_slice(&session->input), &opening, &used, &error))) {
+        session_refuse(session, "08P01", error.message, NULL);
+    } else if (used > 0 && opening.kind == PG_STARTUP) {
+        on_startup(session, &opening);
+    } else if (used > 0) {
+        if (opening.kind == PG_ASKS_CANCEL)
+            on_cancel(session->host, &opening);
+        session->state = SESSION_OVER;
+        stream_close(session->client, NULL);
+    }
+    return used;
+}
+
+static size_t take_password(struct session *session)
+{
+    const struct buf *input = &session->input;
+    uint32_t len = input->len < PG_HEADER_BYTES ? 0 : pg_number(input->data + 1);
+    if (input->len < PG_HEADER_BYTES ||
+        (input->data[0] == 'p' && len > 5 && len < PG_OPENING_MAX && input->len < len + 1))
+        return 0;
+    if (input->data[0] != 'p' || len <= 5 || len >= PG_OPENING_MAX || input->data[len] != '\0') {
+        session_refuse(
+            session, "28P01", "no certificate, and no token as the password",
+            "Connect with your certificate (sslcert, sslkey), or with a grant's token: lapse token GRANT-ID.");
+        return 0;
+    }
+    const struct slice token = slice_of(input->data + PG_HEADER_BYTES, len - 5);
+    sha256_of(&token, 1, session->token_sha256);
+    session->has_token = true;
+    session_decide(session);
+    return len + 1;
+}
+
+void session_hear_early(struct session *session, struct slice bytes)
+{
+    size_t used = 1;
+    if (!lapse_is_ok(buf_append(&session->input, bytes.data, bytes.len))) {
+        session_refuse(session, "08P01", "the client says more than a startup packet before it is let in", NULL);
+        return;
+    }
+    while (used > 0 && session->input.len > 0 &&
+           (session->state == SESSION_STARTUP || session->state == SESSION_PASSWORD)) {
+        used = session->state == SESSION_STARTUP ? take_startup(session) : take_password(session);
+        buf_consume(&session->input, used <= session->input.len ? used : session->input.len);
+    }
+}
+
+static enum tls_opening on_first_packet(struct session *session, const struct pg_opening *opening, struct buf *answer)
+{
+    switch (opening->kind) {
+    case PG_ASKS_GSS:
+        CHECK(lapse_is_ok(buf_append(answer, "N", 1)));
+        return TLS_OPENING_GOES_ON;
+    case PG_ASKS_CANCEL:
+        on_cancel(session->host, opening);
+        return TLS_OPENING_REFUSED;
+    case PG_STARTUP: {
+        lapse_result written =
+            pg_write_complaint(answer, &(struct pg_complaint){"FATAL", "28000", "the proxy speaks TLS only",
+                                                              "Connect with sslmode=verify-ca."});
+        (void)written; /* without room for it the connection ends all the same */
+        return TLS_OPENING_REFUSED;
+    }
+    default:
+        CHECK(lapse_is_ok(buf_append(answer, "S", 1)));
+        return TLS_OPENING_IS_OVER;
+    }
+}
+
+enum tls_opening session_open_in_clear(struct stream *client, struct slice *bytes, struct buf *answer)
+{
+    struct session *session = client->owner;
+    struct pg_opening opening;
+    struct lapse_error error;
+    enum tls_opening outcome = TLS_OPENING_GOES_ON;
+    if (session->input.len == 0 && bytes->data[0] == TLS_RECORD_HANDSHAKE)
+        return TLS_OPENING_IS_OVER; /* at once, as newer clients may */
+    while (bytes->len > 0 && outcome == TLS_OPENING_GOES_ON) {
+        /* Byte by byte, so that nothing behind the last packet is taken: it belongs to TLS. */
+        size_t used = 0;
+        lapse_result result = buf_append(&session->input, bytes->data, 1);
+        *bytes = slice_of(bytes->data + 1, bytes->len - 1);
+        if (lapse_is_ok(result))
+            result = pg_opening_read(buf_slice(&session->input), &opening, &used, &error);
+        if (!lapse_is_ok(result))
+            return TLS_OPENING_REFUSED;
+        if (used > 0) {
+            outcome = on_first_packet(session, &opening, answer);
+            buf_clear(&session->input);
+        }
+    }
+    return outcome;
+}

@@ -1,0 +1,170 @@
+#include "client/enforce/db/proxy/shared_role.h"
+
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/log.h"
+#include "client/limits.h"
+#include "client/enforce/db/postgres/pg_message.h"
+
+/* Somebody who is at work may set them again in between. */
+#define ATTEMPTS 3
+#define NAMES_SIZE 300
+#define WISHES_MAX (64u * 1024)
+
+#define IS " operator(pg_catalog.=) "
+
+/* What this very session got from its role, and whether no password is valid for that, asked of the server in one round
+ * trip. Its search_path may be somebody's who has an operator of their own, and its isolation level one that waits for
+ * others' transactions. A setting that only superusers can make was made by one, and holds. PL/pgSQL's aren't listed
+ * before it is used.
+ *
+ * A server process that works notices only in this way that its client has gone and nobody is left to end it; who has
+ * set the interval knows better. */
+static const char look[] =
+    "set transaction isolation level read committed;"
+    " select pg_catalog.concat_ws(', ', pg_catalog.string_agg(name, ', ') filter (where context" IS "'user'"
+    " and source" IS "any ('{user,database user}'::pg_catalog.text[])),"
+    " (select pg_catalog.string_agg(c, ', ') from pg_catalog.pg_db_role_setting s, pg_catalog.unnest(s.setconfig) c"
+    "  where s.setrole" IS "(select oid from pg_catalog.pg_roles where rolname" IS "current_user)"
+    "  and pg_catalog.starts_with(c, 'plpgsql.extra'))),"
+    " pg_catalog.max(case when name" IS "'client_connection_check_interval' and source" IS "'default'"
+    "  then pg_catalog.set_config(name, '1s', false) end),"
+    " (select rolvaliduntil operator(pg_catalog.<) pg_catalog.now() from pg_catalog.pg_roles"
+    "  where rolname" IS "current_user)"
+    " from pg_catalog.pg_settings";
+
+/* The settings that somebody who works as the role $1 can have changed for it, each with the value that holds without
+ * the change; NULL: that value isn't known here. */
+static const char values_without_role[] =
+    "select distinct split_part(c, '=', 1), p.reset_val from pg_db_role_setting s join pg_roles r on r.oid = s.setrole,"
+    " unnest(s.setconfig) c left join pg_settings p on p.name = split_part(c, '=', 1)"
+    " where r.rolname = $1 and (p.context = 'user' or starts_with(c, 'plpgsql.extra'))";
+
+/* PL/pgSQL's can be reset only where it is in use. */
+static const char reset[] = "begin read write; set local lock_timeout = '3s'; do $$begin end$$;"
+                            " alter role current_user reset all;"
+                            " alter role current_user in database %s reset all; commit%c";
+
+/* A session that has changed them in a transaction that stays open would keep everybody else out. */
+static const char end_who_holds_them[] =
+    "rollback; do $$begin perform pg_terminate_backend(a.pid, 1000) from pg_locks l join pg_stat_activity a using (pid)"
+    " where l.relation = 'pg_db_role_setting'::regclass and l.mode = 'RowExclusiveLock' and a.usename = current_user"
+    " and a.xact_start < now() - interval '2.9s'; end$$";
+
+/* One or more statements without parameters; the rest is for `look`. */
+static lapse_result run(PGconn *connection, const char *sql, char names[NAMES_SIZE], bool *takes_passwords,
+                        struct lapse_error *error)
+{
+    char said[LAPSE_ERROR_MESSAGE_SIZE];
+    PGresult *answer = PQexec(connection, sql);
+    bool told = PQresultStatus(answer) == PGRES_TUPLES_OK, good = told || PQresultStatus(answer) == PGRES_COMMAND_OK;
+    if (told) {
+        (void)snprintf(names, NAMES_SIZE, "%s", PQgetvalue(answer, 0, 0));
+        *takes_passwords = *PQgetvalue(answer, 0, 2) != 't';
+    }
+    PQclear(answer);
+    if (good)
+        return lapse_ok();
+    pg_one_line(PQerrorMessage(connection), said, sizeof said);
+    return lapse_fail(error, LAPSE_UNAVAILABLE, "%s", said);
+}
+
+/* `names`: the settings that this session has from its role; "": none, and it is the caller's. */
+static lapse_result try(const struct proxy_database *database, const struct server_login *login, char names[NAMES_SIZE],
+                        PGconn **connection, bool *takes_passwords, struct lapse_error *error)
+{
+    PGconn *made = NULL;
+    lapse_result result = server_connect(database, login, &made, error);
+    if (lapse_is_ok(result))
+        result = run(made, look, names, takes_passwords, error);
+    if (lapse_is_ok(result) && *names == '\0')
+        *connection = made;
+    else
+        PQfinish(made);
+    return result;
+}
+
+/* `wishes`: for a login that the role's settings can't disturb. `names`: of these; "": there are none. False: the
+ * server can't be asked. */
+static bool read_settings(const struct proxy_database *database, const char *role, struct buf *wishes,
+                          struct buf *names)
+{
+    PGconn *server = NULL;
+    struct lapse_error error;
+    const struct server_login login = {.role = database->control, .application = "lapse proxy: settings"};
+    lapse_result result = server_connect(database, &login, &server, &error);
+    PGresult *answer =
+        lapse_is_ok(result) ? PQexecParams(server, values_without_role, 1, NULL, &role, NULL, NULL, 0) : NULL;
+    for (int i = 0; i < PQntuples(answer) && lapse_is_ok(result); i++) {
+        result = buf_printf(names, "%s%s", i == 0 ? "" : ", ", PQgetvalue(answer, i, 0));
+        if (lapse_is_ok(result) && !PQgetisnull(answer, i, 1))
+            result = buf_printf(wishes, "%s=%s%c", PQgetvalue(answer, i, 0), PQgetvalue(answer, i, 1), '\0');
+    }
+    CHECK(lapse_is_ok(buf_append(wishes, "", 1)) && lapse_is_ok(buf_append(names, "", 1)));
+    bool said = PQresultStatus(answer) == PGRES_TUPLES_OK;
+    PQclear(answer);
+    PQfinish(server);
+    return said;
+}
+
+static lapse_result reset_as(PGconn *connection, const struct proxy_database *database, struct lapse_error *error)
+{
+    struct buf sql;
+    char *quoted = PQescapeIdentifier(connection, database->database, strlen(database->database));
+    CHECK(quoted != NULL);
+    buf_init(&sql, sizeof reset + 2 * LIMIT_DATABASE_NAME + 16);
+    CHECK(lapse_is_ok(buf_printf(&sql, reset, quoted, '\0')));
+    lapse_result result = run(connection, (const char *)sql.data, NULL, NULL, error);
+    if (!lapse_is_ok(result) && lapse_is_ok(run(connection, end_who_holds_them, NULL, NULL, error)))
+        result = run(connection, (const char *)sql.data, NULL, NULL, error);
+    PQfreemem(quoted);
+    buf_free(&sql);
+    return result;
+}
+
+/* Somebody else who logs in may be faster. False: the server can't be asked. */
+static bool reset_settings(const struct proxy_database *database, const char *role)
+{
+    struct buf wishes, names;
+    buf_init(&wishes, WISHES_MAX);
+    buf_init(&names, WISHES_MAX);
+    bool said = read_settings(database, role, &wishes, &names);
+    const struct server_login login = {
+        .role = role, .application = "lapse proxy: settings", .wishes = (const char *)wishes.data};
+    if (*names.data != '\0') {
+        struct lapse_error error;
+        PGconn *made = NULL;
+        lapse_result result = server_connect(database, &login, &made, &error);
+        if (lapse_is_ok(result))
+            result = reset_as(made, database, &error);
+        if (lapse_is_ok(result))
+            log_warn("a role's own settings were reset: who works as it had changed them", LOG_STR("role", login.role),
+                     LOG_STR("settings", (const char *)names.data));
+        else
+            log_warn("a role's own settings can't be reset", LOG_STR("role", login.role),
+                     LOG_STR("error", error.message));
+        PQfinish(made);
+    }
+    buf_free(&names);
+    buf_free(&wishes);
+    return said;
+}
+
+lapse_result shared_role_log_in(const struct proxy_database *database, const struct server_login *login,
+                                PGconn **connection, bool *takes_passwords, struct lapse_error *error)
+{
+    char names[NAMES_SIZE] = "";
+    lapse_result result = try(database, login, names, connection, takes_passwords, error);
+    for (int i = 1; i < ATTEMPTS && (!lapse_is_ok(result) || *names != '\0'); i++) {
+        if (!reset_settings(database, login->role))
+            break;
+        *names = '\0';
+        result = try(database, login, names, connection, takes_passwords, error);
+    }
+    if (lapse_is_ok(result) && *names != '\0')
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "the role %s has settings of its own, which concern everybody (%s): ALTER ROLE %s RESET ALL",
+                          login->role, names, login->role);
+    return result;
+}

@@ -1,0 +1,141 @@
+/* The proxy's side. */
+#include "client/enforce/db/proxy/watchdog.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/enforce/db/proxy/watchdog_wire.h"
+
+/* Orders that the watchdog has not taken: with so many it is stuck. Orders that the proxy repeats anyway may fill only
+ * half. */
+#define UNSENT_MAX (4u * 1024 * 1024)
+#define SILENT_MS (5 * WATCHDOG_REPORT_MS)
+#define STUCK "the process that ends sessions does not answer"
+
+struct watchdog {
+    int fd;
+    pid_t pid;
+    bool ready;
+    char trouble[LAPSE_ERROR_MESSAGE_SIZE];
+    int64_t heard_ms;
+    struct buf unsent, heard; /* `heard`: the beginning of a word */
+};
+
+lapse_result watchdog_start(const struct proxy_database *database, const char *application, struct watchdog **out,
+                            struct lapse_error *error)
+{
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0)
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "no socket: %s", strerror(errno));
+    pid_t pid = fork();
+    if (pid == 0) {
+        (void)close(pair[0]);
+        watchdog_run(pair[1], database, application);
+    }
+    (void)close(pair[1]);
+    if (pid < 0) {
+        (void)close(pair[0]);
+        return lapse_fail(error, LAPSE_UNAVAILABLE, "no process: %s", strerror(errno));
+    }
+    struct watchdog *watchdog = mem_calloc(1, sizeof *watchdog);
+    *watchdog = (struct watchdog){
+        .fd = pair[0], .pid = pid, .trouble = "the server has not been reached yet: try again in a moment"};
+    buf_init(&watchdog->unsent, UNSENT_MAX);
+    buf_init(&watchdog->heard, 64 * 1024);
+    *out = watchdog;
+    return lapse_ok();
+}
+
+void watchdog_stop(struct watchdog *watchdog)
+{
+    if (watchdog == NULL)
+        return;
+    (void)close(watchdog->fd);
+    (void)waitpid(watchdog->pid, NULL, 0);
+    buf_free(&watchdog->unsent);
+    buf_free(&watchdog->heard);
+    free(watchdog);
+}
+
+int watchdog_fd(const struct watchdog *watchdog)
+{
+    return watchdog->fd;
+}
+
+/* ---- What it says */
+
+/* Returns the bytes of whole words. */
+static size_t take_words(struct watchdog *watchdog, struct slice bytes, watchdog_word_cb each, bool *changed)
+{
+    char why[LAPSE_ERROR_MESSAGE_SIZE];
+    struct word word;
+    size_t at = 0;
+    while (bytes.len - at >= sizeof word) {
+        memcpy(&word, bytes.data + at, sizeof word);
+        CHECK(word.len < sizeof why);
+        if (bytes.len - at < sizeof word + word.len)
+            break;
+        memcpy(why, bytes.data + at + sizeof word, word.len);
+        why[word.len] = '\0';
+        at += sizeof word + word.len;
+        watchdog->heard_ms = clock_boot_ms();
+        if (word.kind != WATCHDOG_READY && word.kind != WATCHDOG_TROUBLE) {
+            each(word.session, word.kind, why);
+            continue;
+        }
+        bool ready = word.kind == WATCHDOG_READY;
+        *changed = *changed || watchdog->ready != ready || strcmp(watchdog->trouble, why) != 0;
+        watchdog->ready = ready;
+        memcpy(watchdog->trouble, why, word.len + 1);
+    }
+    return at;
+}
+
+bool watchdog_listen(struct watchdog *watchdog, watchdog_word_cb each, bool *changed)
+{
+    uint8_t bytes[16 * 1024];
+    ssize_t n;
+    *changed = false;
+    while ((n = recv(watchdog->fd, bytes, sizeof bytes, MSG_DONTWAIT)) > 0) {
+        CHECK(lapse_is_ok(buf_append(&watchdog->heard, bytes, (size_t)n)));
+        buf_consume(&watchdog->heard, take_words(watchdog, buf_slice(&watchdog->heard), each, changed));
+    }
+    return n < 0 && (errno == EAGAIN || errno == EINTR);
+}
+
+bool watchdog_is_ready(const struct watchdog *watchdog, const char **trouble)
+{
+    bool silent = watchdog->ready && clock_boot_ms() - watchdog->heard_ms > SILENT_MS;
+    *trouble = silent ? STUCK : watchdog->trouble;
+    return watchdog->ready && !silent;
+}
+
+/* ---- What it is told */
+
+bool watchdog_order(struct watchdog *watchdog, const struct order *order)
+{
+    bool comes_again = order->kind != ORDER_TAKE && order->kind != ORDER_LEFT;
+    if (comes_again && watchdog->unsent.len >= UNSENT_MAX / 2)
+        return false;
+    if (lapse_is_ok(buf_append(&watchdog->unsent, order, sizeof *order)))
+        return true;
+    watchdog->ready = false;
+    (void)snprintf(watchdog->trouble, sizeof watchdog->trouble, "%s", STUCK);
+    return false;
+}
+
+void watchdog_flush(struct watchdog *watchdog)
+{
+    struct buf *unsent = &watchdog->unsent;
+    if (unsent->len == 0)
+        return;
+    ssize_t n = send(watchdog->fd, unsent->data, unsent->len, MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (n > 0)
+        buf_consume(unsent, (size_t)n);
+}

@@ -1,0 +1,128 @@
+#include "client/enforce/db/scanner/findings.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/sha256.h"
+#include "base/text.h"
+
+#define EVERYBODY "PUBLIC"
+#define HASH_DIGITS 16
+
+const char *const finding_kinds[FINDING_KINDS] = {"left",  "superuser", "login", "membership",
+                                                  "owner", "default",   "right"};
+
+char *findings_show(const char *text, size_t max)
+{
+    static const char dots[] = "... ";
+    const struct slice whole = slice_str(text);
+    char *out = mem_alloc(max + 1), shown[TEXT_SHOWN_SIZE];
+    size_t len = 0, cut = 0;
+    for (struct slice rest = whole; rest.len > 0;) {
+        (void)text_show(&rest, shown);
+        if (len + strlen(shown) > max) {
+            uint8_t hash[SHA256_BYTES];
+            sha256_of(&whole, 1, hash);
+            slice_to_hex(slice_of(hash, HASH_DIGITS / 2), stpcpy(out + cut, dots));
+            return out;
+        }
+        len = (size_t)(stpcpy(out + len, shown) - out);
+        cut = len + strlen(dots) + HASH_DIGITS <= max ? len : cut;
+    }
+    out[len] = '\0';
+    return mem_realloc(out, len + 1);
+}
+
+void findings_add(struct findings *findings, enum finding_kind kind, const char *name, const char *detail)
+{
+    /* An account may be called PUBLIC, and MariaDB's anonymous one has no name. */
+    const char *account = name == NULL                   ? EVERYBODY
+                          : strcmp(name, EVERYBODY) == 0 ? "\"" EVERYBODY "\""
+                          : *name == '\0'                ? "\"\""
+                                                         : name;
+    ARRAY_GROW(findings->all, findings->n, findings->capacity);
+    findings->all[findings->n++] = (struct finding){.kind = kind,
+                                                    .name = name == NULL ? NULL : mem_strdup(name),
+                                                    .account = findings_show(account, LIMIT_STANDING_ACCOUNT),
+                                                    .detail = findings_show(detail, LIMIT_REASON)};
+}
+
+void findings_add_row(struct findings *findings, const char *kind, const char *name, const char *detail)
+{
+    if (findings->n >= FINDINGS_ROWS_MAX || kind == NULL || *kind < '0' + FINDING_SUPERUSER ||
+        *kind > '0' + FINDING_ACCOUNT)
+        findings->is_cut = true;
+    else
+        findings_add(findings, (enum finding_kind)(*kind - '0'), name, detail == NULL ? "" : detail);
+}
+
+static bool is_listed(const char *list, const struct finding *finding)
+{
+    /* The word PUBLIC means everybody, never an account of that name. */
+    const char *name = finding->name == NULL ? EVERYBODY : finding->name;
+    if (finding->name != NULL && strcmp(name, EVERYBODY) == 0)
+        return false;
+    while (*(list += strspn(list, ", ")) != '\0') {
+        const size_t len = strcspn(list, ", ");
+        if (slice_equal(slice_of(list, len), slice_str(name)))
+            return true;
+        list += len;
+    }
+    return false;
+}
+
+/* The same finding, as the cluster sees it. */
+static int compare_identity(const void *first, const void *second)
+{
+    const struct finding *a = first, *b = second;
+    int order = a->kind != b->kind ? (int)a->kind - (int)b->kind : strcmp(a->account, b->account);
+    return order != 0 ? order : strcmp(a->detail, b->detail);
+}
+
+static int compare_urgency(const void *first, const void *second)
+{
+    const struct finding *a = first, *b = second;
+    return a->expected != b->expected ? (int)a->expected - (int)b->expected : compare_identity(a, b);
+}
+
+static void release(struct finding *finding)
+{
+    free(finding->name);
+    free(finding->account);
+    free(finding->detail);
+}
+
+void findings_finish(struct findings *findings, const struct standing_settings *settings)
+{
+    size_t n = 0;
+    if (findings->n == 0)
+        return;
+    qsort(findings->all, findings->n, sizeof *findings->all, compare_identity);
+    for (size_t i = 0; i < findings->n; i++) {
+        struct finding *finding = &findings->all[i];
+        finding->expected = finding->kind != FINDING_LEFT &&
+                            (is_listed(settings->expected_superusers, finding) ||
+                             (finding->kind != FINDING_SUPERUSER && is_listed(settings->expected, finding)));
+        const bool is_again = n > 0 && compare_identity(&findings->all[n - 1], finding) == 0;
+        if (is_again)
+            findings->all[n - 1].expected = findings->all[n - 1].expected && finding->expected;
+        if (is_again || finding->kind == FINDING_ACCOUNT)
+            release(finding);
+        else
+            findings->all[n++] = *finding;
+    }
+    qsort(findings->all, n, sizeof *findings->all, compare_urgency);
+    for (; n > LIMIT_STANDING_FINDINGS_PER_SCAN; n--) {
+        release(&findings->all[n - 1]);
+        findings->is_cut = true;
+    }
+    findings->n = n;
+}
+
+void findings_free(struct findings *findings)
+{
+    for (size_t i = 0; i < findings->n; i++)
+        release(&findings->all[i]);
+    free(findings->all);
+    *findings = (struct findings){.n = 0};
+}

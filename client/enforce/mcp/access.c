@@ -1,0 +1,592 @@
+/* The life of an ask: access_internal.h draws its states.
+ *
+ * Only the guard lets a call go on, on the loop, in the step that calls back. Whatever a worker has learnt before only says
+ * under which grant to try. So no revocation can come between the check and the session. */
+#include "client/enforce/mcp/access.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "base/text.h"
+#include "client/lib/client.h"
+#include "client/enforce/mcp/access_internal.h"
+#include "client/enforce/mcp/limits.h"
+#include "proto/grant/reasons.h"
+
+/* How often a call that waits for an approver asks the cluster. Guards hear nothing of requests. */
+#define LOOK_AGAIN_MS 500
+
+/* ---- Settings */
+
+static const struct setting access_settings[] = {
+#define MEMBER(name) SETTING_MEMBER(struct mcp_access_config, name)
+    {"access", "requests", setting_switch, MEMBER(requests), .fallback = "yes", .live = true,
+     .help = "what an agent has no grant for is requested in its name"},
+    {"access", "duration-ms", setting_number, MEMBER(duration_ms), .fallback = "900000", .min = 1000, .max = 86400000,
+     .live = true, .help = "of such a grant, unless its rule allows less"},
+    {"access", "wait-ms", setting_number, MEMBER(wait_ms), .fallback = "40000", .max = LIMIT_MCP_ACCESS_WAIT_MS,
+     .live = true, .help = "how long a call waits for an approver"},
+    {.key = NULL},
+#undef MEMBER
+};
+
+void mcp_access_config_parts(struct mcp_access_config *config, struct settings_part parts[MCP_ACCESS_PARTS])
+{
+    mcp_access_config_default(config);
+    parts[0] = (struct settings_part){access_settings, config};
+    parts[1] = mcp_mappings_part(&config->mappings);
+}
+
+void mcp_access_config_default(struct mcp_access_config *config)
+{
+    settings_set_defaults(access_settings, config);
+}
+
+/* ---- Who it is */
+
+struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char *resource, const char *action)
+{
+    const size_t hash = sizeof agent->key_sha256;
+    return (struct lapse_guard_query){
+        .subject = agent->subject,
+        .resource = resource,
+        .action = action,
+        .spiffe_id = agent->spiffe_id,
+        .address = agent->address,
+        .certificate_sha256 = {agent->certificate_sha256, agent->has_certificate ? hash : 0},
+        .key_sha256 = {agent->key_sha256, agent->has_certificate ? hash : 0},
+        .login_signer = agent->login_signer,
+        .token_sha256 = {agent->token_sha256, agent->has_token ? hash : 0}};
+}
+
+static bool is_undecided(const char *verdict)
+{
+    for (enum lapse_guard_state state = LAPSE_GUARD_STARTING; state <= LAPSE_GUARD_FAILED; state++)
+        if (strcmp(verdict, lapse_guard_state_name(state)) == 0)
+            return true;
+    return false;
+}
+
+lapse_result mcp_access_identify(struct mcp_access *access, struct mcp_agent *agent, struct lapse_error *error)
+{
+    struct lapse_guard_query query = mcp_query_of(agent, access->server, "connect");
+    struct lapse_guard_decision decision;
+    query.identifies = query.only_asks = true;
+    if (lapse_guard_check(access->point->guard, &query, &decision)) {
+        memcpy(agent->subject, decision.subject, sizeof agent->subject);
+        return lapse_ok();
+    }
+    if (is_undecided(decision.verdict))
+        return lapse_fail(error, LAPSE_UNAVAILABLE,
+                          "the gateway can't check access now: %s (%s). Try again in a few seconds",
+                          reason_text(decision.verdict), decision.verdict);
+    if (strcmp(decision.verdict, "LOCKED") == 0)
+        return lapse_fail(error, LAPSE_PERMISSION_DENIED, "you, your login or this server is locked: ask an operator");
+    return lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                      "show a certificate, or the token of an active grant on %s in the way it is bound: %s (%s)",
+                      access->server, reason_text(decision.verdict), decision.verdict);
+}
+
+/* ---- Uses */
+
+static void end_used_up(struct agent_job *job)
+{
+    struct mcp_uses *uses = CONTAINER_OF(job, struct mcp_uses, job);
+    const struct lapse_use_args args = {.grant_id = uses->grant, .lasts = true};
+    struct lapse_mutation ended;
+    /* Otherwise it allows nothing until its deadline. */
+    if (!uses->access->closing &&
+        lapse_is_ok(lapse_use(uses->access->client, &args, LIMIT_MCP_ACCESS_CALL_MS, &ended, NULL)))
+        lapse_mutation_free(&ended);
+    free(uses);
+}
+
+static void uses_enter(struct mcp_ask *ask)
+{
+    struct mcp_access *access = ask->access;
+    struct mcp_uses *uses = LIST_FIRST(&access->uses);
+    while (uses != NULL && strcmp(uses->grant, ask->grant.id) != 0)
+        uses = LIST_NEXT(uses, entry);
+    if (uses == NULL) {
+        uses = mem_alloc(sizeof *uses);
+        *uses = (struct mcp_uses){.job.run = end_used_up, .access = access};
+        memcpy(uses->grant, ask->grant.id, sizeof uses->grant);
+        LIST_INSERT_HEAD(&access->uses, uses, entry);
+    }
+    uses->n++;
+    ask->uses = uses;
+}
+
+static void uses_leave(struct mcp_ask *ask)
+{
+    struct mcp_uses *uses = ask->uses;
+    if (uses == NULL)
+        return;
+    ask->uses = NULL;
+    uses->used_up = uses->used_up || ask->is_last_use;
+    if (--uses->n > 0)
+        return;
+    LIST_REMOVE(uses, entry);
+    if (!uses->used_up || !worker_pool_submit(ask->access->spenders, &uses->job))
+        free(uses);
+}
+
+/* ---- From step to step */
+
+/* Any thread. */
+static void make_ready(struct mcp_ask *ask)
+{
+    struct mcp_access *access = ask->access;
+    pthread_mutex_lock(&access->lock);
+    TAILQ_INSERT_TAIL(&access->ready, ask, entry);
+    pthread_mutex_unlock(&access->lock);
+    async_notify_send(&access->wake);
+}
+
+static void pass_turn(struct mcp_ask *ask)
+{
+    struct mcp_agent_state *known = ask->known;
+    if (known == NULL || known->turn != ask)
+        return;
+    known->turn = TAILQ_FIRST(&known->queue);
+    if (known->turn == NULL)
+        return;
+    TAILQ_REMOVE(&known->queue, known->turn, entry);
+    known->turn->state = ASK_NEW;
+    make_ready(known->turn);
+}
+
+static void destroy(struct mcp_ask *ask)
+{
+    pass_turn(ask);
+    uses_leave(ask);
+    if (ask->known != NULL)
+        mcp_agent_release(ask->access, ask->known);
+    for (size_t i = 0; i < ask->n_listed; i++) {
+        json_decref(ask->listed[i].entry);
+        free(ask->listed[i].resource);
+    }
+    free(ask->listed);
+    json_decref(ask->result);
+    free(ask);
+}
+
+/* The callback may free the ask. */
+static void answer(struct mcp_ask *ask)
+{
+    struct mcp_answer *answer = &ask->answer;
+    const int64_t now_us = clock_boot_us();
+    pass_turn(ask);
+    ask->state = ASK_ANSWERED;
+    if (ask->listed_callback != NULL) {
+        mcp_list_finish(ask);
+        ask->listed_callback(ask->arg);
+        return;
+    }
+    answer->resource = ask->target.resource;
+    answer->text = answer->session != NULL ? "" : ask->text;
+    answer->grant = ask->grant.id[0] != '\0' ? ask->grant.id : ask->request;
+    if (strcmp(answer->verdict, "DENIED") == 0)
+        memcpy(ask->known->told[ask->known->n_told++ % MCP_AGENT_TOLD], ask->request, sizeof ask->request);
+    if (counters_count(&ask->access->point->counters, answer->verdict, now_us - ask->began_us, now_us))
+        log_info("denied", LOG_STR("reason", answer->verdict), LOG_STR("subject", ask->agent.subject),
+                 LOG_STR("resource", answer->resource), LOG_STR("action", ask->target.action),
+                 LOG_STR("grant", answer->grant));
+    ask->callback(ask->arg, answer);
+}
+
+static void refuse_busy(struct mcp_ask *ask)
+{
+    mcp_ask_refuse(ask, "BUSY", "Too many calls wait for access at this gateway. Call again in a few seconds.");
+    answer(ask);
+}
+
+static void work(struct agent_job *job)
+{
+    struct mcp_ask *ask = CONTAINER_OF(job, struct mcp_ask, job);
+    /* No limit counts the calls that were given up, so they must cost neither a worker's time nor a use. */
+    if (!ask->is_freed)
+        (ask->listed_callback != NULL ? mcp_list_preview
+         : ask->state == ASK_SPENDING ? mcp_cluster_spend
+                                      : mcp_cluster_find_grant)(ask);
+    make_ready(ask);
+}
+
+/* `state`: ASKING or SPENDING. */
+static void hand_to_worker(struct mcp_ask *ask, enum mcp_ask_state state)
+{
+    struct mcp_access *access = ask->access;
+    const int64_t now_ms = clock_boot_ms();
+    ask->state = state;
+    ask->job.run = work;
+    ask->job_until_ms = min_i64(now_ms, ask->wait_until_ms) + LIMIT_MCP_ACCESS_CALL_MS;
+    if (state == ASK_SPENDING)
+        uses_enter(ask);
+    if (now_ms >= ask->job_until_ms ||
+        !worker_pool_submit(state == ASK_SPENDING ? access->spenders : access->askers, &ask->job))
+        refuse_busy(ask);
+}
+
+static void ask_cluster(struct mcp_ask *ask)
+{
+    if (ask->known == NULL)
+        ask->known = mcp_agent_hold(ask->access, &ask->agent);
+    struct mcp_agent_state *known = ask->known;
+    ask->grant.id[0] = '\0';
+    if (known->turn != NULL && known->turn != ask) {
+        ask->state = ASK_QUEUED;
+        TAILQ_INSERT_TAIL(&known->queue, ask, entry);
+        return;
+    }
+    known->turn = ask;
+    memcpy(ask->told, known->told, sizeof ask->told);
+    hand_to_worker(ask, ASK_ASKING);
+}
+
+/* ---- The guard */
+
+/* Begins the call's sessions under `ask->grant`; without one, under whichever grant the guard finds for all that the agent
+ * shows, which for a token is its own. Returns the guard's verdict; `ask->grant` is then the one that it is about. */
+static const char *begin_sessions(struct mcp_ask *ask)
+{
+    struct lapse_guard *guard = ask->access->point->guard;
+    struct mcp_answer *answer = &ask->answer;
+    const bool is_named = ask->grant.id[0] != '\0';
+    char description[LIMIT_SESSION_DESCRIPTION + 1];
+    (void)snprintf(description, sizeof description, "%s %.*s", ask->target.action,
+                   LIMIT_SESSION_DESCRIPTION - LIMIT_ACTION - 1, ask->target.resource);
+    /* Another grant that carried it on might be of another task, or not count this use. */
+    struct lapse_guard_session_options call = {.query =
+                                                   mcp_query_of(&ask->agent, ask->target.resource, ask->target.action),
+                                               .grant = is_named ? ask->grant.id : NULL,
+                                               .description = description,
+                                               .data = ask->data,
+                                               .stays = ask->agent.has_token || ask->grant.counts_uses,
+                                               .unrecorded = ask->only_asks};
+    struct lapse_guard_session_options twin = {
+        .query = call.query, .description = description, .data = ask->data, .stays = true, .unrecorded = true};
+    struct lapse_guard_decision decision;
+    call.query.only_asks = ask->only_asks;
+    twin.query.identifies = twin.query.only_asks = true;
+    bool has_twin = is_named && ask->agent.has_token;
+    if (has_twin && !lapse_guard_check(guard, &twin.query, &decision))
+        return decision.verdict;
+    has_twin = has_twin && strcmp(decision.grant, ask->grant.id) != 0;
+    if (has_twin)
+        call.query.token_sha256.len = 0;
+    if (!lapse_is_ok(lapse_guard_session_begin(guard, &call, &decision, &answer->session, NULL)))
+        return "BUSY";
+    memcpy(ask->grant.id, decision.grant, sizeof ask->grant.id);
+    if (!decision.permit)
+        return decision.verdict;
+    const bool is_full =
+        has_twin && !lapse_is_ok(lapse_guard_session_begin(guard, &twin, &decision, &answer->twin, NULL));
+    if (is_full || !decision.permit) {
+        lapse_guard_session_ended(answer->session, &(struct lapse_guard_session_end){.call_end = LAPSE_CALL_UNSENT});
+        answer->session = NULL;
+        return is_full ? "BUSY" : decision.verdict;
+    }
+    if (is_named && !ask->only_asks)
+        lapse_guard_record_use(guard, ask->grant.id);
+    return decision.verdict;
+}
+
+static void settle(struct mcp_ask *ask, const char *verdict)
+{
+    if (strcmp(verdict, "BUSY") == 0) {
+        refuse_busy(ask);
+        return;
+    }
+    if (ask->answer.session != NULL)
+        ask->answer.verdict = verdict;
+    else
+        mcp_ask_refuse_as_guard(ask, verdict);
+    answer(ask);
+}
+
+/* Whether the cluster would say the same. */
+static bool is_final(const struct mcp_ask *ask, const char *verdict)
+{
+    return ask->answer.session != NULL || is_undecided(verdict) || strcmp(verdict, "LOCKED") == 0 ||
+           strcmp(verdict, "UNKNOWN_TOKEN") == 0 || strcmp(verdict, "BUSY") == 0;
+}
+
+static bool must_spend(const struct mcp_ask *ask)
+{
+    return ask->grant.counts_uses && !ask->only_asks;
+}
+
+static void try_here(struct mcp_ask *ask)
+{
+    struct mcp_known_grant *known = ask->agent.has_token ? mcp_agent_grant(ask->known, &ask->target) : NULL;
+    ask->grant = known != NULL ? *known : (struct mcp_known_grant){.id = ""};
+    const char *verdict = must_spend(ask) ? "USES" : begin_sessions(ask);
+    if (strcmp(verdict, "USES") == 0) {
+        ask->grant.counts_uses = true;
+        if (must_spend(ask) && strcmp(ask->grant.id, ask->spent_in_vain) != 0) {
+            pass_turn(ask);
+            hand_to_worker(ask, ASK_SPENDING);
+            return;
+        }
+        verdict = must_spend(ask) ? "USED_UP" : begin_sessions(ask);
+    }
+    if (is_final(ask, verdict)) {
+        settle(ask, verdict);
+        return;
+    }
+    if (known != NULL)
+        known->id[0] = '\0';
+    ask_cluster(ask);
+}
+
+/* ---- Waiting for an approver */
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct mcp_access *access = timer->data;
+    for (struct mcp_ask *ask; (ask = TAILQ_FIRST(&access->waiting)) != NULL;) {
+        TAILQ_REMOVE(&access->waiting, ask, entry);
+        const bool is_over = clock_boot_ms() >= ask->wait_until_ms;
+        ask->answer.verdict = is_over ? "PENDING" : NULL;
+        ask->state = ASK_NEW;
+        make_ready(ask);
+    }
+}
+
+static void wait_for_approver(struct mcp_ask *ask)
+{
+    struct mcp_access *access = ask->access;
+    struct mcp_asks *queue = &ask->known->queue;
+    /* Its calls for the same need not ask. */
+    for (struct mcp_ask *other = TAILQ_FIRST(queue), *next; other != NULL; other = next) {
+        next = TAILQ_NEXT(other, entry);
+        if (other->listed_callback != NULL || other->only_asks ||
+            strcmp(other->target.action, ask->target.action) != 0 ||
+            strcmp(other->target.resource, ask->target.resource) != 0)
+            continue;
+        memcpy(other->request, ask->request, sizeof other->request);
+        memcpy(other->text, ask->text, sizeof other->text);
+        other->state = ASK_WAITING;
+        TAILQ_REMOVE(queue, other, entry);
+        TAILQ_INSERT_TAIL(&access->waiting, other, entry);
+    }
+    pass_turn(ask);
+    ask->state = ASK_WAITING;
+    TAILQ_INSERT_TAIL(&access->waiting, ask, entry);
+    if (!uv_is_active((uv_handle_t *)&access->timer))
+        CHECK(uv_timer_start(&access->timer, on_timer, LOOK_AGAIN_MS, 0) == 0);
+}
+
+/* ---- Back from a worker */
+
+static void after_asking(struct mcp_ask *ask)
+{
+    struct mcp_agent_state *known = ask->known;
+    if (ask->answer.verdict != NULL && strcmp(ask->answer.verdict, "PENDING") == 0 &&
+        clock_boot_ms() < ask->wait_until_ms) {
+        wait_for_approver(ask);
+        return;
+    }
+    if (ask->answer.verdict != NULL || ask->listed_callback != NULL) {
+        answer(ask);
+        return;
+    }
+    if (ask->agent.has_token)
+        known->grants[known->n_remembered++ % ARRAY_LEN(known->grants)] = ask->grant;
+    /* It keeps the turn, so that it gets a use of the grant that it has asked for. */
+    if (must_spend(ask))
+        hand_to_worker(ask, ASK_SPENDING);
+    else
+        settle(ask, begin_sessions(ask));
+}
+
+static void after_spending(struct mcp_ask *ask)
+{
+    const bool in_vain = strcmp(ask->grant.id, ask->spent_in_vain) == 0;
+    struct mcp_known_grant *known = ask->known == NULL ? NULL : mcp_agent_grant(ask->known, &ask->target);
+    if ((in_vain || ask->is_last_use) && known != NULL && strcmp(known->id, ask->grant.id) == 0)
+        known->id[0] = '\0';
+    if (ask->answer.verdict != NULL) {
+        answer(ask);
+    } else if (in_vain) {
+        uses_leave(ask);
+        ask_cluster(ask);
+    } else {
+        settle(ask, begin_sessions(ask));
+    }
+}
+
+static void step(struct mcp_ask *ask)
+{
+    if (ask->is_freed)
+        destroy(ask);
+    else if (ask->state == ASK_ASKING)
+        after_asking(ask);
+    else if (ask->state == ASK_SPENDING)
+        after_spending(ask);
+    else if (ask->answer.verdict != NULL)
+        answer(ask);
+    else if (ask->listed_callback != NULL)
+        ask_cluster(ask);
+    else
+        try_here(ask);
+}
+
+/* Takes only those that are ready now, so that the loop comes to other things. */
+static void on_wake(struct async_notify *wake)
+{
+    struct mcp_access *access = CONTAINER_OF(wake, struct mcp_access, wake);
+    struct mcp_asks ready = TAILQ_HEAD_INITIALIZER(ready);
+    pthread_mutex_lock(&access->lock);
+    TAILQ_CONCAT(&ready, &access->ready, entry);
+    pthread_mutex_unlock(&access->lock);
+    for (struct mcp_ask *ask; (ask = TAILQ_FIRST(&ready)) != NULL;) {
+        TAILQ_REMOVE(&ready, ask, entry);
+        step(ask);
+    }
+}
+
+/* ---- Asks */
+
+struct mcp_ask *mcp_ask_new(struct mcp_access *access, const struct mcp_agent *agent, void *arg)
+{
+    struct mcp_ask *ask = mem_calloc(1, sizeof *ask);
+    ask->access = access;
+    ask->agent = *agent;
+    ask->arg = arg;
+    ask->began_us = clock_boot_us();
+    ask->wait_until_ms = clock_boot_ms() + access->config.wait_ms;
+    ask->requests = access->config.requests;
+    ask->duration_ms = access->config.duration_ms;
+    if (agent->has_token)
+        ask->known = mcp_agent_hold(access, agent);
+    make_ready(ask);
+    return ask;
+}
+
+/* Takes a text for approvers out of a call, as one line without hidden characters. What doesn't fit is cut off. */
+static void take_text(json_t *params, const char *argument, const char *meta, char *out, size_t size)
+{
+    json_t *arguments = json_object_get(params, "arguments"), *metas = json_object_get(params, "_meta");
+    const json_t *given = json_object_get(arguments, argument);
+    given = json_string_length(given) > 0 ? given : json_object_get(metas, meta);
+    struct slice rest = slice_of(json_string_value(given), json_string_length(given));
+    size_t len = 0;
+    while (rest.len > 0) {
+        char shown[TEXT_SHOWN_SIZE];
+        if (text_is_space(text_show(&rest, shown)))
+            memcpy(shown, " ", sizeof " ");
+        if (len + strlen(shown) >= size)
+            break;
+        len = (size_t)(stpcpy(out + len, shown) - out);
+    }
+    if (text_is_blank(slice_str(out)))
+        out[0] = '\0';
+    (void)json_object_del(arguments, argument);
+    (void)json_object_del(metas, meta);
+}
+
+struct mcp_ask *mcp_access_ask(struct mcp_access *access, const struct mcp_question *question, mcp_answer_cb callback,
+                               void *arg)
+{
+    struct mcp_ask *ask = mcp_ask_new(access, question->agent, arg);
+    struct lapse_error error;
+    ask->callback = callback;
+    ask->data = question->data;
+    ask->only_asks = question->only_asks;
+    take_text(question->params, MCP_REASON_ARGUMENT, MCP_REASON_META, ask->reason, sizeof ask->reason);
+    take_text(question->params, MCP_TICKET_ARGUMENT, MCP_TICKET_META, ask->ticket, sizeof ask->ticket);
+    if (!lapse_is_ok(mcp_target_of_call(&access->config.mappings, access->server, question->kind, question->params,
+                                        &ask->target, &error))) {
+        ask->target = (struct mcp_target){.resource = ""};
+        mcp_ask_refuse(ask, "BAD_VALUE", "It is not valid: %s.", error.message);
+    }
+    return ask;
+}
+
+bool mcp_ask_may_pass(const struct mcp_ask *ask)
+{
+    return lapse_guard_session_may_pass(ask->answer.session) &&
+           (ask->answer.twin == NULL || lapse_guard_session_may_pass(ask->answer.twin));
+}
+
+void mcp_ask_free(struct mcp_ask *ask)
+{
+    if (ask == NULL)
+        return;
+    if (ask->state == ASK_QUEUED) {
+        TAILQ_REMOVE(&ask->known->queue, ask, entry);
+    } else if (ask->state == ASK_WAITING) {
+        TAILQ_REMOVE(&ask->access->waiting, ask, entry);
+    } else if (ask->state != ASK_ANSWERED) {
+        ask->is_freed = true;
+        return;
+    }
+    destroy(ask);
+}
+
+/* ---- From beginning to end */
+
+lapse_result mcp_access_new(struct point *point, const char *server, const struct mcp_access_config *config,
+                            struct mcp_access **out, struct lapse_error *error)
+{
+    const struct lapse_client_options options = point_client_options(point->config);
+    struct mcp_access *access = mem_calloc(1, sizeof *access);
+    lapse_result result = lapse_client_new(&options, &access->client, error);
+    if (lapse_is_ok(result) && !async_notify_init(&access->wake, &point->loop, on_wake))
+        result = lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "no file descriptor is left: raise the limit");
+    if (!lapse_is_ok(result)) {
+        lapse_client_free(access->client);
+        free(access);
+        return result;
+    }
+    access->point = point;
+    access->config = *config;
+    (void)snprintf(access->server, sizeof access->server, "mcp/%s", server);
+    access->askers = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS);
+    access->spenders = worker_pool_new(LIMIT_MCP_ACCESS_WORKERS);
+    CHECK(pthread_mutex_init(&access->lock, NULL) == 0 && uv_timer_init(&point->loop, &access->timer) == 0);
+    access->timer.data = access;
+    TAILQ_INIT(&access->ready);
+    TAILQ_INIT(&access->waiting);
+    TAILQ_INIT(&access->idle);
+    *out = access;
+    return lapse_ok();
+}
+
+void mcp_access_configure(struct mcp_access *access, const struct mcp_access_config *config)
+{
+    access->config = *config;
+}
+
+void mcp_access_renewed(struct mcp_access *access)
+{
+    client_renew(access->client);
+}
+
+void mcp_access_close(struct mcp_access *access)
+{
+    if (access == NULL)
+        return;
+    access->closing = true;
+    worker_pool_end(access->askers);
+    worker_pool_end(access->spenders);
+    on_wake(&access->wake);
+    async_notify_close(&access->wake, NULL);
+    uv_close((uv_handle_t *)&access->timer, NULL);
+}
+
+void mcp_access_free(struct mcp_access *access)
+{
+    if (access == NULL)
+        return;
+    mcp_agents_free(access);
+    worker_pool_free(access->askers);
+    worker_pool_free(access->spenders);
+    lapse_client_free(access->client);
+    CHECK(pthread_mutex_destroy(&access->lock) == 0);
+    free(access);
+}

@@ -1,0 +1,301 @@
+/* The gateway's questions to the cluster, and what a model is told of the answers.
+ *
+ *   Preview --HAS--> the guard catches up
+ *           --WAITS--> "PENDING"
+ *           --somebody has said no--> "DENIED", until the agent has read that and has another reason
+ *           --else--> Request, in the agent's name and as the rule wants it --> one of the above, or "REFUSED"
+ *
+ * A request that will be refused is sent all the same: the cluster keeps refusals, and a task decides by them.
+ * Each text says what has happened, that the call was not made, and what to do. */
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "client/enforce/mcp/access_internal.h"
+#include "proto/grant/reasons.h"
+
+#define NO_DETOUR "Do not try to reach the same end in another way; tell your user."
+#define NO_REASON_GIVEN "(the agent gave no reason)"
+
+/* ---- Texts */
+
+void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format, ...)
+{
+    va_list args;
+    size_t len = (size_t)snprintf(ask->text, sizeof ask->text, "The call was not made. ");
+    va_start(args, format);
+    (void)vsnprintf(ask->text + len, sizeof ask->text - len, format, args);
+    va_end(args);
+    /* A message of the cluster may have been cut within a character, and JSON takes only whole ones. */
+    for (size_t i = 0; !slice_is_text(slice_str(ask->text), true) && ask->text[i] != '\0'; i++)
+        if ((unsigned char)ask->text[i] >= 0x7f || ask->text[i] < ' ')
+            ask->text[i] = '?';
+    ask->answer.verdict = verdict;
+}
+
+void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict)
+{
+    if (strcmp(verdict, "LOCKED") == 0)
+        mcp_ask_refuse(ask, verdict, "You, your login or %.256s is locked. " NO_DETOUR, ask->target.resource);
+    else if (strcmp(verdict, "UNKNOWN_TOKEN") == 0)
+        mcp_ask_refuse(ask, verdict, "Your token has ended. Stop working, and tell your user.");
+    else if (strcmp(verdict, "STALE") == 0 || strcmp(verdict, "STARTING") == 0 || strcmp(verdict, "FAILED") == 0 ||
+             strcmp(verdict, "FENCED") == 0)
+        mcp_ask_refuse(ask, verdict, "The gateway can't check access now: %s (%s). Call again in a few seconds.",
+                       reason_text(verdict), verdict);
+    else
+        mcp_ask_refuse(ask, verdict, "You have no access to %.256s: %s (%s). Tell your user.", ask->target.resource,
+                       reason_text(verdict), verdict);
+}
+
+/* The cluster has refused, or has not answered. */
+static void refuse_as_cluster(struct mcp_ask *ask, const struct lapse_error *error)
+{
+    const enum lapse_code code = error->code;
+    if (code == LAPSE_UNAVAILABLE || code == LAPSE_DEADLINE_EXCEEDED || code == LAPSE_UNKNOWN ||
+        code == LAPSE_CANCELLED)
+        mcp_ask_refuse(ask, "NOT_KNOWN", "The gateway could not ask for access in time. Call again in a few seconds.");
+    else
+        mcp_ask_refuse(ask, "REFUSED", "Access to %.256s is refused: %s. " NO_DETOUR, ask->target.resource,
+                       error->message);
+}
+
+/* "user:oncall or group:dba, then an approver" */
+static void name_approvers(const struct lapse_grant_step *steps, size_t n, char *text, size_t size)
+{
+    size_t len = (size_t)snprintf(text, size, "%s", n == 0 ? "an approver" : "");
+    for (size_t i = 0; i < n && len < size; i++) {
+        struct slice rest = slice_str(steps[i].approvers[0] == '\0' ? "*" : steps[i].approvers), one;
+        len += (size_t)snprintf(text + len, size - len, "%s", i > 0 ? ", then " : "");
+        if (steps[i].count > 1 && len < size)
+            len += (size_t)snprintf(text + len, size - len, "%u of ", steps[i].count);
+        while (len < size && scope_next(&rest, &one)) {
+            one = slice_equal(one, slice_str("*")) ? slice_str("any approver") : one;
+            len += (size_t)snprintf(text + len, size - len, "%.*s%s", (int)one.len, (const char *)one.data,
+                                    rest.len > 0 ? " or " : "");
+        }
+    }
+}
+
+static void say_pending(struct mcp_ask *ask, const char *request, const struct lapse_grant_step *steps, size_t n)
+{
+    char approvers[320];
+    name_approvers(steps, n, approvers, sizeof approvers);
+    (void)snprintf(ask->request, sizeof ask->request, "%s", request);
+    mcp_ask_refuse(
+        ask, "PENDING",
+        "Your request %s for %.256s waits for approval by %s. Tell your user: an approver runs `lapse approve "
+        "%s`. Then make the same call again; that makes no second request.",
+        request, ask->target.resource, approvers, request);
+}
+
+static void say_ended(struct mcp_ask *ask, const struct lapse_grant *grant)
+{
+    const bool denied = grant->state == LAPSE_STATE_DENIED;
+    (void)snprintf(ask->request, sizeof ask->request, "%s", grant->id);
+    if (grant->state == LAPSE_STATE_LAPSED || grant->state == LAPSE_STATE_CANCELLED)
+        mcp_ask_refuse(ask, "DENIED", "Your request %s for %.256s %s. Ask your user before you call again.", grant->id,
+                       ask->target.resource,
+                       grant->state == LAPSE_STATE_LAPSED ? "was not decided in time" : "was withdrawn");
+    else
+        mcp_ask_refuse(ask, "DENIED", "Your %s %s for %.256s was %s%s%s%s%s. " NO_DETOUR, denied ? "request" : "grant",
+                       grant->id, ask->target.resource, denied ? "denied" : "revoked",
+                       grant->ended_by[0] == '\0' ? "" : " by ", grant->ended_by, grant->reason[0] == '\0' ? "" : ": ",
+                       grant->reason);
+}
+
+/* ---- Questions */
+
+/* All questions of one job share its time. 0 would mean the library's default. */
+static uint32_t time_left_ms(const struct mcp_ask *ask)
+{
+    return ask->access->closing ? 1 : (uint32_t)max_i64(ask->job_until_ms - clock_boot_ms(), 1);
+}
+
+static struct lapse_presenter presenter_of(const struct mcp_agent *agent)
+{
+    const struct lapse_guard_query shown = mcp_query_of(agent, NULL, NULL);
+    return (struct lapse_presenter){.subject = agent->subject,
+                                    .login_sha256 = agent->has_login ? shown.key_sha256 : (struct lapse_bytes){0},
+                                    .token_sha256 = shown.token_sha256,
+                                    .spiffe_id = shown.spiffe_id,
+                                    .certificate_sha256 = shown.certificate_sha256,
+                                    .address = shown.address};
+}
+
+lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview_item *items, size_t n,
+                                 struct lapse_preview *preview, struct lapse_error *error)
+{
+    const struct lapse_preview_args args = {presenter_of(&ask->agent), items, n};
+    lapse_result result = lapse_preview(ask->access->client, &args, time_left_ms(ask), preview, error);
+    if (!lapse_is_ok(result) || (preview->n_prospects > 0 && preview->n_prospects <= n))
+        return result;
+    lapse_preview_free(preview);
+    return lapse_fail(error, LAPSE_UNKNOWN, "the node's answer doesn't fit the question");
+}
+
+/* The guard must have come as far as the grant. It may hear of the cluster's newest revision only with its next ping. */
+static void take_grant(struct mcp_ask *ask, const struct lapse_grant *found)
+{
+    struct lapse_guard *guard = ask->access->point->guard;
+    struct mcp_known_grant *grant = &ask->grant;
+    struct lapse_error error;
+    if (strcmp(found->id, ask->spent_in_vain) == 0) { /* it has uses left, and something else refuses them */
+        refuse_as_cluster(ask, &ask->why_in_vain);
+    } else if (!lapse_is_ok(lapse_guard_wait_revision(guard, found->activated_revision, time_left_ms(ask), &error))) {
+        refuse_as_cluster(ask, &error);
+    } else {
+        (void)snprintf(grant->id, sizeof grant->id, "%s", found->id);
+        (void)snprintf(grant->resource, sizeof grant->resource, "%s", found->resource);
+        memcpy(grant->action, ask->target.action, sizeof grant->action);
+        grant->counts_uses = found->max_uses > 0;
+    }
+}
+
+static void take_existing(struct mcp_ask *ask, const char *id)
+{
+    struct lapse_grant_view view;
+    struct lapse_error error;
+    if (!lapse_is_ok(lapse_get(ask->access->client, &(struct lapse_get_args){id}, time_left_ms(ask), &view, &error))) {
+        refuse_as_cluster(ask, &error);
+        return;
+    }
+    take_grant(ask, &view.grant);
+    lapse_grant_view_free(&view);
+}
+
+static bool was_told(const struct mcp_ask *ask, const char *id)
+{
+    for (size_t i = 0; i < ARRAY_LEN(ask->told); i++)
+        if (strcmp(ask->told[i], id) == 0)
+            return true;
+    return false;
+}
+
+/* Says how the request that the call waited for has ended, or that somebody has said no before. False: neither stands in the
+ * way of a new request. */
+static bool tell_no(struct mcp_ask *ask, const struct lapse_prospect *prospect)
+{
+    const bool waited = ask->request[0] != '\0';
+    const struct lapse_get_args args = {waited ? ask->request : prospect->grant_id};
+    struct lapse_grant_view view;
+    struct lapse_error error;
+    if (args.grant_id[0] == '\0' || (!waited && prospect->outlook == LAPSE_OUTLOOK_REFUSED))
+        return false;
+    if (!lapse_is_ok(lapse_get(ask->access->client, &args, time_left_ms(ask), &view, &error))) {
+        if (error.code != LAPSE_NOT_FOUND)
+            refuse_as_cluster(ask, &error);
+        return error.code != LAPSE_NOT_FOUND;
+    }
+    const struct lapse_grant *grant = &view.grant;
+    const bool is_no =
+        waited ? grant->state == LAPSE_STATE_REVOKED || grant->state >= LAPSE_STATE_DENIED
+               : !was_told(ask, grant->id) || ask->reason[0] == '\0' || strcmp(ask->reason, grant->justification) == 0;
+    if (is_no)
+        say_ended(ask, grant);
+    lapse_grant_view_free(&view);
+    return is_no;
+}
+
+/* Says what the rule wants and the call doesn't bring. False: nothing is missing. */
+static bool tell_missing(struct mcp_ask *ask, const struct lapse_prospect *prospect)
+{
+    const struct mcp_agent *agent = &ask->agent;
+    /* What is held is shown to people in any case. */
+    const bool needs_reason =
+        prospect->needs_justification || (prospect->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL && !prospect->held);
+    const bool no_reason = needs_reason && ask->reason[0] == '\0';
+    const bool no_ticket = prospect->needs_ticket && ask->ticket[0] == '\0';
+    if ((prospect->binds_spiffe_id && agent->spiffe_id[0] == '\0') ||
+        (prospect->binds_certificate && !agent->has_certificate) ||
+        (prospect->binds_network && agent->address[0] == '\0'))
+        mcp_ask_refuse(ask, "BINDING_MISSING",
+                       "Access to %.256s is only for an agent that connects over the network with its own certificate. "
+                       "Tell your user.",
+                       ask->target.resource);
+    else if (no_reason || no_ticket)
+        mcp_ask_refuse(ask, "NO_REASON", "Access to %.256s has to be requested. Make the same call again with%s%s%s.",
+                       ask->target.resource,
+                       no_reason ? " the argument \"" MCP_REASON_ARGUMENT
+                                   "\": one sentence for a person, which says why "
+                                   "you need it"
+                                 : "",
+                       no_reason && no_ticket ? "; and with" : "",
+                       no_ticket ? " the argument \"" MCP_TICKET_ARGUMENT "\": the ticket that you work on" : "");
+    return ask->answer.verdict != NULL;
+}
+
+static void request(struct mcp_ask *ask, const struct lapse_prospect *prospect)
+{
+    char network[sizeof ask->agent.address + sizeof "/128"];
+    struct lapse_request_args args = {
+        .resource = ask->target.resource,
+        .actions = (const char *const[]){ask->target.action},
+        .n_actions = 1,
+        .justification = ask->reason[0] != '\0' ? ask->reason : NO_REASON_GIVEN,
+        .ticket = ask->ticket,
+        .duration_ms = min_i64(ask->duration_ms, prospect->max_duration_ms > 0 ? prospect->max_duration_ms : INT64_MAX),
+        .max_uses = prospect->max_uses,
+        .binding = {.networks = (const char *const[]){network}, .n_networks = prospect->binds_network},
+        .presenter = presenter_of(&ask->agent)};
+    struct lapse_mutation made;
+    struct lapse_error error;
+    (void)snprintf(network, sizeof network, "%s/%d", ask->agent.address, strchr(ask->agent.address, ':') ? 128 : 32);
+    if (prospect->binds_certificate)
+        args.binding.certificate_sha256 = args.presenter.certificate_sha256;
+    if (!lapse_is_ok(lapse_request(ask->access->client, &args, time_left_ms(ask), &made, &error))) {
+        refuse_as_cluster(ask, &error);
+        return;
+    }
+    const struct lapse_grant *grant = &made.grant;
+    if (grant->state == LAPSE_STATE_PENDING || grant->state == LAPSE_STATE_APPROVED)
+        say_pending(ask, grant->id, grant->steps, grant->n_steps);
+    else
+        take_grant(ask, grant);
+    lapse_mutation_free(&made);
+}
+
+void mcp_cluster_find_grant(struct mcp_ask *ask)
+{
+    const struct lapse_preview_item item = {ask->target.resource, ask->target.action};
+    struct lapse_preview preview;
+    struct lapse_error error;
+    if (!lapse_is_ok(mcp_cluster_preview(ask, &item, 1, &preview, &error))) {
+        refuse_as_cluster(ask, &error);
+        return;
+    }
+    const struct lapse_prospect *prospect = preview.prospects;
+    if (prospect->outlook == LAPSE_OUTLOOK_HAS)
+        take_existing(ask, prospect->grant_id);
+    else if (ask->only_asks)
+        mcp_ask_refuse_as_guard(ask, "NO_GRANT");
+    else if (prospect->outlook == LAPSE_OUTLOOK_WAITS)
+        say_pending(ask, prospect->grant_id, prospect->steps, prospect->n_steps);
+    else if (!ask->requests || strlen(item.resource) > LIMIT_RESOURCE)
+        mcp_ask_refuse(ask, "NO_GRANT",
+                       "You have no grant for \"%s\" on %.256s, and the gateway requests none for it. Tell your user: "
+                       "`lapse request` asks for one.",
+                       item.action, item.resource);
+    else if (!tell_no(ask, prospect) && !tell_missing(ask, prospect))
+        request(ask, prospect);
+    lapse_preview_free(&preview);
+}
+
+void mcp_cluster_spend(struct mcp_ask *ask)
+{
+    const struct lapse_use_args args = {.grant_id = ask->grant.id, .count = 1, .lasts = true};
+    struct lapse_mutation spent;
+    struct lapse_error error;
+    if (lapse_is_ok(lapse_use(ask->access->client, &args, time_left_ms(ask), &spent, &error))) {
+        ask->is_last_use = spent.grant.uses == spent.grant.max_uses;
+        lapse_mutation_free(&spent);
+    } else if (error.code == LAPSE_FAILED_PRECONDITION || error.code == LAPSE_RESOURCE_EXHAUSTED ||
+               error.code == LAPSE_NOT_FOUND) {
+        memcpy(ask->spent_in_vain, ask->grant.id, sizeof ask->spent_in_vain);
+        ask->why_in_vain = error;
+    } else {
+        refuse_as_cluster(ask, &error);
+    }
+}

@@ -1,0 +1,176 @@
+/* What the files behind access.h share.
+ *
+ *   access.c          the life of an ask, on the loop
+ *   access_agents.c   what is remembered of each agent
+ *   access_cluster.c  the questions to the cluster, on workers; and the texts that a model reads
+ *   access_list.c     lists
+ *
+ * A worker has its ask to itself, and reads nothing that the loop writes but `is_freed`. */
+#ifndef LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
+#define LAPSE_CLIENT_ENFORCE_MCP_ACCESS_INTERNAL_H
+
+#include <pthread.h>
+#include <sys/queue.h>
+
+#include "base/async_notify.h"
+#include "client/enforce/mcp/access.h"
+#include "client/enforce/mcp/limits.h"
+#include "client/enforce/common/worker_pool.h"
+#include "proto/grant/grant.h"
+
+/* The arguments that the gateway adds to each tool, and takes out of each call. */
+#define MCP_REASON_ARGUMENT "lapse_reason"
+#define MCP_TICKET_ARGUMENT "lapse_ticket"
+
+#define MCP_TEXT_SIZE 1536
+#define MCP_AGENT_BUCKETS 1024u
+/* Denials that an agent was told of last. */
+#define MCP_AGENT_TOLD 16u
+
+struct mcp_known_grant {
+    char id[GRANT_ID_TEXT_SIZE]; /* "": none */
+    char resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
+    bool counts_uses;
+};
+
+TAILQ_HEAD(mcp_asks, mcp_ask);
+
+/* One for each certificate, token, or pair of them. It asks the cluster one thing at a time: so a greedy agent takes one
+ * worker, and its many calls make one request. */
+struct mcp_agent_state {
+    struct mcp_agent who;
+    LIST_ENTRY(mcp_agent_state) in_bucket;
+    TAILQ_ENTRY(mcp_agent_state) in_idle; /* while `n_asks` is 0 */
+    uint32_t n_asks;
+    struct mcp_ask *turn; /* the one that may ask the cluster; NULL: none does */
+    struct mcp_asks queue;
+    /* The grants that the cluster has named for a token: the guard doesn't know which are of its task. */
+    struct mcp_known_grant grants[LIMIT_MCP_ACCESS_GRANTS];
+    uint32_t n_remembered;
+    char told[MCP_AGENT_TOLD][GRANT_ID_TEXT_SIZE];
+    uint32_t n_told;
+};
+
+/* The uses of a grant that are under way here. When the last one is over, a grant that is used up ends. */
+struct mcp_uses {
+    LIST_ENTRY(mcp_uses) entry;
+    struct agent_job job;
+    struct mcp_access *access;
+    char grant[GRANT_ID_TEXT_SIZE];
+    uint32_t n;
+    bool used_up;
+};
+
+/*   NEW --> (the guard) --------------------------------------> ANSWERED
+ *             |  ^  \--counted--> SPENDING --> (the guard) ---^    ^
+ *             v  |                   ^                             |
+ *           QUEUED --its turn--> ASKING --refused-------------------'
+ *             ^                      |
+ *             '------ WAITING <------'  for an approver
+ */
+enum mcp_ask_state { ASK_NEW, ASK_QUEUED, ASK_ASKING, ASK_WAITING, ASK_SPENDING, ASK_ANSWERED };
+
+/* An entry of a list. */
+struct mcp_listed {
+    json_t *entry;
+    char *resource; /* NULL: it can't be called */
+    char action[LIMIT_ACTION + 1];
+    enum lapse_outlook outlook; /* UNSPECIFIED: the cluster has not said */
+    bool needs_reason, needs_ticket;
+};
+
+struct mcp_ask {
+    struct mcp_access *access;
+    enum mcp_ask_state state;
+    TAILQ_ENTRY(mcp_ask) entry; /* in `ready`, `waiting`, or its agent's queue */
+    _Atomic(bool) is_freed;     /* while it was NEW or the workers had it */
+    struct mcp_agent agent;
+    struct mcp_agent_state *known; /* NULL until it is needed */
+    int64_t began_us, wait_until_ms;
+    bool requests;
+    uint32_t duration_ms;
+    void *arg;
+
+    /* A call. */
+    mcp_answer_cb callback;
+    void *data;
+    bool only_asks;
+    struct mcp_target target;
+    char reason[LIMIT_JUSTIFICATION + 1], ticket[LIMIT_TICKET + 1];
+    struct mcp_known_grant grant;     /* under which it is to go on */
+    char request[GRANT_ID_TEXT_SIZE]; /* that it waits for, or the one that was denied */
+    char spent_in_vain[GRANT_ID_TEXT_SIZE];
+    struct lapse_error why_in_vain;
+    struct mcp_uses *uses;
+    bool is_last_use;
+    char told[MCP_AGENT_TOLD][GRANT_ID_TEXT_SIZE]; /* its agent's, for the worker */
+    struct mcp_answer answer;                      /* `verdict` NULL: there is none yet */
+    char text[MCP_TEXT_SIZE];
+
+    /* A list. */
+    void (*listed_callback)(void *arg); /* NULL: it is a call */
+    json_t *result, *entries;
+    enum mcp_kind kind;
+    struct mcp_listed *listed;
+    size_t n_listed;
+
+    /* On a worker. */
+    struct agent_job job;
+    int64_t job_until_ms;
+};
+
+struct mcp_access {
+    struct point *point;
+    struct lapse_client *client;
+    char server[LIMIT_RESOURCE + 1]; /* "mcp/SERVER" */
+    struct mcp_access_config config;
+    struct worker_pool *askers, *spenders;
+    _Atomic(bool) closing;
+    pthread_mutex_t lock; /* of `ready` */
+    struct mcp_asks ready, waiting;
+    struct async_notify wake;
+    uv_timer_t timer;
+    LIST_HEAD(, mcp_uses) uses;
+    LIST_HEAD(, mcp_agent_state) agents[MCP_AGENT_BUCKETS];
+    TAILQ_HEAD(, mcp_agent_state) idle;
+    uint32_t n_idle;
+};
+
+/* ---- access.c */
+
+/* A new ask, which the caller fills; the loop goes on with it later. */
+struct mcp_ask *mcp_ask_new(struct mcp_access *access, const struct mcp_agent *agent, void *arg);
+/* All that the agent has shown; points into it. */
+struct lapse_guard_query mcp_query_of(const struct mcp_agent *agent, const char *resource, const char *action);
+
+/* ---- access_agents.c */
+
+struct mcp_agent_state *mcp_agent_hold(struct mcp_access *access, const struct mcp_agent *agent);
+void mcp_agent_release(struct mcp_access *access, struct mcp_agent_state *known);
+void mcp_agents_free(struct mcp_access *access);
+/* A remembered grant for this; NULL: none. To forget it, empty its id. */
+struct mcp_known_grant *mcp_agent_grant(struct mcp_agent_state *known, const struct mcp_target *target);
+
+/* ---- access_cluster.c */
+
+/* Sets the answer of a call that doesn't go on. */
+void mcp_ask_refuse(struct mcp_ask *ask, const char *verdict, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* The same for a verdict of the guard. */
+void mcp_ask_refuse_as_guard(struct mcp_ask *ask, const char *verdict);
+/* On a worker. Sets `grant`, which the guard then holds; or an answer, which is "PENDING" while an approver has to decide. */
+void mcp_cluster_find_grant(struct mcp_ask *ask);
+/* On a worker. Spends a use of `grant`; or sets `spent_in_vain`, if the cluster says no, or an answer. */
+void mcp_cluster_spend(struct mcp_ask *ask);
+/* On a worker. */
+lapse_result mcp_cluster_preview(struct mcp_ask *ask, const struct lapse_preview_item *items, size_t n,
+                                 struct lapse_preview *preview, struct lapse_error *error) LAPSE_MUST_USE;
+
+/* ---- access_list.c */
+
+/* On a worker: asks the cluster about the entries. */
+void mcp_list_preview(struct mcp_ask *ask);
+/* Changes the list by what is known. */
+void mcp_list_finish(struct mcp_ask *ask);
+
+#endif

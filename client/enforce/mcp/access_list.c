@@ -1,0 +1,129 @@
+/* What an agent is shown of a server's tools, prompts and resources: what it has, and what it may ask for.
+ *
+ * A list allows nothing. Each call is checked by itself, whether its tool was shown or not. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/enforce/mcp/access_internal.h"
+#include "client/enforce/mcp/limits.h"
+
+struct mcp_ask *mcp_access_list(struct mcp_access *access, const struct mcp_agent *agent, json_t *result,
+                                void (*callback)(void *arg), void *arg)
+{
+    static const struct {
+        const char *key;
+        enum mcp_kind kind;
+    } lists[] = {
+        {"tools", MCP_TOOL}, {"prompts", MCP_PROMPT}, {"resources", MCP_RESOURCE}, {"resourceTemplates", MCP_RESOURCE}};
+    struct mcp_ask *ask = mcp_ask_new(access, agent, arg);
+    ask->listed_callback = callback;
+    ask->result = json_incref(result);
+    for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
+        json_t *entries = json_object_get(result, lists[i].key);
+        if (ask->entries == NULL && json_is_array(entries)) {
+            ask->entries = entries;
+            ask->kind = lists[i].kind;
+        } else { /* a second list would pass unfiltered */
+            (void)json_object_del(result, lists[i].key);
+        }
+    }
+    ask->listed = mem_calloc(json_array_size(ask->entries) + 1, sizeof *ask->listed);
+    for (size_t i = 0; i < json_array_size(ask->entries); i++) {
+        json_t *entry = json_array_get(ask->entries, i);
+        if (!mcp_target_of_entry(&access->config.mappings, access->server, ask->kind, entry, &ask->target))
+            continue;
+        struct mcp_listed *listed = &ask->listed[ask->n_listed++];
+        const size_t size = strlen(ask->target.resource) + 1;
+        listed->entry = json_incref(entry);
+        listed->resource = memcpy(mem_alloc(size), ask->target.resource, size);
+        memcpy(listed->action, ask->target.action, sizeof listed->action);
+    }
+    (void)json_array_clear(ask->entries);
+    return ask;
+}
+
+void mcp_list_preview(struct mcp_ask *ask)
+{
+    const size_t n = ask->n_listed < LIMIT_MCP_ACCESS_LISTED ? ask->n_listed : LIMIT_MCP_ACCESS_LISTED;
+    for (size_t done = 0; done < n;) {
+        struct lapse_preview_item items[LIMIT_PREVIEW_ITEMS];
+        struct lapse_preview preview;
+        struct lapse_error error;
+        size_t n_items = 0;
+        for (; n_items < ARRAY_LEN(items) && done + n_items < n; n_items++)
+            items[n_items] =
+                (struct lapse_preview_item){ask->listed[done + n_items].resource, ask->listed[done + n_items].action};
+        if (!lapse_is_ok(mcp_cluster_preview(ask, items, n_items, &preview, &error)))
+            return;
+        for (size_t i = 0; i < preview.n_prospects; i++, done++) {
+            const struct lapse_prospect *prospect = &preview.prospects[i];
+            struct mcp_listed *listed = &ask->listed[done];
+            listed->outlook = prospect->outlook;
+            listed->needs_reason = prospect->needs_justification || prospect->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL;
+            listed->needs_ticket = prospect->needs_ticket;
+        }
+        lapse_preview_free(&preview);
+    }
+}
+
+static void add_argument(json_t *tool, const char *name, const char *description, bool required)
+{
+    json_t *schema = json_object_get(tool, "inputSchema");
+    if (!json_is_object(json_object_get(schema, "properties")))
+        (void)json_object_set_new(schema, "properties", json_object());
+    (void)json_object_set_new(json_object_get(schema, "properties"), name,
+                              json_pack("{s:s, s:s}", "type", "string", "description", description));
+    if (required && !json_is_array(json_object_get(schema, "required")))
+        (void)json_object_set_new(schema, "required", json_array());
+    if (required)
+        (void)json_array_append_new(json_object_get(schema, "required"), json_string(name));
+}
+
+static void describe(const struct mcp_ask *ask, const struct mcp_listed *listed)
+{
+    static const char *const notes[LAPSE_OUTLOOK_HAS + 1] = {
+        [LAPSE_OUTLOOK_PARTLY] = "Access depends on the arguments.",
+        [LAPSE_OUTLOOK_NEEDS_APPROVAL] = "A person has to approve access before it can be used.",
+        [LAPSE_OUTLOOK_WAITS] = "Your request for access waits for approval."};
+    const char *note = notes[listed->outlook];
+    const char *was = json_string_value(json_object_get(listed->entry, "description"));
+    if (note != NULL)
+        (void)json_object_set_new(listed->entry, "description",
+                                  json_sprintf("%s%s%s", was == NULL ? "" : was, was == NULL ? "" : "\n\n", note));
+    if (ask->kind != MCP_TOOL || !ask->requests)
+        return;
+    /* Also where there is a grant: clients keep lists for longer than grants last. */
+    add_argument(listed->entry, MCP_REASON_ARGUMENT,
+                 "Why you need this call, in one sentence. A person reads it if access has to be requested.",
+                 listed->needs_reason);
+    if (listed->needs_ticket)
+        add_argument(listed->entry, MCP_TICKET_ARGUMENT, "The ticket that you work on.", true);
+}
+
+void mcp_list_finish(struct mcp_ask *ask)
+{
+    for (struct mcp_listed *listed = ask->listed; listed < ARRAY_END(ask->listed, ask->n_listed); listed++) {
+        if (listed->outlook < LAPSE_OUTLOOK_REFUSED || listed->outlook > LAPSE_OUTLOOK_HAS) {
+            struct lapse_guard_query query = mcp_query_of(&ask->agent, listed->resource, listed->action);
+            struct lapse_guard_decision decision;
+            char *star = strchr(listed->resource, '*');
+            if (star != NULL) /* a grant for the subtree covers this path, too */
+                *star = '-';
+            query.only_asks = true;
+            const bool has = lapse_guard_check(ask->access->point->guard, &query, &decision) ||
+                             strcmp(decision.verdict, "USES") == 0;
+            listed->outlook = has ? LAPSE_OUTLOOK_HAS : LAPSE_OUTLOOK_REFUSED;
+        }
+        const bool takes_request =
+            listed->outlook == LAPSE_OUTLOOK_NEEDS_APPROVAL || listed->outlook == LAPSE_OUTLOOK_AT_ONCE;
+        if (listed->outlook == LAPSE_OUTLOOK_REFUSED || (takes_request && !ask->requests))
+            continue;
+        describe(ask, listed);
+        (void)json_array_append(ask->entries, listed->entry);
+    }
+    /* It is this agent's, and of this moment. */
+    if (json_object_get(ask->result, "ttlMs") != NULL || json_object_get(ask->result, "cacheScope") != NULL) {
+        (void)json_object_set_new(ask->result, "ttlMs", json_integer(0));
+        (void)json_object_set_new(ask->result, "cacheScope", json_string("private"));
+    }
+}

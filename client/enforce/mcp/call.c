@@ -1,0 +1,344 @@
+/* What an agent says, and the life of a call: see core_internal.h for its states. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/enforce/mcp/core_internal.h"
+#include "client/enforce/mcp/limits.h"
+
+static const struct mcp_server_ops *server_of(const struct mcp_call *call)
+{
+    return call->session->core->options.server_ops;
+}
+
+void mcp_call_set_state(struct mcp_call *call, enum call_state state)
+{
+    call->state = state;
+    call->since_ms = clock_boot_ms();
+}
+
+bool mcp_call_may_pass(const struct mcp_call *call)
+{
+    return call->state == CALL_RUNNING && (call->access == NULL || mcp_ask_may_pass(call->ask));
+}
+
+struct lapse_guard_session_status mcp_call_get_status(const struct mcp_call *call)
+{
+    struct lapse_guard_session_status status = {.left_ms = INT64_MAX}, twin = status;
+    if (call->access != NULL)
+        lapse_guard_session_get_status(call->access, &status);
+    if (call->twin != NULL)
+        lapse_guard_session_get_status(call->twin, &twin);
+    return twin.end_reason != NULL || twin.left_ms < status.left_ms ? twin : status;
+}
+
+json_t *mcp_call_cancellation(const struct mcp_call *call)
+{
+    json_t *message = json_pack("{s:s, s:s, s:{s:I, s:s}}", "jsonrpc", "2.0", "method", "notifications/cancelled",
+                                "params", "requestId", call->number, "reason",
+                                call->access_ended ? "Lapse has stopped the call" : "the agent has cancelled it");
+    CHECK(message != NULL);
+    return message;
+}
+
+json_t *mcp_call_headers(const struct mcp_call *call)
+{
+    return call->request.headers;
+}
+
+bool mcp_call_hold(struct mcp_call *call, size_t bytes)
+{
+    struct share *share = call->session->share;
+    share->held = share->held - call->held + bytes;
+    call->held = bytes;
+    return bytes == 0 || share->held <= LIMIT_MCP_AGENT_BYTES;
+}
+
+void **mcp_call_data(struct mcp_call *call)
+{
+    return &call->data;
+}
+
+/* ---- Ends */
+
+/* A model reads a tool's result; an error is an exception of the program around it. */
+static json_t *failure_new(const struct mcp_message *request, const char *text)
+{
+    return strcmp(request->method, "tools/call") == 0 ? mcp_tool_error_new(request->id, text)
+                                                      : mcp_error_new(request->id, MCP_REFUSED, "%s", text);
+}
+
+void mcp_call_answer(struct mcp_call *call, json_t *answer)
+{
+    const struct mcp_session *session = call->session;
+    bool awaited = call->awaited;
+    call->awaited = false;
+    CHECK(json_object_set(answer, "id", call->request.id) == 0);
+    if (awaited)
+        session->front->send(session->owner, call->route, answer, true);
+    json_decref(answer);
+}
+
+void mcp_call_fail(struct mcp_call *call, const char *text)
+{
+    if (call->awaited)
+        mcp_call_answer(call, failure_new(&call->request, text));
+}
+
+void mcp_call_release(struct mcp_call *call)
+{
+    if (call->sent)
+        server_of(call)->forget(call->session->link, call);
+    call->sent = false;
+    call->data = NULL;
+    (void)mcp_call_hold(call, 0);
+}
+
+static void drop_request(struct mcp_call *call)
+{
+    call->session->share->bytes -= call->request.weight;
+    json_decref(call->request.id);
+    json_decref(call->progress_token);
+    call->progress_token = NULL;
+    mcp_message_free(&call->request);
+}
+
+void mcp_call_finish(struct mcp_call *call, enum lapse_call_verdict verdict)
+{
+    struct mcp_session *session = call->session;
+    CHECK(!call->awaited);
+    mcp_call_release(call);
+    if (call->access != NULL) {
+        const char *advisory = call->agent.advisory != NULL ? call->agent.advisory : *session->core->options.advisory;
+        const struct lapse_guard_session_end end = {.call_end = verdict, .advisory = advisory, .twin = call->twin};
+        lapse_guard_session_ended(call->access, &end);
+        session->haunted |= call->access_ended && verdict == LAPSE_CALL_ASKED;
+        session->core->verdicts[verdict]++;
+    } else if (call->request.treatment == MCP_GUARDED) {
+        session->core->calls_refused++;
+    }
+    mcp_ask_free(call->ask);
+    if (session->front == NULL)
+        async_notify_send(&session->core->notify);
+    TAILQ_REMOVE(&session->calls, call, in_session);
+    LIST_REMOVE(call, in_bucket);
+    session->share->calls--;
+    session->core->n_calls--;
+    drop_request(call);
+    json_decref(call->arguments);
+    json_decref(call->list);
+    free(call);
+}
+
+void mcp_call_cancel(struct mcp_call *call, bool enforce)
+{
+    call->awaited = false;
+    if (!call->sent) {
+        mcp_call_finish(call, call->state == CALL_ASKING ? LAPSE_CALL_UNSENT : LAPSE_CALL_ANSWERED);
+    } else if (call->state == CALL_RUNNING || (call->state == CALL_CANCELLED && enforce)) {
+        mcp_call_set_state(call, enforce ? CALL_STOPPING : CALL_CANCELLED);
+        server_of(call)->stop(call->session->link, call, enforce);
+    }
+}
+
+void mcp_call_end_access(struct mcp_call *call, const char *text)
+{
+    call->access_ended = true;
+    mcp_call_fail(call, text);
+    mcp_call_cancel(call, call->access != NULL);
+}
+
+void mcp_call_abandon(struct mcp_call *call)
+{
+    mcp_call_cancel(call, false);
+}
+
+/* ---- Requests */
+
+/* The request goes on under a number of the core: all clients count their ids from 0, and may share a server's process. */
+static void send_request(struct mcp_call *call)
+{
+    struct mcp_message *request = &call->request;
+    json_t *meta = json_object_get(request->params, "_meta");
+    call->number = ++call->session->core->number;
+    call->progress_token = json_incref(json_object_get(meta, "progressToken"));
+    CHECK(json_object_set_new(request->json, "id", json_integer(call->number)) == 0);
+    if (call->progress_token != NULL)
+        CHECK(json_object_set_new(meta, "progressToken", json_integer(call->number)) == 0);
+    mcp_capabilities_trim(json_object_get(meta, "io.modelcontextprotocol/clientCapabilities"));
+    if (request->treatment == MCP_LISTEN)
+        (void)json_object_del(json_object_get(request->params, "notifications"), "resourceSubscriptions");
+    if (request->treatment == MCP_GREETING) {
+        json_t *wish = json_object_get(request->params, "protocolVersion");
+        mcp_capabilities_trim(json_object_get(request->params, "capabilities"));
+        if (json_is_string(wish) && mcp_version_find(json_string_value(wish)) == NULL)
+            CHECK(json_string_set(wish, MCP_VERSION_OLD) == 0);
+    }
+    if (strcmp(request->method, "initialize") == 0)
+        call->session->initialized = false;
+    mcp_call_set_state(call, CALL_RUNNING);
+    call->sent = true;
+    mcp_session_send(call->session, call, request->json);
+}
+
+static void on_answer(void *arg, const struct mcp_answer *answer)
+{
+    struct mcp_call *call = arg;
+    call->access = answer->session;
+    call->twin = answer->twin;
+    if (call->access == NULL) {
+        mcp_call_fail(call, answer->text);
+        mcp_call_finish(call, LAPSE_CALL_UNSENT);
+    } else if (mcp_ask_may_pass(call->ask)) {
+        send_request(call);
+    } /* Otherwise the guard's word is on its way, and says why. */
+}
+
+static void ask(struct mcp_call *call)
+{
+    const struct mcp_message *request = &call->request;
+    json_t *ref = json_object_get(request->params, "ref"), *named = ref != NULL ? ref : request->params;
+    const struct mcp_question question = {.agent = &call->agent,
+                                          .kind = strcmp(request->method, "tools/call") == 0 ? MCP_TOOL
+                                                  : json_object_get(named, "uri") != NULL    ? MCP_RESOURCE
+                                                                                             : MCP_PROMPT,
+                                          .params = named,
+                                          .data = (void *)call->serial,
+                                          .only_asks = ref != NULL};
+    if (request->version != NULL)
+        call->arguments = json_copy(json_object_get(request->params, "arguments"));
+    mcp_call_set_state(call, CALL_ASKING);
+    call->ask = mcp_access_ask(call->session->core->options.access, &question, on_answer, call);
+}
+
+/* In the new version a server asks, or demands a header, by answering; the client then calls again. That is one call,
+ * and one use: the repetition goes on under the permit of the first round. */
+static struct mcp_call *find_repeated(struct mcp_session *session, const struct mcp_agent *agent,
+                                      const struct mcp_message *message)
+{
+    struct mcp_call *call;
+    json_t *arguments = json_object_get(message->params, "arguments");
+    if (message->treatment != MCP_GUARDED || message->version == NULL)
+        return NULL;
+    TAILQ_FOREACH (call, &session->calls, in_session)
+        if (call->state == CALL_REPEATING && call->rounds < LIMIT_MCP_ROUNDS &&
+            strcmp(call->request.method, message->method) == 0 && strcmp(call->request.name, message->name) == 0 &&
+            (arguments == call->arguments || json_equal(arguments, call->arguments)) &&
+            memcmp(call->agent.certificate_sha256, agent->certificate_sha256, sizeof agent->certificate_sha256) == 0 &&
+            strcmp(call->agent.address, agent->address) == 0 && mcp_ask_may_pass(call->ask))
+            break;
+    return call;
+}
+
+static struct mcp_taken take_request(struct mcp_session *session, const struct mcp_agent *agent,
+                                     const struct mcp_message *message, void *route)
+{
+    struct mcp_core *core = session->core;
+    struct share *share = session->share;
+    struct mcp_call *call = find_repeated(session, agent, message);
+    bool repeats = call != NULL;
+    if ((!repeats && (share->calls >= core->options.calls_per_agent || core->n_calls >= LIMIT_MCP_CALLS)) ||
+        share->bytes + message->weight > LIMIT_MCP_AGENT_BYTES) {
+        core->messages_refused++;
+        return (struct mcp_taken){.answer = failure_new(message, "Too many calls are under way at the gateway, so this "
+                                                                 "one was not made. Wait until some have finished.")};
+    }
+    if (repeats) {
+        json_t *checked = json_object_get(call->request.params, "arguments"); /* without the agent's reason */
+        if (checked != NULL)
+            CHECK(json_object_set(message->params, "arguments", checked) == 0);
+        (void)json_object_del(json_object_get(message->params, "_meta"), MCP_REASON_META);
+        (void)json_object_del(json_object_get(message->params, "_meta"), MCP_TICKET_META);
+        drop_request(call);
+    } else {
+        call = mem_calloc(1, sizeof *call);
+        call->session = session;
+        call->serial = ++core->serial;
+        call->agent = *agent;
+        TAILQ_INSERT_HEAD(&session->calls, call, in_session);
+        LIST_INSERT_HEAD(&core->buckets[call->serial % CALL_BUCKETS], call, in_bucket);
+        share->calls++;
+        core->n_calls++;
+    }
+    call->request = *message;
+    json_incref(message->json);
+    json_incref(message->headers);
+    json_incref(message->id);
+    share->bytes += message->weight;
+    call->rounds++;
+    call->route = route;
+    call->awaited = true;
+    if (message->treatment == MCP_GUARDED && !repeats)
+        ask(call);
+    else
+        send_request(call);
+    return (struct mcp_taken){.call = call};
+}
+
+/* ---- Other messages */
+
+static void take_cancellation(struct mcp_session *session, const struct mcp_message *message)
+{
+    struct mcp_call *call;
+    TAILQ_FOREACH (call, &session->calls, in_session)
+        if (call->awaited && json_equal(call->request.id, json_object_get(message->params, "requestId")))
+            break;
+    if (call == NULL)
+        return;
+    session->front->dismiss(session->owner, call->route);
+    mcp_call_cancel(call, false);
+}
+
+/* An answer lets a tool go on, so it passes only while the call that has asked may. */
+static void take_response(struct mcp_session *session, const struct mcp_message *message)
+{
+    for (uint32_t i = 0; i < session->n_questions; i++) {
+        const struct question question = session->questions[i];
+        if (question.number != json_integer_value(message->id))
+            continue;
+        session->questions[i] = session->questions[--session->n_questions];
+        const struct mcp_call *call = mcp_core_find_call(session->core, question.call);
+        json_t *answer = json_copy(message->json);
+        CHECK(json_object_set_new(answer, "id", question.id) == 0);
+        if (question.call == 0 || (call != NULL && mcp_call_may_pass(call)))
+            mcp_session_send(session, NULL, answer);
+        json_decref(answer);
+        return;
+    }
+}
+
+struct mcp_taken mcp_session_take(struct mcp_session *session, const struct mcp_agent *shown,
+                                  const struct mcp_message *message, void *route)
+{
+    struct mcp_core *core = session->core;
+    struct lapse_error error;
+    if (shown != NULL)
+        session->agent = *shown;
+    if (message->treatment == MCP_CANCEL) {
+        take_cancellation(session, message);
+        return (struct mcp_taken){0};
+    }
+    lapse_result result = mcp_access_identify(core->options.access, &session->agent, &error);
+    if (lapse_is_ok(result) && (session->gone || core->stopping))
+        result = lapse_fail(&error, LAPSE_UNAVAILABLE, "This session has ended. Connect again.");
+    if (!lapse_is_ok(result))
+        return (struct mcp_taken){.answer = message->form == MCP_REQUEST ? failure_new(message, error.message) : NULL};
+    if (message->form == MCP_RESPONSE) {
+        take_response(session, message);
+    } else if (message->treatment == MCP_UNKNOWN) {
+        core->messages_refused++;
+        if (message->form == MCP_REQUEST)
+            return (struct mcp_taken){.answer = mcp_error_new(message->id, MCP_METHOD_NOT_FOUND,
+                                                              "the gateway can't check %s, so it refuses it",
+                                                              message->method)};
+    } else if (message->form == MCP_REQUEST) {
+        return take_request(session, &session->agent, message, route);
+    } else if (!session->initialized) {
+        /* notifications/initialized has nothing to say but its name. It passes once, since no limit counts it. */
+        session->initialized = true;
+        json_t *bare = json_pack("{s:s, s:s}", "jsonrpc", "2.0", "method", message->method);
+        mcp_session_send(session, NULL, bare);
+        json_decref(bare);
+    }
+    return (struct mcp_taken){0};
+}

@@ -1,0 +1,252 @@
+/* Sessions and their limits; and the guard's word that access has ended, which comes on another thread. See core.h. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/enforce/mcp/core_internal.h"
+#include "client/enforce/mcp/limits.h"
+#include "proto/grant/reasons.h"
+
+struct ending {
+    STAILQ_ENTRY(ending) entry;
+    uintptr_t serial;
+    char text[1024];
+};
+
+struct mcp_call *mcp_core_find_call(struct mcp_core *core, uintptr_t serial)
+{
+    struct mcp_call *call;
+    LIST_FOREACH (call, &core->buckets[serial % CALL_BUCKETS], in_bucket)
+        if (call->serial == serial)
+            break;
+    return call;
+}
+
+/* ---- Sessions */
+
+struct mcp_session *mcp_session_open(struct mcp_core *core, const struct mcp_agent *agent,
+                                     const struct mcp_front_ops *ops, void *owner)
+{
+    struct share *share;
+    LIST_FOREACH (share, &core->shares, entry)
+        if (strcmp(share->subject, agent->subject) == 0)
+            break;
+    if (core->stopping || core->n_sessions >= LIMIT_MCP_SESSIONS ||
+        (share != NULL && share->sessions >= core->options.sessions_per_agent))
+        return NULL;
+    if (share == NULL) {
+        share = mem_calloc(1, sizeof *share);
+        memcpy(share->subject, agent->subject, sizeof share->subject);
+        LIST_INSERT_HEAD(&core->shares, share, entry);
+    }
+    share->refs++;
+    share->sessions++;
+    core->n_sessions++;
+    struct mcp_session *session = mem_alloc(sizeof *session);
+    *session = (struct mcp_session){.core = core, .share = share, .agent = *agent, .front = ops, .owner = owner};
+    TAILQ_INIT(&session->calls);
+    TAILQ_INSERT_TAIL(&core->open, session, entry);
+    return session;
+}
+
+void mcp_session_send(struct mcp_session *session, struct mcp_call *call, const json_t *message)
+{
+    const struct mcp_core_options *options = &session->core->options;
+    if (!session->linked)
+        session->link = options->server_ops->open(options->server, session);
+    session->linked = true;
+    options->server_ops->send(session->link, call, message);
+}
+
+void mcp_session_listen(struct mcp_session *session, bool listens)
+{
+    const struct mcp_server_ops *ops = session->core->options.server_ops;
+    if (session->linked && ops->listen != NULL)
+        ops->listen(session->link, listens);
+}
+
+const char *mcp_session_version(const struct mcp_session *session)
+{
+    return session->version;
+}
+
+void mcp_session_close(struct mcp_session *session)
+{
+    struct mcp_core *core = session->core;
+    session->front = NULL;
+    session->share->sessions--;
+    core->n_sessions--;
+    TAILQ_REMOVE(&core->open, session, entry);
+    TAILQ_INSERT_TAIL(&core->closed, session, entry);
+    for (struct mcp_call *call = TAILQ_FIRST(&session->calls), *next; call != NULL; call = next) {
+        next = TAILQ_NEXT(call, in_session);
+        mcp_call_cancel(call, true);
+    }
+    async_notify_send(&core->notify);
+}
+
+/* Frees a closed session, once its calls are over. */
+static void session_reap(struct mcp_session *session)
+{
+    if (!TAILQ_EMPTY(&session->calls))
+        return;
+    if (session->linked)
+        session->core->options.server_ops->close(session->link);
+    TAILQ_REMOVE(&session->core->closed, session, entry);
+    if (--session->share->refs == 0) {
+        LIST_REMOVE(session->share, entry);
+        free(session->share);
+    }
+    for (uint32_t i = 0; i < session->n_questions; i++)
+        json_decref(session->questions[i].id);
+    free(session->questions);
+    free(session);
+}
+
+/* ---- Ends */
+
+void mcp_core_on_end_session(struct mcp_core *core, struct lapse_guard_session *session,
+                             const struct lapse_guard_ending *ending)
+{
+    struct ending *news = mem_alloc(sizeof *news);
+    news->serial = (uintptr_t)lapse_guard_session_data(session);
+    const char *failure = reason_point_failure(ending->reason);
+    if (failure != NULL)
+        (void)snprintf(news->text, sizeof news->text,
+                       "Lapse has stopped this call, because the gateway %s (%s). The call may have had an effect. Try "
+                       "again later.",
+                       failure, ending->reason);
+    else
+        (void)snprintf(
+            news->text, sizeof news->text,
+            "Lapse has stopped this call, because access has ended: %s (%s%s%.500s; grant %s). The call may have "
+            "had an effect. Do not repeat it or look for another way. Tell the person you work for.",
+            reason_text(ending->reason), ending->reason, *ending->detail == '\0' ? "" : ": ", ending->detail,
+            ending->grant);
+    CHECK(pthread_mutex_lock(&core->lock) == 0);
+    STAILQ_INSERT_TAIL(&core->endings, news, entry);
+    if (!core->deaf)
+        async_notify_send(&core->notify);
+    CHECK(pthread_mutex_unlock(&core->lock) == 0);
+}
+
+static void take_endings(struct mcp_core *core)
+{
+    struct ending_queue endings = STAILQ_HEAD_INITIALIZER(endings);
+    CHECK(pthread_mutex_lock(&core->lock) == 0);
+    STAILQ_CONCAT(&endings, &core->endings);
+    CHECK(pthread_mutex_unlock(&core->lock) == 0);
+    for (struct ending *news = STAILQ_FIRST(&endings), *next; news != NULL; news = next) {
+        struct mcp_call *call = mcp_core_find_call(core, news->serial);
+        if (call != NULL)
+            mcp_call_end_access(call, news->text);
+        next = STAILQ_NEXT(news, entry);
+        free(news);
+    }
+}
+
+static void on_notify(struct async_notify *notify)
+{
+    struct mcp_core *core = CONTAINER_OF(notify, struct mcp_core, notify);
+    take_endings(core);
+    for (struct mcp_session *session = TAILQ_FIRST(&core->closed), *next; session != NULL; session = next) {
+        next = TAILQ_NEXT(session, entry);
+        session_reap(session);
+    }
+    if (!core->stopping || !TAILQ_EMPTY(&core->open) || !TAILQ_EMPTY(&core->closed))
+        return;
+    CHECK(pthread_mutex_lock(&core->lock) == 0);
+    core->deaf = true;
+    CHECK(pthread_mutex_unlock(&core->lock) == 0);
+    async_notify_close(&core->notify, NULL);
+    core->stopped(core->stopped_arg);
+}
+
+/* `visit` may free its call, and no other. */
+static void each_call(struct mcp_core *core, void (*visit)(struct mcp_call *call))
+{
+    for (size_t i = 0; i < CALL_BUCKETS && core->n_calls > 0; i++) {
+        for (struct mcp_call *call = LIST_FIRST(&core->buckets[i]), *next; call != NULL; call = next) {
+            next = LIST_NEXT(call, in_bucket);
+            visit(call);
+        }
+    }
+}
+
+static void look_at(struct mcp_call *call)
+{
+    struct lapse_error error;
+    bool overdue = clock_boot_ms() - call->since_ms > LIMIT_MCP_CANCELLED_MS;
+    bool is_kept = call->access != NULL && call->session->core->options.server_ops->kills;
+    if (overdue && (call->state == CALL_REPEATING || (call->state == CALL_CANCELLED && !is_kept)))
+        mcp_call_finish(call, call->state == CALL_REPEATING ? LAPSE_CALL_ANSWERED : LAPSE_CALL_ASKED);
+    else if (call->request.treatment == MCP_LISTEN &&
+             !lapse_is_ok(mcp_access_identify(call->session->core->options.access, &call->agent, &error)))
+        mcp_call_end_access(call, error.message);
+}
+
+void mcp_core_tick(struct mcp_core *core)
+{
+    each_call(core, look_at);
+}
+
+static void end_for_stop(struct mcp_call *call)
+{
+    mcp_call_end_access(call,
+                        "Lapse has stopped this call, because the gateway is shutting down. The call may have had an "
+                        "effect. Connect again.");
+}
+
+void mcp_core_stop(struct mcp_core *core, void (*done)(void *arg), void *arg)
+{
+    CHECK(!core->stopping);
+    core->stopping = true;
+    core->stopped = done;
+    core->stopped_arg = arg;
+    each_call(core, end_for_stop);
+    async_notify_send(&core->notify);
+}
+
+/* ---- From beginning to end */
+
+struct mcp_core *mcp_core_new(const struct mcp_core_options *options)
+{
+    struct mcp_core *core = mem_calloc(1, sizeof *core);
+    core->options = *options;
+    TAILQ_INIT(&core->open);
+    TAILQ_INIT(&core->closed);
+    STAILQ_INIT(&core->endings);
+    CHECK(pthread_mutex_init(&core->lock, NULL) == 0);
+    CHECK(async_notify_init(&core->notify, &options->point->loop, on_notify));
+    return core;
+}
+
+void mcp_core_free(struct mcp_core *core)
+{
+    if (core == NULL)
+        return;
+    take_endings(core);
+    CHECK(pthread_mutex_destroy(&core->lock) == 0);
+    free(core);
+}
+
+void mcp_core_write_metrics(struct mcp_core *core, struct exposition *page)
+{
+    static const char *const labels[] = {[LAPSE_CALL_ANSWERED] = "outcome=\"answered\"",
+                                         [LAPSE_CALL_KILLED] = "outcome=\"killed\"",
+                                         [LAPSE_CALL_UNSENT] = "outcome=\"unsent\"",
+                                         [LAPSE_CALL_ASKED] = "outcome=\"asked_to_stop\""};
+    exposition_number(page, "lapse_mcp_sessions", "gauge", "Open sessions of agents", core->n_sessions);
+    exposition_number(page, "lapse_mcp_calls", "gauge", "Requests that wait, run, or may still run at the server",
+                      core->n_calls);
+    exposition_metric(page, "lapse_mcp_calls_total", "counter", "Calls that need a grant, by how they were over");
+    exposition_sample(page, "lapse_mcp_calls_total", "outcome=\"refused\"", (double)core->calls_refused);
+    for (size_t i = LAPSE_CALL_ANSWERED; i < ARRAY_LEN(labels); i++)
+        exposition_sample(page, "lapse_mcp_calls_total", labels[i], (double)core->verdicts[i]);
+    exposition_number(page, "lapse_mcp_messages_refused_total", "counter",
+                      "Messages of agents with an unknown method, or past a limit", (double)core->messages_refused);
+    exposition_number(page, "lapse_mcp_messages_dropped_total", "counter",
+                      "Messages of the server that were not passed on, such as late results",
+                      (double)core->messages_dropped);
+}

@@ -1,0 +1,268 @@
+/* What the server says, and whether the agent hears it. All that a call brings forth (progress, log lines, questions,
+ * its result) passes only while the call's access holds. */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "client/enforce/mcp/core_internal.h"
+#include "proto/grant/reasons.h"
+#include "client/enforce/mcp/limits.h"
+
+#define META_SUBSCRIPTION "io.modelcontextprotocol/subscriptionId"
+
+static bool is(const json_t *value, const char *text)
+{
+    return json_is_string(value) && strcmp(json_string_value(value), text) == 0;
+}
+
+static struct mcp_call *call_by_number(struct mcp_session *session, const json_t *number)
+{
+    struct mcp_call *call;
+    TAILQ_FOREACH (call, &session->calls, in_session)
+        if (call->sent && json_is_number(number) && json_number_value(number) == (double)call->number)
+            break;
+    return call;
+}
+
+/* `holder`: a result, or the params of a notification. */
+static void restore_subscription(const struct mcp_call *call, json_t *holder)
+{
+    json_t *meta = json_object_get(holder, "_meta");
+    if (json_object_get(meta, META_SUBSCRIPTION) != NULL)
+        CHECK(json_object_set(meta, META_SUBSCRIPTION, call->request.id) == 0);
+}
+
+/* ---- Answers */
+
+static void on_listed(void *arg)
+{
+    struct mcp_call *call = arg;
+    mcp_call_answer(call, json_incref(call->list));
+    mcp_call_finish(call, LAPSE_CALL_ANSWERED);
+}
+
+/* False: the server has chosen a version that the gateway doesn't know. */
+static bool take_greeting(struct mcp_call *call, json_t *result)
+{
+    json_t *offered = json_object_get(result, "supportedVersions");
+    mcp_capabilities_trim(json_object_get(result, "capabilities"));
+    for (size_t i = json_array_size(offered); i-- > 0;)
+        if (mcp_version_find(json_string_value(json_array_get(offered, i))) == NULL)
+            CHECK(json_array_remove(offered, i) == 0);
+    if (strcmp(call->request.method, "initialize") != 0)
+        return true;
+    call->session->version = mcp_version_find(json_string_value(json_object_get(result, "protocolVersion")));
+    return call->session->version != NULL;
+}
+
+static void take_answer(struct mcp_call *call, json_t *answer)
+{
+    struct mcp_core *core = call->session->core;
+    json_t *result = json_object_get(answer, "result"), *type = json_object_get(result, "resultType");
+    if (is(type, "task") || json_is_object(json_object_get(result, "task"))) {
+        mcp_server_stopped(call, MCP_FATE_UNKNOWN,
+                           "it has turned the call into a task, which the gateway can't follow");
+        return;
+    }
+    if (!mcp_call_may_pass(call)) {
+        const char *reason = mcp_call_get_status(call).end_reason;
+        core->messages_dropped++;
+        mcp_call_fail(
+            call, reason != NULL && reason_point_failure(reason) != NULL
+                      ? "Lapse has withheld the result of this call, because the gateway cannot check access now. The "
+                        "call has had its effect. Do not repeat it."
+                      : "Lapse has withheld the result of this call, because access has ended. The call has had its "
+                        "effect. Do not repeat it or look for another way. Tell the person you work for.");
+        /* Some servers answer a cancellation with an error at once, while the tool goes on. */
+        if (result != NULL || call->state == CALL_RUNNING)
+            mcp_call_finish(call, LAPSE_CALL_ANSWERED);
+        return;
+    }
+    mcp_call_release(call);
+    restore_subscription(call, result);
+    /* What one agent may see, and only now, is for no cache. */
+    if (json_object_get(result, "cacheScope") != NULL || json_object_get(result, "ttlMs") != NULL)
+        CHECK(json_object_update_new(result, json_pack("{s:s, s:i}", "cacheScope", "private", "ttlMs", 0)) == 0);
+    if (call->request.treatment == MCP_LIST && result != NULL) {
+        mcp_call_set_state(call, CALL_LISTING);
+        call->list = json_incref(answer);
+        call->ask = mcp_access_list(core->options.access, &call->agent, result, on_listed, call);
+        return;
+    }
+    if (call->request.treatment == MCP_GREETING && result != NULL && !take_greeting(call, result))
+        mcp_call_fail(call,
+                      "The server speaks a version of the protocol that the gateway doesn't know. Upgrade Lapse.");
+    mcp_call_answer(call, json_incref(answer));
+    json_t *code = json_object_get(json_object_get(answer, "error"), "code");
+    if (call->access != NULL && call->request.version != NULL &&
+        (is(type, "input_required") || json_integer_value(code) == MCP_HEADER_MISMATCH))
+        mcp_call_set_state(call, CALL_REPEATING);
+    else
+        mcp_call_finish(call, LAPSE_CALL_ANSWERED);
+}
+
+/* ---- Requests and notifications */
+
+/* For a message that doesn't say which call has caused it: the newest one, if all that may have caused it have access. */
+static struct mcp_call *likely_cause(struct mcp_session *session)
+{
+    struct mcp_call *call, *found = NULL;
+    TAILQ_FOREACH (call, &session->calls, in_session) {
+        if (call->access != NULL && !mcp_ask_may_pass(call->ask))
+            return NULL;
+        if (found == NULL && call->access != NULL && call->state == CALL_RUNNING)
+            found = call;
+    }
+    return session->haunted ? NULL : found;
+}
+
+/* What tells nothing of the server's data, and needs no grant. */
+static bool is_harmless(const json_t *method)
+{
+    static const char *const methods[] = {"ping",
+                                          "notifications/cancelled",
+                                          "notifications/tools/list_changed",
+                                          "notifications/prompts/list_changed",
+                                          "notifications/resources/list_changed",
+                                          "notifications/subscriptions/acknowledged"};
+    for (size_t i = 0; i < ARRAY_LEN(methods); i++)
+        if (is(method, methods[i]))
+            return true;
+    return false;
+}
+
+/* Gives the server's request an id of the core. False: too many are open. */
+static bool note_question(struct mcp_session *session, const struct mcp_call *call, json_t *message)
+{
+    for (uint32_t i = session->n_questions; i-- > 0;) {
+        struct question *old = &session->questions[i];
+        if (old->call != 0 && mcp_core_find_call(session->core, old->call) == NULL) {
+            json_decref(old->id);
+            *old = session->questions[--session->n_questions];
+        }
+    }
+    if (session->n_questions == LIMIT_MCP_QUESTIONS)
+        return false;
+    ARRAY_GROW(session->questions, session->n_questions, session->questions_capacity);
+    const struct question question = {.number = ++session->core->number,
+                                      .id = json_incref(json_object_get(message, "id")),
+                                      .call = call == NULL ? 0 : call->serial};
+    session->questions[session->n_questions++] = question;
+    CHECK(json_object_set_new(message, "id", json_integer(question.number)) == 0);
+    return true;
+}
+
+/* The server takes a question back. False: none is open by this id. */
+static bool withdraw_question(struct mcp_session *session, json_t *params)
+{
+    for (uint32_t i = 0; i < session->n_questions; i++) {
+        struct question *question = &session->questions[i];
+        if (!json_equal(question->id, json_object_get(params, "requestId")))
+            continue;
+        CHECK(json_object_set_new(params, "requestId", json_integer(question->number)) == 0);
+        (void)json_object_del(params, "reason");
+        json_decref(question->id);
+        *question = session->questions[--session->n_questions];
+        return true;
+    }
+    return false;
+}
+
+static bool pass_on(struct mcp_session *session, struct mcp_call *call, json_t *message)
+{
+    struct lapse_error error;
+    json_t *method = json_object_get(message, "method"), *params = json_object_get(message, "params");
+    json_t *subscription = json_object_get(json_object_get(params, "_meta"), META_SUBSCRIPTION);
+    bool harmless = is_harmless(method), progress = is(method, "notifications/progress");
+    if (is(method, "roots/list")) /* see mcp_capabilities_trim */
+        return false;
+    if (progress || subscription != NULL) {
+        call = call_by_number(session, progress ? json_object_get(params, "progressToken") : subscription);
+        if (call == NULL || (progress && json_object_set(params, "progressToken", call->progress_token) != 0))
+            return false;
+        restore_subscription(call, params);
+    } else if (call == NULL && !harmless) {
+        call = likely_cause(session);
+    }
+    bool guarded = call != NULL && call->access != NULL;
+    if (session->front == NULL || (call != NULL && !mcp_call_may_pass(call)) || !(guarded || harmless) ||
+        (!guarded && !lapse_is_ok(mcp_access_identify(session->core->options.access, &session->agent, &error))))
+        return false;
+    if (json_object_get(message, "id") != NULL && !note_question(session, call, message))
+        return false;
+    if (is(method, "notifications/cancelled") && !withdraw_question(session, params))
+        return false;
+    session->front->send(session->owner, call == NULL ? NULL : call->route, message, false);
+    return true;
+}
+
+void mcp_server_message(struct mcp_session *session, struct mcp_call *call, struct slice text)
+{
+    json_t *message = mcp_message_read(text), *id = json_object_get(message, "id");
+    if (json_is_object(id) ||
+        json_is_array(id)) { /* a refusal would repeat it, and numbers grow when they are written */
+        session->core->messages_dropped++;
+    } else if (json_is_string(json_object_get(message, "method"))) {
+        if (!pass_on(session, call, message)) {
+            session->core->messages_dropped++;
+            /* A tool that waits for an answer would wait in vain. */
+            json_t *refusal = id == NULL ? NULL : mcp_error_new(id, MCP_REFUSED, "the gateway has not passed this on");
+            if (refusal != NULL && !session->gone)
+                mcp_session_send(session, NULL, refusal);
+            json_decref(refusal);
+        }
+    } else {
+        /* On a call's own stream an error may lack the id. */
+        bool fails = json_is_object(json_object_get(message, "error"));
+        struct mcp_call *answered = fails && (id == NULL || json_is_null(id)) ? call : call_by_number(session, id);
+        if (answered != NULL && fails != json_is_object(json_object_get(message, "result")))
+            take_answer(answered, message);
+        else
+            session->core->messages_dropped++;
+    }
+    json_decref(message);
+}
+
+/* ---- When nothing more comes */
+
+static void fail_unanswered(struct mcp_call *call, enum mcp_fate fate, const char *why)
+{
+    char text[600];
+    (void)snprintf(text, sizeof text, "The gateway has no answer from the server: %.400s. %s", why,
+                   fate == MCP_FATE_UNSENT ? "The call was not made." : "The call may have had an effect.");
+    mcp_call_fail(call, text);
+}
+
+void mcp_server_stalled(struct mcp_call *call, const char *why)
+{
+    fail_unanswered(call, MCP_FATE_UNKNOWN, why);
+    mcp_call_set_state(call, CALL_STOPPING);
+    if (call->access != NULL)
+        lapse_guard_session_failed(call->access, why);
+    if (call->twin != NULL)
+        lapse_guard_session_failed(call->twin, why);
+}
+
+void mcp_server_stopped(struct mcp_call *call, enum mcp_fate fate, const char *why)
+{
+    fail_unanswered(call, fate, why);
+    mcp_call_finish(call, fate == MCP_FATE_UNSENT ? LAPSE_CALL_UNSENT
+                          : fate == MCP_FATE_DEAD ? LAPSE_CALL_KILLED
+                                                  : LAPSE_CALL_ASKED);
+}
+
+void mcp_server_gone(struct mcp_session *session, enum mcp_fate fate, const char *why)
+{
+    bool known = session->gone;
+    session->gone = true;
+    for (struct mcp_call *call = TAILQ_FIRST(&session->calls), *next; call != NULL; call = next) {
+        next = TAILQ_NEXT(call, in_session);
+        if (call->sent) {
+            mcp_server_stopped(call, fate, why);
+        } else {
+            mcp_call_fail(call, "The server has ended this session, so the call was not made. Connect again.");
+            mcp_call_cancel(call, false);
+        }
+    }
+    if (!known && session->front != NULL)
+        session->front->gone(session->owner, why);
+}

@@ -1,0 +1,302 @@
+/* See gateway.h.
+ *
+ *   serving --SIGTERM--> draining --no call waits--> stopping --the core is empty--> the server's side ends --> uv_stop
+ *      '--SIGINT, or another process has the point's id--^ */
+#include "client/enforce/mcp/gateway.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "client/enforce/mcp/advisory.h"
+#include "client/enforce/mcp/http_front.h"
+#include "client/enforce/mcp/http_server.h"
+#include "client/enforce/mcp/limits.h"
+#include "client/enforce/mcp/stdio_front.h"
+#include "client/enforce/mcp/stdio_server.h"
+#include "client/enforce/common/location.h"
+#include "client/enforce/common/own_directory.h"
+
+/* The guard reports a call as failed when its verdict takes longer than this. */
+#define SESSION_END_MS (LIMIT_MCP_STOP_MS + 1500)
+#define SESSION_END_HTTP_MS (LIMIT_MCP_STOP_UNREAD_MS + 1500)
+/* A client sends its first message at once, and gives up after a minute. */
+#define READY_MS 20000
+/* A scan that takes this many attempts logs the obstacles. Keepers normally exit before. */
+#define SCAN_WARNING_ATTEMPT 5
+
+struct gateway {
+    struct point point;
+    const struct mcp_source *source;
+    struct mcp_config *config;
+    struct mcp_access *access;
+    _Atomic(struct mcp_core *) core; /* the thread for metrics runs before it is made */
+    /* One of the two sides, and one of the two fronts. */
+    struct http_server *http_server;
+    struct stdio_server *stdio_server;
+    struct http_front *http_front;
+    struct stdio_front *stdio_front;
+    struct mcp_agent agent;        /* on standard input */
+    struct advisory_probe *probe;  /* of a server with a URL */
+    const char *advisory;          /* what it has found */
+    struct server_records records; /* of the servers that the gateway starts */
+    _Atomic(bool) is_scan_requested;
+    uint32_t scan_attempts;
+    enum { SERVING, DRAINING, STOPPING } phase;
+};
+
+static struct gateway *gateway_of(void *point)
+{
+    return CONTAINER_OF(point, struct gateway, point);
+}
+
+/* ---- On other threads */
+
+static void on_end_session(void *point, struct lapse_guard_session *session, const struct lapse_guard_ending *ending)
+{
+    mcp_core_on_end_session(gateway_of(point)->core, session, ending);
+}
+
+static void on_scan(void *point)
+{
+    gateway_of(point)->is_scan_requested = true;
+}
+
+static void write_metrics(void *point, struct exposition *page)
+{
+    struct mcp_core *core = gateway_of(point)->core;
+    if (core != NULL)
+        mcp_core_write_metrics(core, page);
+}
+
+/* ---- Stopping */
+
+static void on_server_closed(void *arg)
+{
+    struct gateway *gateway = arg;
+    uv_stop(&gateway->point.loop);
+}
+
+static void on_core_stopped(void *arg)
+{
+    struct gateway *gateway = arg;
+    struct stdio_server *stdio_server = gateway->stdio_server;
+    gateway->stdio_server = NULL;
+    if (stdio_server != NULL)
+        stdio_server_close(stdio_server, on_server_closed, gateway);
+    else
+        http_server_close(gateway->http_server, on_server_closed, gateway);
+}
+
+static void stop(void *arg)
+{
+    struct gateway *gateway = arg;
+    if (gateway->phase == STOPPING)
+        return;
+    gateway->phase = STOPPING;
+    mcp_core_stop(gateway->core, on_core_stopped, gateway);
+    http_front_close(gateway->http_front);
+    stdio_front_close(gateway->stdio_front);
+    gateway->http_front = NULL;
+    gateway->stdio_front = NULL;
+}
+
+/* ---- What the point calls back */
+
+static void on_stop(struct point *point, int signal)
+{
+    struct gateway *gateway = gateway_of(point);
+    uint32_t waiting = gateway->phase == SERVING && signal == SIGTERM ? http_front_drain(gateway->http_front) : 0;
+    log_info(waiting > 0 ? "no new calls; ends when the last one has finished" : "stopping", LOG_U64("calls", waiting));
+    if (waiting > 0)
+        gateway->phase = DRAINING;
+    else
+        stop(gateway);
+}
+
+static void continue_scan(struct gateway *gateway)
+{
+    if (!gateway->is_scan_requested ||
+        !server_records_scan(&gateway->records, ++gateway->scan_attempts == SCAN_WARNING_ATTEMPT))
+        return;
+    gateway->is_scan_requested = false;
+    gateway->scan_attempts = 0;
+    lapse_guard_scan_complete(gateway->point.guard);
+}
+
+static void on_tick(struct point *point)
+{
+    struct gateway *gateway = gateway_of(point);
+    if (point->put_out || (gateway->phase == DRAINING && http_front_drain(gateway->http_front) == 0))
+        stop(gateway);
+    continue_scan(gateway);
+    mcp_core_tick(gateway->core);
+    http_front_tick(gateway->http_front);
+    if (gateway->stdio_server != NULL)
+        stdio_server_tick(gateway->stdio_server);
+    if (gateway->probe != NULL && gateway->phase == SERVING)
+        advisory_probe_look(gateway->probe);
+}
+
+static lapse_result reload(struct point *point, struct buf *changed, struct buf *held, struct lapse_error *error)
+{
+    struct gateway *gateway = gateway_of(point);
+    struct mcp_config *fresh = mem_calloc(1, sizeof *fresh), *config = gateway->config;
+    lapse_result result = mcp_config_load(gateway->source, fresh, error);
+    if (lapse_is_ok(result))
+        result = point_config_check(&fresh->point, error);
+    if (lapse_is_ok(result) && gateway->http_server != NULL)
+        result = http_server_read_secret(gateway->http_server, fresh, error);
+    if (lapse_is_ok(result)) {
+        mcp_config_take_live(config, fresh, changed, held);
+        mcp_access_configure(gateway->access, &config->access);
+        log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    }
+    free(fresh);
+    return result;
+}
+
+static void on_renewed(struct point *point)
+{
+    mcp_access_renewed(gateway_of(point)->access);
+    http_front_renewed(gateway_of(point)->http_front);
+}
+
+/* ---- From beginning to end */
+
+/* Each client starts a gateway of its own from the same settings. This one takes the first number that no other holds, by
+ * a socket without a file: the kernel frees it with the process. */
+static lapse_result take_number(struct point_config *config, struct lapse_error *error)
+{
+    const size_t id_len = strnlen(config->id, sizeof config->id - sizeof "-256"),
+                 path_len = strlen(config->state_directory);
+    const int holder = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    for (unsigned number = 1; number <= LIMIT_MCP_SERVERS; number++) {
+        struct sockaddr_un name = {.sun_family = AF_UNIX};
+        (void)snprintf(config->id + id_len, sizeof config->id - id_len, "-%u", number);
+        (void)snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "lapse-mcp/%s", config->id);
+        if (bind(holder, (const struct sockaddr *)&name, sizeof name) != 0)
+            continue;
+        if (path_len > 0) {
+            (void)own_directory_make(config->state_directory);
+            (void)snprintf(config->state_directory + path_len, sizeof config->state_directory - path_len, "/%u",
+                           number);
+        }
+        return lapse_ok();
+    }
+    return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED,
+                      "%u gateways run with this point.id: end some, or choose another", LIMIT_MCP_SERVERS);
+}
+
+static lapse_result begin(struct gateway *gateway, bool accept_new_history, struct lapse_error *error)
+{
+    const bool has_url = gateway->source->command == NULL;
+    lapse_result result = lapse_ok();
+    if (gateway->config->listen[0] == '\0')
+        result = stdio_front_agent(&gateway->agent, error);
+    if (gateway->config->listen[0] == '\0' && lapse_is_ok(result))
+        result = take_number(&gateway->config->point, error);
+    /* No scan can find the calls at a URL, or the processes of a server without a record. */
+    const char *directory = has_url ? "" : gateway->config->point.state_directory;
+    const bool can_scan = directory[0] != '\0';
+    char location[POINT_LOCATION_SIZE] = "";
+    server_records_init(&gateway->records, directory);
+    if (can_scan && lapse_is_ok(result))
+        result = point_location(directory, "mcp", location, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const char *advisory = has_url ? advisory_of_settings(gateway->config) : gateway->agent.advisory;
+    if (advisory != NULL)
+        log_warn("agents can get past this gateway", LOG_STR("reason", advisory));
+    char below[LIMIT_RESOURCE + 1];
+    (void)snprintf(below, sizeof below, "mcp/%s/*", gateway->config->name);
+    const struct point_options options = {
+        .config = &gateway->config->point,
+        .accept_new_history = accept_new_history,
+        .guard = {.scope = (const char *const[]){below},
+                  .n_scope = 1,
+                  .ends = has_url ? LAPSE_POINT_ENDS_ASKS : LAPSE_POINT_ENDS_SESSIONS,
+                  .locations = &(struct lapse_guard_location){below, location},
+                  .n_locations = can_scan,
+                  .max_work_ms = has_url ? LIMIT_MCP_URL_WORK_MS : 0,
+                  .advisory = advisory,
+                  .session_end_ms = has_url ? SESSION_END_HTTP_MS : SESSION_END_MS},
+        .callbacks = {.guard = {.on_end_session = on_end_session, .on_scan = can_scan ? on_scan : NULL},
+                      .reload = reload,
+                      .renewed = on_renewed,
+                      .stop = on_stop,
+                      .tick = on_tick,
+                      .tick_ms = 500,
+                      .metrics = write_metrics}};
+    return point_begin(&gateway->point, &options, error);
+}
+
+static lapse_result serve(struct gateway *gateway, struct lapse_error *error)
+{
+    const struct mcp_config *config = gateway->config;
+    lapse_result result = mcp_access_new(&gateway->point, config->name, &config->access, &gateway->access, error);
+    const bool has_url = gateway->source->command == NULL;
+    if (lapse_is_ok(result) && has_url)
+        result = http_server_new(&gateway->point.loop, config, &gateway->http_server, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (has_url)
+        gateway->probe = advisory_probe_new(&gateway->point.loop, config, &gateway->advisory);
+    else
+        gateway->stdio_server = stdio_server_new(&gateway->point, gateway->source->command, &gateway->records);
+    gateway->core = mcp_core_new(
+        &(struct mcp_core_options){.point = &gateway->point,
+                                   .access = gateway->access,
+                                   .server_ops = has_url ? &http_server_ops : &stdio_server_ops,
+                                   .server = has_url ? (void *)gateway->http_server : gateway->stdio_server,
+                                   .advisory = &gateway->advisory,
+                                   .calls_per_agent = config->calls_max,
+                                   .sessions_per_agent = config->sessions_max});
+    if (config->listen[0] != '\0') {
+        result =
+            http_front_open(&gateway->point.loop, config, gateway->core, gateway->access, &gateway->http_front, error);
+    } else {
+        result = stdio_front_open(&gateway->point.loop, gateway->core, &gateway->agent, stop, gateway,
+                                  &gateway->stdio_front, error);
+        if (lapse_is_ok(result))
+            result = lapse_guard_wait_ready(gateway->point.guard, READY_MS, error);
+    }
+    if (lapse_is_ok(result))
+        return point_serve(&gateway->point, error);
+    stop(gateway);
+    (void)uv_run(&gateway->point.loop, UV_RUN_DEFAULT);
+    return result;
+}
+
+lapse_result mcp_gateway_run(const struct mcp_source *source, struct mcp_config *config, bool accept_new_history,
+                             struct lapse_error *error)
+{
+    struct gateway gateway = {.source = source, .config = config};
+    struct rlimit files;
+    log_setup(config->point.log_level, config->point.log_format, STDERR_FILENO);
+    CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    (void)umask(0007);
+    if (source->command != NULL) /* the server has the same user, and must not change the gateway's memory */
+        (void)prctl(PR_SET_DUMPABLE, 0);
+    /* A call takes two connections, and the usual soft limit is 1024. */
+    CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
+    (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
+    lapse_result result = begin(&gateway, accept_new_history, error);
+    if (!lapse_is_ok(result))
+        return result;
+    result = serve(&gateway, error);
+    mcp_access_close(gateway.access);
+    point_end(&gateway.point);
+    http_server_free(gateway.http_server);
+    advisory_probe_free(gateway.probe);
+    mcp_core_free(gateway.core);
+    mcp_access_free(gateway.access);
+    return result;
+}

@@ -1,0 +1,253 @@
+#include "client/enforce/mcp/http_connection.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <strings.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "client/enforce/mcp/limits.h"
+
+void http_connection_close(struct http_connection *connection, bool gently)
+{
+    struct lapse_error why;
+    (void)lapse_fail(&why, LAPSE_UNAVAILABLE, "the gateway has closed the connection");
+    connection->state = HTTP_CLOSING;
+    stream_close(connection->stream, gently ? NULL : &why);
+}
+
+const char *http_header(const struct http_connection *connection, const char *name)
+{
+    return json_string_value(json_object_get(connection->headers, name));
+}
+
+/* ---- Answers */
+
+static void put(struct http_connection *connection, struct slice bytes)
+{
+    connection->since_ms = clock_boot_ms();
+    if (connection->state != HTTP_CLOSING && bytes.len > 0 && !lapse_is_ok(stream_write(connection->stream, bytes)))
+        http_connection_close(connection, false);
+}
+
+static void put_head(struct http_connection *connection, unsigned status, const char *headers, const char *type,
+                     const char *length)
+{
+    char head[1024];
+    int len =
+        snprintf(head, sizeof head,
+                 "HTTP/1.1 %u %s\r\n%s%s%s%s%s\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n%s\r\n",
+                 status, http_status_str((enum http_status)status), headers,
+                 type == NULL ? "" : "Content-Type: ", type == NULL ? "" : type, type == NULL ? "" : "\r\n", length,
+                 connection->keep_alive ? "" : "Connection: close\r\n");
+    CHECK(len > 0 && (size_t)len < sizeof head);
+    put(connection, slice_of(head, (size_t)len));
+}
+
+static void end_answer(struct http_connection *connection)
+{
+    if (connection->state != HTTP_CLOSING && connection->keep_alive)
+        connection->state = HTTP_READING;
+    else
+        http_connection_close(connection, true);
+}
+
+void http_respond(struct http_connection *connection, unsigned status, const char *headers, const char *type,
+                  struct slice body)
+{
+    char length[40];
+    (void)snprintf(length, sizeof length, "Content-Length: %zu", body.len);
+    put_head(connection, status, headers, type, length);
+    if (connection->method != HTTP_HEAD)
+        put(connection, body);
+    end_answer(connection);
+}
+
+void http_begin_events(struct http_connection *connection, const char *headers)
+{
+    /* The second one tells nginx not to hold events back. */
+    put_head(connection, 200, headers, "text/event-stream", "Transfer-Encoding: chunked\r\nX-Accel-Buffering: no");
+    if (connection->state != HTTP_CLOSING)
+        connection->state = HTTP_STREAMING;
+}
+
+void http_send_event(struct http_connection *connection, struct slice data)
+{
+    char begin[64];
+    const char *field = data.len == 0 ? ":" : "event: message\ndata: ";
+    (void)snprintf(begin, sizeof begin, "%zx\r\n%s", strlen(field) + data.len + 2, field);
+    put(connection, slice_str(begin));
+    put(connection, data);
+    put(connection, slice_str("\n\n\r\n"));
+}
+
+void http_end_events(struct http_connection *connection)
+{
+    put(connection, slice_str("0\r\n\r\n"));
+    end_answer(connection);
+}
+
+/* ---- The parser's callbacks; -1 ends the connection */
+
+static struct http_connection *connection_of(http_parser *parser)
+{
+    return CONTAINER_OF(parser, struct http_connection, parser);
+}
+
+static int keep(struct buf *buf, const char *bytes, size_t len)
+{
+    return lapse_is_ok(buf_append(buf, bytes, len)) ? 0 : -1;
+}
+
+static int on_begin(http_parser *parser)
+{
+    struct http_connection *connection = connection_of(parser);
+    buf_clear(&connection->target);
+    connection->too_long = false;
+    connection->since_ms = clock_boot_ms();
+    /* Who asks on without reading would pile answers up. */
+    return connection->state == HTTP_READING && stream_pending(connection->stream) <= LIMIT_STREAM_LOW_WATER ? 0 : -1;
+}
+
+static int on_target(http_parser *parser, const char *bytes, size_t len)
+{
+    return keep(&connection_of(parser)->target, bytes, len);
+}
+
+static int end_header(struct http_connection *connection)
+{
+    struct buf *name = &connection->name, *value = &connection->value;
+    if (!connection->in_value)
+        return 0;
+    while (value->len > 0 && (value->data[value->len - 1] == ' ' || value->data[value->len - 1] == '\t'))
+        value->len--;
+    for (size_t i = 0; i < name->len; i++)
+        name->data[i] = (uint8_t)tolower(name->data[i]);
+    if (memchr(name->data, ' ', name->len) != NULL || !slice_is_text(buf_slice(value), false) ||
+        keep(name, "", 1) != 0 || keep(value, "", 1) != 0)
+        return -1;
+    const char *key = (const char *)name->data, *text = (const char *)value->data,
+               *before = http_header(connection, key);
+    int fault = json_object_set_new(connection->headers, key,
+                                    before == NULL ? json_string(text) : json_sprintf("%s, %s", before, text));
+    buf_clear(name);
+    buf_clear(value);
+    connection->in_value = false;
+    return fault;
+}
+
+static int on_name(http_parser *parser, const char *bytes, size_t len)
+{
+    struct http_connection *connection = connection_of(parser);
+    return end_header(connection) != 0 ? -1 : keep(&connection->name, bytes, len);
+}
+
+static int on_value(http_parser *parser, const char *bytes, size_t len)
+{
+    struct http_connection *connection = connection_of(parser);
+    connection->in_value = true;
+    return keep(&connection->value, bytes, len);
+}
+
+static int on_head(http_parser *parser)
+{
+    struct http_connection *connection = connection_of(parser);
+    if (end_header(connection) != 0 || parser->http_major != 1 || parser->http_minor != 1 ||
+        parser->method == HTTP_CONNECT)
+        return -1;
+    /* Java's client offers HTTP/2 like this. The offer is ignored. */
+    parser->upgrade = 0;
+    connection->method = (enum http_method)parser->method;
+    connection->keep_alive = http_should_keep_alive(parser) != 0;
+    connection->announced = parser->flags & F_CHUNKED         ? UINT64_MAX
+                            : parser->flags & F_CONTENTLENGTH ? parser->content_length
+                                                              : 0;
+    connection->callbacks->on_head(connection);
+    const char *expect = http_header(connection, "expect");
+    if (expect != NULL && strcasecmp(expect, "100-continue") == 0)
+        put(connection, slice_str("HTTP/1.1 100 Continue\r\n\r\n"));
+    return connection->state == HTTP_READING ? 0 : -1;
+}
+
+static int on_body(http_parser *parser, const char *bytes, size_t len)
+{
+    struct http_connection *connection = connection_of(parser);
+    connection->too_long = connection->too_long || keep(&connection->body, bytes, len) != 0;
+    return 0;
+}
+
+static void forget_request(struct http_connection *connection)
+{
+    buf_free(&connection->body);
+    buf_init(&connection->body, 0);
+    (void)json_object_clear(connection->headers);
+}
+
+static int on_complete(http_parser *parser)
+{
+    struct http_connection *connection = connection_of(parser);
+    /* Headers behind the body would change what on_head has decided by. */
+    if (connection->name.len > 0)
+        return -1;
+    connection->state = HTTP_WAITING;
+    connection->since_ms = clock_boot_ms();
+    connection->callbacks->on_request(connection);
+    forget_request(connection);
+    return 0;
+}
+
+/* ---- The stream's callbacks */
+
+static void on_open(struct stream *stream, const struct stream_peer *peer)
+{
+    ((struct http_connection *)stream->owner)->peer = *peer;
+}
+
+static void on_data(struct stream *stream, struct slice bytes)
+{
+    static const http_parser_settings settings = {.on_message_begin = on_begin,
+                                                  .on_url = on_target,
+                                                  .on_header_field = on_name,
+                                                  .on_header_value = on_value,
+                                                  .on_headers_complete = on_head,
+                                                  .on_body = on_body,
+                                                  .on_message_complete = on_complete};
+    struct http_connection *connection = stream->owner;
+    if (bytes.len > 0) /* none would mean the end */
+        (void)http_parser_execute(&connection->parser, &settings, (const char *)bytes.data, bytes.len);
+    if (HTTP_PARSER_ERRNO(&connection->parser) == HPE_OK)
+        return;
+    connection->keep_alive = false;
+    if (connection->state == HTTP_READING)
+        http_respond(connection, 400, "", "text/plain",
+                     slice_str("invalid HTTP/1.1, or the request's head is too long\n"));
+    else if (connection->state != HTTP_CLOSING)
+        http_connection_close(connection, false);
+}
+
+static void on_close(struct stream *stream, const struct lapse_error *why)
+{
+    struct http_connection *connection = stream->owner;
+    (void)why;
+    connection->state = HTTP_CLOSING;
+    buf_free(&connection->target);
+    buf_free(&connection->name);
+    buf_free(&connection->value);
+    forget_request(connection);
+    json_decref(connection->headers);
+    connection->callbacks->on_close(connection);
+}
+
+void http_connection_init(struct http_connection *connection, struct stream *stream,
+                          const struct http_callbacks *callbacks)
+{
+    *connection = (struct http_connection){
+        .stream = stream, .callbacks = callbacks, .since_ms = clock_boot_ms(), .headers = json_object()};
+    buf_init(&connection->target, LIMIT_MCP_HEAD_BYTES);
+    buf_init(&connection->name, LIMIT_MCP_HEAD_BYTES);
+    buf_init(&connection->value, LIMIT_MCP_HEAD_BYTES);
+    http_parser_set_max_header_size(LIMIT_MCP_HEAD_BYTES);
+    http_parser_init(&connection->parser, HTTP_REQUEST);
+    stream_set_handler(stream, (struct stream_handler){.on_open = on_open, .on_data = on_data, .on_close = on_close},
+                       connection);
+}

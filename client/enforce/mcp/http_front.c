@@ -1,0 +1,730 @@
+/* See http_front.h.
+ *
+ * A *client* is a connection, and the route of the call that it waits for. A *tenant* is a subject with what it holds:
+ * clients and conversations. A *conversation* is a session of the core. It has an id if `initialize` has begun it;
+ * messages without an id share one conversation for each token and kind of version.
+ *
+ * An answer is plain JSON, unless something comes before it or it takes long: then it becomes a stream of events. */
+#include "client/enforce/mcp/http_front.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <sys/param.h>
+#include <sys/queue.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/random.h"
+#include "base/sha256.h"
+#include "client/enforce/mcp/advisory.h"
+#include "client/enforce/mcp/http_connection.h"
+#include "client/enforce/mcp/http_text.h"
+#include "client/enforce/mcp/limits.h"
+#include "net/listen.h"
+#include "net/peer_user.h"
+#include "net/tcp_stream.h"
+#include "net/tls/tls.h"
+
+#define ID_BYTES 16
+/* Proxies and clients give a silent connection up after a minute. */
+#define KEEP_ALIVE_MS 15000
+/* A client that doesn't read has so long to take its last answer. */
+#define LAST_WORDS_MS 3000
+/* Each takes two checks of a signature. */
+#define VERIFIED_PER_TICK 256
+
+struct conversation {
+    struct tenant *tenant;
+    TAILQ_ENTRY(conversation) entry;
+    struct mcp_session *session;
+    struct mcp_agent agent;
+    char id[2 * ID_BYTES + 1]; /* "": it has none */
+    bool is_new;               /* for the new version */
+    bool over;                 /* nobody finds it any more, and the next tick closes it */
+    int64_t used_ms;
+    uint32_t n_waiting;
+    struct client *listener; /* its GET */
+};
+
+struct tenant {
+    struct http_front *front;
+    LIST_ENTRY(tenant) entry;
+    char subject[LIMIT_PRINCIPAL + 1];
+    TAILQ_HEAD(, client) clients;
+    uint32_t n_clients;
+    TAILQ_HEAD(, conversation) conversations; /* the longest unused first */
+};
+
+struct client {
+    struct http_connection http;
+    struct http_front *front;
+    struct tenant *tenant; /* NULL: a stranger, so far */
+    TAILQ_ENTRY(client) in_front, in_tenant, in_strangers;
+    bool is_stranger;
+    const char *advisory; /* as in mcp_agent */
+    uint32_t verified;    /* the front's `identity_number` under which its certificate was verified */
+    /* Of the request that is read or answered. */
+    struct mcp_agent agent;
+    lapse_result admitted;
+    struct lapse_error why;
+    struct conversation *conversation; /* while it waits or listens */
+    struct mcp_call *call;
+    bool greets, takes_events, is_subscription;
+};
+
+struct http_front {
+    const struct mcp_config *config;
+    struct mcp_core *core;
+    struct mcp_access *access;
+    struct tcp_listener *plain;
+    struct tls_listener *tls;
+    struct tls_identity *identity;
+    uint32_t identity_number;
+    TAILQ_HEAD(, client) clients, strangers; /* the oldest first */
+    uint32_t n_clients, n_strangers;
+    LIST_HEAD(, tenant) tenants;
+    bool draining, closed;
+};
+
+/* ---- Answers */
+
+static void respond(struct client *client, unsigned status, const char *headers, const json_t *message, bool last)
+{
+    struct http_connection *http = &client->http;
+    struct client *each;
+    struct buf text;
+    size_t unread = 0;
+    buf_init(&text, 2 * LIMIT_MCP_RESULT_BYTES);
+    bool fits = lapse_is_ok(mcp_message_write(message, &text));
+    if (client->tenant != NULL && text.len + stream_pending(http->stream) > LIMIT_STREAM_LOW_WATER)
+        TAILQ_FOREACH (each, &client->tenant->clients, in_tenant)
+            unread += stream_pending(each->http.stream);
+    if (!fits || unread + text.len > LIMIT_MCP_AGENT_BYTES) {
+        http_connection_close(http, false);
+    } else if (last && http->state == HTTP_WAITING) {
+        http_respond(http, status, headers, "application/json", buf_slice(&text));
+    } else {
+        if (http->state == HTTP_WAITING)
+            http_begin_events(http, headers);
+        http_send_event(http, buf_slice(&text));
+        if (last)
+            http_end_events(http);
+    }
+    buf_free(&text);
+}
+
+/* Takes over `error`. */
+static void refuse_with(struct client *client, unsigned status, json_t *error)
+{
+    respond(client, status,
+            status == 401   ? "WWW-Authenticate: Bearer realm=\"lapse\"\r\n"
+            : status == 405 ? "Allow: GET, POST, DELETE\r\n"
+                            : "",
+            error, true);
+    json_decref(error);
+}
+
+static void refuse(struct client *client, unsigned status, const char *text)
+{
+    refuse_with(client, status, mcp_error_new(NULL, MCP_REFUSED, "%s", text));
+}
+
+/* The client neither waits nor listens any more. */
+static void detach(struct client *client)
+{
+    struct conversation *conversation = client->conversation;
+    if (conversation->listener == client) {
+        conversation->listener = NULL;
+        mcp_session_listen(conversation->session, false);
+    } else {
+        conversation->n_waiting--;
+    }
+    conversation->used_ms = clock_boot_ms();
+    client->conversation = NULL;
+    client->call = NULL;
+}
+
+/* Ends its answer without a message. */
+static void dismiss(struct client *client)
+{
+    detach(client);
+    if (client->http.state == HTTP_WAITING)
+        http_begin_events(&client->http, "");
+    http_end_events(&client->http);
+}
+
+/* ---- What the core calls */
+
+static void on_send(void *owner, void *route, const json_t *message, bool last)
+{
+    struct conversation *conversation = owner;
+    struct client *client = route != NULL ? route : conversation->listener;
+    char headers[64] = "";
+    /* The answer to `initialize` is plain JSON: only that says whether there is a session to name in its head. */
+    if (client == NULL || (!last && (client->greets || !client->takes_events)))
+        return;
+    json_t *error = json_object_get(message, "error");
+    json_int_t code = json_integer_value(json_object_get(error, "code"));
+    if (client->greets && error == NULL)
+        (void)snprintf(headers, sizeof headers, "Mcp-Session-Id: %s\r\n", conversation->id);
+    conversation->over |= client->greets && error != NULL;
+    if (last)
+        detach(client);
+    respond(client, conversation->is_new && code <= MCP_HEADER_MISMATCH && code >= MCP_UNSUPPORTED_VERSION ? 400 : 200,
+            headers, message, last);
+}
+
+static void on_dismiss(void *owner, void *route)
+{
+    (void)owner;
+    dismiss(route);
+}
+
+static void on_gone(void *owner, const char *why)
+{
+    (void)why;
+    ((struct conversation *)owner)->over = true;
+}
+
+/* ---- Conversations */
+
+static void conversation_close(struct conversation *conversation)
+{
+    struct tenant *tenant = conversation->tenant;
+    struct client *client;
+    TAILQ_FOREACH (client, &tenant->clients, in_tenant)
+        if (client->conversation == conversation)
+            dismiss(client);
+    mcp_session_close(conversation->session);
+    TAILQ_REMOVE(&tenant->conversations, conversation, entry);
+    free(conversation);
+}
+
+/* NULL: there are too many. Official clients never end their sessions, so one that is idle makes room. */
+static struct conversation *conversation_open(struct client *client, bool is_new, bool named)
+{
+    static const struct mcp_front_ops ops = {.send = on_send, .dismiss = on_dismiss, .gone = on_gone};
+    struct tenant *tenant = client->tenant;
+    struct conversation *made = mem_alloc(sizeof *made), *idle;
+    uint8_t id[ID_BYTES];
+    *made = (struct conversation){.tenant = tenant, .agent = client->agent, .is_new = is_new};
+    made->session = mcp_session_open(tenant->front->core, &client->agent, &ops, made);
+    if (made->session == NULL) {
+        TAILQ_FOREACH (idle, &tenant->conversations, entry)
+            if (idle->n_waiting == 0 && (idle->listener == NULL || idle->over))
+                break;
+        if (idle != NULL)
+            conversation_close(idle);
+        made->session = mcp_session_open(tenant->front->core, &client->agent, &ops, made);
+    }
+    if (made->session == NULL) {
+        free(made);
+        return NULL;
+    }
+    random_bytes(id, sizeof id);
+    slice_to_hex(slice_of(id, named ? sizeof id : 0), made->id);
+    TAILQ_INSERT_TAIL(&tenant->conversations, made, entry);
+    return made;
+}
+
+/* Only among those of this subject, and of this token: whoever has asked for a grant in another's name has its token,
+ * and must not get at what the other does by a certificate. */
+static struct conversation *conversation_find(struct client *client, const char *id, bool is_new)
+{
+    struct tenant *tenant = client->tenant;
+    struct conversation *found;
+    TAILQ_FOREACH (found, &tenant->conversations, entry)
+        if (!found->over && found->is_new == is_new && strcmp(found->id, id) == 0 &&
+            memcmp(found->agent.token_sha256, client->agent.token_sha256, SHA256_BYTES) == 0)
+            break;
+    if (found != NULL) {
+        TAILQ_REMOVE(&tenant->conversations, found, entry);
+        TAILQ_INSERT_TAIL(&tenant->conversations, found, entry);
+        found->agent = client->agent;
+    }
+    return found;
+}
+
+/* ---- Who asks */
+
+static void leave_lists(struct client *client)
+{
+    if (client->is_stranger) {
+        TAILQ_REMOVE(&client->front->strangers, client, in_strangers);
+        client->front->n_strangers--;
+    }
+    if (client->tenant != NULL) {
+        TAILQ_REMOVE(&client->tenant->clients, client, in_tenant);
+        client->tenant->n_clients--;
+    }
+    client->is_stranger = false;
+    client->tenant = NULL;
+}
+
+/* A connection counts for the agent of its latest request. False: that one has too many. */
+static bool join_tenant(struct client *client)
+{
+    struct http_front *front = client->front;
+    struct tenant *tenant = client->tenant;
+    if (tenant != NULL && strcmp(tenant->subject, client->agent.subject) == 0)
+        return true;
+    LIST_FOREACH (tenant, &front->tenants, entry)
+        if (strcmp(tenant->subject, client->agent.subject) == 0)
+            break;
+    if (tenant == NULL) {
+        tenant = mem_calloc(1, sizeof *tenant);
+        tenant->front = front;
+        memcpy(tenant->subject, client->agent.subject, sizeof tenant->subject);
+        TAILQ_INIT(&tenant->clients);
+        TAILQ_INIT(&tenant->conversations);
+        LIST_INSERT_HEAD(&front->tenants, tenant, entry);
+    }
+    /* One for each call and each session's stream; as many again for cancellations, and for idle ones of pools. */
+    if (tenant->n_clients >= 2 * (front->config->calls_max + front->config->sessions_max))
+        return false;
+    if (client->is_stranger && front->tls != NULL)
+        tls_stream_welcome(client->http.stream);
+    leave_lists(client);
+    client->tenant = tenant;
+    tenant->n_clients++;
+    TAILQ_INSERT_TAIL(&tenant->clients, client, in_tenant);
+    return true;
+}
+
+static lapse_result identify(struct client *client, struct lapse_error *error)
+{
+    const struct stream_peer *peer = &client->http.peer;
+    const char *authorization = http_header(&client->http, "authorization"), *colon = strrchr(peer->address, ':');
+    struct mcp_agent *agent = &client->agent;
+    *agent = (struct mcp_agent){.has_certificate = peer->principal[0] != '\0', .has_login = peer->login};
+    if (colon != NULL && strncmp(peer->address, "unix:", 5) != 0) {
+        int bracketed = peer->address[0] == '[';
+        (void)snprintf(agent->address, sizeof agent->address, "%.*s", (int)(colon - peer->address) - 2 * bracketed,
+                       peer->address + bracketed);
+    }
+    if (agent->has_certificate) {
+        if (peer->login && tls_time_ms() / 1000 > peer->login_certificate_end_s)
+            return lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                              "the certificate has expired: connect with the renewed one");
+        memcpy(agent->subject, peer->principal, sizeof agent->subject);
+        if (strncmp(peer->principal, "spiffe://", 9) == 0)
+            memcpy(agent->spiffe_id, peer->principal, sizeof agent->spiffe_id);
+        memcpy(agent->certificate_sha256, peer->certificate_sha256, SHA256_BYTES);
+        memcpy(agent->key_sha256, peer->key_sha256, SHA256_BYTES);
+        agent->login_signer = peer->login_signer;
+    }
+    /* The gateway starts the server, so it matters who the agent is on this machine. Once for each connection. */
+    uid_t user;
+    if (client->is_stranger && client->front->config->url[0] == '\0' &&
+        peer_user_find((client->front->tls != NULL ? tls_stream_socket : tcp_stream_socket)(client->http.stream),
+                       &user))
+        client->advisory = advisory_of_user(user);
+    agent->advisory = client->advisory;
+    agent->has_token = authorization != NULL && strncasecmp(authorization, "Bearer ", 7) == 0;
+    if (agent->has_token) {
+        const struct slice token = slice_str(authorization + 7 + strspn(authorization + 7, " "));
+        sha256_of(&token, 1, agent->token_sha256);
+    } else if (authorization != NULL || !agent->has_certificate) {
+        return lapse_fail(error, LAPSE_UNAUTHENTICATED,
+                          "show a client certificate, or a grant's token as \"Authorization: Bearer TOKEN\"");
+    }
+    return mcp_access_identify(client->front->access, agent, error);
+}
+
+static bool is_listed(const char *list, const char *item)
+{
+    for (size_t len; *(list += strspn(list, ", ")) != '\0'; list += len) {
+        len = strcspn(list, ", ");
+        if (slice_equal(slice_of(list, len), slice_str(item)))
+            return true;
+    }
+    return false;
+}
+
+/* Nothing of a body is kept before this has accepted its head. The code stands for an HTTP status: see on_request. */
+static lapse_result admit(struct client *client, struct lapse_error *why)
+{
+    struct http_connection *http = &client->http;
+    const char *origin = http_header(http, "origin");
+    const struct slice target = buf_slice(&http->target);
+    struct client *each;
+    size_t own = MIN(http->announced, (uint64_t)LIMIT_MCP_REQUEST_BYTES), held = own;
+    /* A foreign page can make a browser show its certificate, and can reach loopback. */
+    if (origin != NULL && !is_listed(client->front->config->origins, origin))
+        return lapse_fail(why, LAPSE_PERMISSION_DENIED, "this Origin is refused: see agents.origins");
+    if (!slice_equal(target, slice_str("/mcp")) && !slice_starts_with(target, slice_str("/mcp?")))
+        return lapse_fail(why, LAPSE_NOT_FOUND, "the gateway's path is /mcp");
+    lapse_result result = identify(client, why);
+    if (!lapse_is_ok(result))
+        return result;
+    if (!join_tenant(client))
+        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent has too many connections: close some");
+    if (own > LIMIT_MCP_HEAD_BYTES) {
+        TAILQ_FOREACH (each, &client->tenant->clients, in_tenant)
+            held += each->http.body.max;
+    }
+    if (held > LIMIT_MCP_AGENT_BYTES)
+        return lapse_fail(why, LAPSE_RESOURCE_EXHAUSTED, "this agent sends too much at once: send less");
+    buf_init(&http->body, own);
+    return lapse_ok();
+}
+
+static void on_head(struct http_connection *http)
+{
+    struct client *client = CONTAINER_OF(http, struct client, http);
+    client->admitted = admit(client, &client->why);
+    /* Otherwise whoever has lost a token could keep the connections of its subject. */
+    http->keep_alive = http->keep_alive && lapse_is_ok(client->admitted);
+}
+
+/* ---- Requests */
+
+/* The headers for the server, made from the body; or the error if the agent's own disagree with it. The gateway decides
+ * by the body alone, but whoever stands before it may have decided by a header. */
+static json_t *make_headers(const struct http_connection *http, struct mcp_message *message)
+{
+    const char *version = http_header(http, "mcp-protocol-version"), *method = http_header(http, "mcp-method");
+    const char *name = http_header(http, "mcp-name"), *key, *wrong = NULL;
+    bool is_new = message->version != NULL, says_new = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0;
+    bool named = message->name != NULL && json_object_get(message->params, "ref") == NULL;
+    json_t *value;
+    if (version != NULL && mcp_version_find(version) == NULL)
+        return mcp_error_new(message->id, MCP_UNSUPPORTED_VERSION, "unsupported protocol version: use %s or %s",
+                             MCP_VERSION_NEW, MCP_VERSION_OLD);
+    if (message->form != MCP_REQUEST)
+        return NULL;
+    if (is_new != says_new)
+        wrong = "MCP-Protocol-Version";
+    else if (method == NULL ? is_new : strcmp(method, message->method) != 0)
+        wrong = "Mcp-Method";
+    else if (named && (name == NULL ? is_new : !header_value_is(name, message->name)))
+        wrong = "Mcp-Name";
+    if (wrong != NULL)
+        return mcp_error_new(message->id, MCP_HEADER_MISMATCH, "the header %s is missing, or disagrees with the body",
+                             wrong);
+    if (strcmp(message->method, "initialize") == 0 && !is_new)
+        return NULL;
+    /* In a session the version is the one that was agreed. */
+    bool passes = version != NULL && (is_new || http_header(http, "mcp-session-id") == NULL);
+    message->headers = json_pack("{s:s*, s:s*}", "mcp-protocol-version", passes ? version : NULL, "mcp-method",
+                                 is_new ? message->method : NULL);
+    if (!is_new || !named)
+        return NULL;
+    char *encoded = header_value_encode(message->name);
+    CHECK(json_object_set_new(message->headers, "mcp-name", json_string(encoded)) == 0);
+    free(encoded);
+    /* Only the server knows which arguments these repeat, and in this version it must compare them. */
+    json_object_foreach (http->headers, key, value)
+        if (strncmp(key, "mcp-param-", 10) == 0)
+            CHECK(json_object_set(message->headers, key, value) == 0);
+    return NULL;
+}
+
+static void take_message(struct client *client, const struct mcp_message *message)
+{
+    const char *id = http_header(&client->http, "mcp-session-id");
+    const char *version = http_header(&client->http, "mcp-protocol-version");
+    bool is_new = version != NULL && strcmp(version, MCP_VERSION_NEW) == 0, asks = message->form == MCP_REQUEST;
+    client->greets = asks && !is_new && strcmp(message->method, "initialize") == 0;
+    client->is_subscription = message->treatment == MCP_LISTEN;
+    if (is_new || client->greets || (id != NULL && *id == '\0'))
+        id = NULL;
+    struct conversation *conversation = client->greets ? NULL : conversation_find(client, id == NULL ? "" : id, is_new);
+    if (asks && client->front->draining) {
+        refuse(client, 503, "the gateway is shutting down: try again");
+    } else if (id != NULL && conversation == NULL) {
+        refuse(client, 404, "there is no such session: begin with initialize");
+    } else if (!asks && id == NULL) {
+        /* Without a session an id could be that of any client of this agent. Servers ignore these, too. */
+        http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
+    } else if (conversation == NULL && (conversation = conversation_open(client, is_new, client->greets)) == NULL) {
+        refuse(client, 429, "this agent has too many sessions: end one with DELETE");
+    } else {
+        struct mcp_taken taken = mcp_session_take(conversation->session, &client->agent, message, client);
+        conversation->used_ms = clock_boot_ms();
+        if (!asks) {
+            http_respond(&client->http, 202, "", NULL, slice_of(NULL, 0));
+            return;
+        }
+        conversation->n_waiting++;
+        client->conversation = conversation;
+        client->call = taken.call;
+        if (taken.answer != NULL)
+            on_send(conversation, client, taken.answer, true);
+        json_decref(taken.answer);
+    }
+}
+
+static void serve_post(struct client *client)
+{
+    struct http_connection *http = &client->http;
+    struct mcp_message message = {0};
+    const char *type = http_header(http, "content-type");
+    if (type == NULL || strncasecmp(type, "application/json", 16) != 0 || strchr("; ", type[16]) == NULL) {
+        refuse(client, 415, "the Content-Type must be application/json");
+        return;
+    }
+    if (http->too_long) {
+        refuse_with(
+            client, 413,
+            mcp_error_new(NULL, MCP_INVALID_REQUEST, "a message has at most %u bytes", LIMIT_MCP_REQUEST_BYTES));
+        return;
+    }
+    json_t *refusal = mcp_message_parse(buf_slice(&http->body), &message);
+    if (refusal == NULL)
+        refusal = make_headers(http, &message);
+    if (refusal == NULL)
+        take_message(client, &message);
+    else
+        refuse_with(client, 400, refusal);
+    mcp_message_free(&message);
+}
+
+static void on_request(struct http_connection *http)
+{
+    struct client *client = CONTAINER_OF(http, struct client, http);
+    const char *id = http_header(http, "mcp-session-id"), *accept = http_header(http, "accept");
+    struct conversation *conversation;
+    client->greets = false;
+    client->takes_events =
+        accept == NULL || strstr(accept, "text/event-stream") != NULL || strstr(accept, "*/*") != NULL;
+    if (!lapse_is_ok(client->admitted)) {
+        enum lapse_code code = client->admitted.code;
+        refuse(client,
+               code == LAPSE_UNAUTHENTICATED      ? 401
+               : code == LAPSE_PERMISSION_DENIED  ? 403
+               : code == LAPSE_NOT_FOUND          ? 404
+               : code == LAPSE_RESOURCE_EXHAUSTED ? 429
+                                                  : 503,
+               client->why.message);
+    } else if (http->method == HTTP_POST) {
+        serve_post(client);
+    } else if ((http->method != HTTP_GET && http->method != HTTP_DELETE) || id == NULL || *id == '\0') {
+        refuse(client, 405, "POST a message; GET and DELETE need an Mcp-Session-Id");
+    } else if ((conversation = conversation_find(client, id, false)) == NULL) {
+        refuse(client, 404, "there is no such session: begin with initialize");
+    } else if (http->method == HTTP_DELETE) {
+        conversation_close(conversation);
+        http_respond(http, 200, "", NULL, slice_of(NULL, 0));
+    } else if (http_header(http, "last-event-id") != NULL) {
+        refuse(client, 400, "streams can't be resumed: a call whose stream has ended was cancelled");
+    } else {
+        /* The one before may be dead without our knowing. */
+        if (conversation->listener != NULL)
+            dismiss(conversation->listener);
+        conversation->listener = client;
+        client->conversation = conversation;
+        http_begin_events(http, "");
+        mcp_session_listen(conversation->session, true);
+    }
+}
+
+/* ---- Connections */
+
+static void free_when_empty(struct http_front *front)
+{
+    if (!front->closed || front->n_clients > 0)
+        return;
+    for (struct tenant *tenant; (tenant = LIST_FIRST(&front->tenants)) != NULL; free(tenant))
+        LIST_REMOVE(tenant, entry);
+    tls_identity_unref(front->identity);
+    free(front);
+}
+
+static void on_close(struct http_connection *http)
+{
+    struct client *client = CONTAINER_OF(http, struct client, http);
+    struct http_front *front = client->front;
+    if (client->call != NULL) {
+        client->conversation->over |= client->greets;
+        mcp_call_abandon(client->call);
+    }
+    if (client->conversation != NULL)
+        detach(client);
+    leave_lists(client);
+    TAILQ_REMOVE(&front->clients, client, in_front);
+    front->n_clients--;
+    free(client);
+    free_when_empty(front);
+}
+
+static bool on_accept(void *arg, struct stream *stream)
+{
+    static const struct http_callbacks callbacks = {.on_head = on_head, .on_request = on_request, .on_close = on_close};
+    struct http_front *front = arg;
+    if (front->n_clients >= LIMIT_MCP_CONNECTIONS + LIMIT_MCP_STRANGERS)
+        return false;
+    /* With TLS the listener does this, fairly between networks. */
+    if (front->tls == NULL && front->n_strangers >= LIMIT_MCP_STRANGERS) {
+        struct client *oldest = TAILQ_FIRST(&front->strangers);
+        leave_lists(oldest);
+        http_connection_close(&oldest->http, false);
+    }
+    struct client *client = mem_calloc(1, sizeof *client);
+    http_connection_init(&client->http, stream, &callbacks);
+    client->front = front;
+    client->is_stranger = true;
+    client->verified = front->identity_number;
+    TAILQ_INSERT_TAIL(&front->clients, client, in_front);
+    TAILQ_INSERT_TAIL(&front->strangers, client, in_strangers);
+    front->n_clients++;
+    front->n_strangers++;
+    return true;
+}
+
+static bool on_tls_accept(void *arg, struct stream *stream, const char *address)
+{
+    (void)address;
+    return on_accept(arg, stream);
+}
+
+/* ---- Time */
+
+static void look_at_conversation(struct conversation *conversation, int64_t now_ms)
+{
+    struct lapse_error error;
+    lapse_result known = mcp_access_identify(conversation->tenant->front->access, &conversation->agent, &error);
+    if (!lapse_is_ok(known) && conversation->listener != NULL)
+        dismiss(conversation->listener);
+    /* Calls that wait get their answers from the core first. */
+    if (conversation->n_waiting == 0 &&
+        (conversation->over || known.code == LAPSE_UNAUTHENTICATED ||
+         (conversation->listener == NULL && now_ms - conversation->used_ms > LIMIT_MCP_SESSION_IDLE_MS)))
+        conversation_close(conversation);
+}
+
+void http_front_tick(struct http_front *front)
+{
+    int64_t now_ms = clock_boot_ms();
+    uint32_t n_verified = 0;
+    struct client *client;
+    if (front == NULL)
+        return;
+    TAILQ_FOREACH (client, &front->clients, in_front) {
+        struct http_connection *http = &client->http;
+        int64_t silent_ms = now_ms - http->since_ms;
+        if (http->state == HTTP_READING && silent_ms > (client->is_stranger ? LIMIT_STRANGER_MS : LIMIT_MCP_IDLE_MS))
+            http_connection_close(http, true);
+        if (client->conversation != NULL && client->takes_events && !client->greets && silent_ms > KEEP_ALIVE_MS) {
+            if (http->state == HTTP_WAITING)
+                http_begin_events(http, "");
+            http_send_event(http, slice_of(NULL, 0));
+        }
+        if (client->verified != front->identity_number && http->peer.principal[0] != '\0' &&
+            http->state != HTTP_CLOSING && n_verified++ < VERIFIED_PER_TICK) {
+            client->verified = front->identity_number;
+            if (!tls_stream_still_valid(http->stream, front->identity))
+                http_connection_close(http, false);
+        }
+    }
+    for (struct tenant *tenant = LIST_FIRST(&front->tenants), *other; tenant != NULL; tenant = other) {
+        other = LIST_NEXT(tenant, entry);
+        for (struct conversation *each = TAILQ_FIRST(&tenant->conversations), *next; each != NULL; each = next) {
+            next = TAILQ_NEXT(each, entry);
+            look_at_conversation(each, now_ms);
+        }
+        if (tenant->n_clients == 0 && TAILQ_EMPTY(&tenant->conversations)) {
+            LIST_REMOVE(tenant, entry);
+            free(tenant);
+        }
+    }
+}
+
+/* ---- From beginning to end */
+
+static lapse_result load_identity(const struct point_config *config, struct tls_identity **identity,
+                                  struct lapse_error *error)
+{
+    const struct tls_files files = {
+        .certificate = config->certificate, .key = config->key, .authorities = config->authorities};
+    return tls_identity_load(&files, identity, error);
+}
+
+void http_front_renewed(struct http_front *front)
+{
+    struct tls_identity *fresh = NULL;
+    struct lapse_error error;
+    if (front == NULL || front->tls == NULL || !lapse_is_ok(load_identity(&front->config->point, &fresh, &error)))
+        return; /* the guard has said what is wrong */
+    tls_listener_set_identity(front->tls, fresh);
+    tls_identity_unref(front->identity);
+    front->identity = fresh;
+    front->identity_number++;
+}
+
+static lapse_result listen_with_tls(struct http_front *front, uv_loop_t *loop, const char *address,
+                                    struct lapse_error *error)
+{
+    char host[AGENT_PATH_SIZE];
+    const char *colon = strrchr(address, ':');
+    int bracketed = address[0] == '[';
+    const struct tls_options options = {.alpn = "http/1.1",
+                                        .foreign_clients = true,
+                                        .stall_timeout_ms = LIMIT_MCP_IDLE_MS,
+                                        .drain_timeout_ms = LAST_WORDS_MS,
+                                        .send_max = LIMIT_MCP_AGENT_BYTES,
+                                        .strangers_max = LIMIT_MCP_STRANGERS};
+    (void)snprintf(host, sizeof host, "%.*s", (int)(colon - address) - 2 * bracketed, address + bracketed);
+    lapse_result result = load_identity(&front->config->point, &front->identity, error);
+    if (lapse_is_ok(result))
+        result = tls_listen(loop, host, (uint16_t)atoi(colon + 1), TLS_PORT_ALONE, front->identity, &options,
+                            on_tls_accept, front, &front->tls, error);
+    return result;
+}
+
+lapse_result http_front_open(uv_loop_t *loop, const struct mcp_config *config, struct mcp_core *core,
+                             struct mcp_access *access, struct http_front **front, struct lapse_error *error)
+{
+    const char *slashes = strstr(config->listen, "://"), *address = slashes == NULL ? config->listen : slashes + 3;
+    struct http_front *made = mem_calloc(1, sizeof *made);
+    made->config = config;
+    made->core = core;
+    made->access = access;
+    TAILQ_INIT(&made->clients);
+    TAILQ_INIT(&made->strangers);
+    lapse_result result = strncmp(config->listen, "https:", 6) == 0 ? listen_with_tls(made, loop, address, error)
+                                                                    : listen_clear(address, error);
+    if (lapse_is_ok(result) && made->tls == NULL)
+        result = tcp_listen(loop, address, &(struct tcp_options){.send_max = LIMIT_MCP_AGENT_BYTES}, on_accept, made,
+                            &made->plain, error);
+    if (!lapse_is_ok(result)) {
+        http_front_close(made);
+        return result;
+    }
+    log_info("listening for agents", LOG_STR("address", config->listen),
+             LOG_U64("port", made->tls != NULL ? tls_listener_port(made->tls) : tcp_listener_port(made->plain)));
+    *front = made;
+    return lapse_ok();
+}
+
+uint32_t http_front_drain(struct http_front *front)
+{
+    struct client *client;
+    uint32_t n = 0;
+    if (front == NULL)
+        return 0;
+    /* It still listens: answers to the server's questions, and cancellations, come on new connections. */
+    front->draining = true;
+    TAILQ_FOREACH (client, &front->clients, in_front)
+        n += client->call != NULL && !client->is_subscription;
+    return n;
+}
+
+void http_front_close(struct http_front *front)
+{
+    struct tenant *tenant;
+    struct client *client;
+    if (front == NULL)
+        return;
+    tcp_listener_close(front->plain);
+    if (front->tls != NULL)
+        tls_listener_close(front->tls, NULL, NULL);
+    LIST_FOREACH (tenant, &front->tenants, entry)
+        while (!TAILQ_EMPTY(&tenant->conversations))
+            conversation_close(TAILQ_FIRST(&tenant->conversations));
+    TAILQ_FOREACH (client, &front->clients, in_front)
+        http_connection_close(&client->http, true);
+    front->closed = true;
+    free_when_empty(front);
+}

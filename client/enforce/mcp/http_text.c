@@ -1,0 +1,88 @@
+#include "client/enforce/mcp/http_text.h"
+
+#include <openssl/evp.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+
+#define ENCODED_BEGIN "=?base64?"
+#define ENCODED_END "?="
+
+void event_reader_init(struct event_reader *reader, size_t max)
+{
+    *reader = (struct event_reader){0};
+    buf_init(&reader->data, max);
+}
+
+lapse_result event_reader_next(struct event_reader *reader, struct slice *bytes, struct slice *data)
+{
+    struct buf *kept = &reader->data;
+    if (reader->complete)
+        kept->len = reader->line = 0;
+    reader->complete = false;
+    while (bytes->len > 0 && !reader->complete) {
+        size_t len = 0;
+        while (len < bytes->len && bytes->data[len] != '\n' && bytes->data[len] != '\r')
+            len++;
+        lapse_result result = buf_append(kept, bytes->data, len);
+        if (!lapse_is_ok(result))
+            return result;
+        int end = len < bytes->len ? bytes->data[len++] : 0;
+        bool second_half = reader->after_return && len == 1 && end == '\n';
+        *bytes = slice_of(bytes->data + len, bytes->len - len);
+        reader->after_return = end == '\r';
+        if (end == 0 || second_half)
+            continue;
+        size_t line_len = kept->len - reader->line;
+        if (line_len == 0) {
+            reader->complete = kept->len > 0;
+            continue;
+        }
+        /* Of "data: TEXT" there stays TEXT and a newline; of other lines, and of an empty TEXT, nothing. */
+        uint8_t *line = kept->data + reader->line;
+        size_t name_len = !slice_starts_with(slice_of(line, line_len), slice_str("data:")) ? line_len
+                          : line_len > 5 && line[5] == ' '                                 ? 6
+                                                                                           : 5;
+        memmove(line, line + name_len, line_len - name_len);
+        kept->len -= name_len;
+        if (line_len > name_len)
+            kept->data[kept->len++] = '\n';
+        reader->line = kept->len;
+    }
+    *data = slice_of(kept->data, reader->complete ? kept->len - 1 : 0);
+    return lapse_ok();
+}
+
+static char *in_base64(const char *value)
+{
+    size_t len = strlen(value), begin = strlen(ENCODED_BEGIN);
+    char *text = mem_alloc(begin + (len + 2) / 3 * 4 + sizeof ENCODED_END);
+    memcpy(text, ENCODED_BEGIN, begin);
+    int written = EVP_EncodeBlock((uint8_t *)text + begin, (const uint8_t *)value, (int)len);
+    memcpy(text + begin + written, ENCODED_END, sizeof ENCODED_END);
+    return text;
+}
+
+static bool looks_encoded(const char *text)
+{
+    return strncmp(text, ENCODED_BEGIN, strlen(ENCODED_BEGIN)) == 0;
+}
+
+char *header_value_encode(const char *value)
+{
+    size_t len = strlen(value);
+    bool plain = len > 0 && text_plain_length(slice_str(value)) == len && value[0] != ' ' && value[len - 1] != ' ' &&
+                 !looks_encoded(value);
+    return plain ? mem_strdup(value) : in_base64(value);
+}
+
+/* Nothing is decoded: a value has one canonical encoding, and every other one is refused. */
+bool header_value_is(const char *header, const char *value)
+{
+    if (!looks_encoded(header))
+        return strcmp(header, value) == 0;
+    char *encoded = in_base64(value);
+    bool same = strcmp(header, encoded) == 0;
+    free(encoded);
+    return same;
+}

@@ -1,0 +1,64 @@
+/* Limits that only client/enforce/mcp/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_CLIENT_ENFORCE_MCP_LIMITS_H
+#define LAPSE_CLIENT_ENFORCE_MCP_LIMITS_H
+
+/* Number of threads with which the MCP gateway requests grants (client/enforce/mcp/access.h). As many again report uses. */
+#define LIMIT_MCP_ACCESS_WORKERS 8u
+/* Timeout of one request from the MCP gateway to the cluster. */
+#define LIMIT_MCP_ACCESS_CALL_MS 5000u
+/* Longest wait for an approver. It keeps a tool call below the one-minute timeout of the official MCP clients. */
+#define LIMIT_MCP_ACCESS_WAIT_MS 45000u
+/* Maximum number of AI agents without a tool call that the gateway caches. Beyond it the gateway queries the cluster
+ * again. */
+#define LIMIT_MCP_ACCESS_IDLE_AGENTS 1024u
+/* Maximum number of grants that the gateway caches for one AI agent. */
+#define LIMIT_MCP_ACCESS_GRANTS 32u
+/* Entries of one page of a list about which the cluster is asked; of the others only those with a grant are shown. */
+#define LIMIT_MCP_ACCESS_LISTED 1024u
+/* Maximum size of a message from an AI agent. It matches the official MCP servers. */
+#define LIMIT_MCP_REQUEST_BYTES (4u * 1024 * 1024)
+/* Maximum size of a message from an MCP server, which may contain files and images. */
+#define LIMIT_MCP_RESULT_BYTES (16u * 1024 * 1024)
+/* Maximum length of an id in an MCP message. */
+#define LIMIT_MCP_ID 256u
+/* Maximum length of a name in an MCP message. */
+#define LIMIT_MCP_NAME 4096u
+/* Maximum number of concurrent tool calls of all AI agents. */
+#define LIMIT_MCP_CALLS 16384u
+/* Maximum number of MCP sessions of all AI agents. */
+#define LIMIT_MCP_SESSIONS 16384u
+/* Maximum size that the gateway buffers for one AI agent in each of four categories: incomplete requests, requests in
+ * progress, incomplete responses and unread responses. */
+#define LIMIT_MCP_AGENT_BYTES (64u * 1024 * 1024)
+/* Maximum number of unanswered requests from the MCP server to the AI agent in one session. */
+#define LIMIT_MCP_QUESTIONS 64u
+/* How long the server's side may take to stop a call whose access has ended. Revocations wait for it. */
+#define LIMIT_MCP_STOP_MS 1500u
+/* Time from a cancellation to SIGTERM for a server that the gateway started. It is part of LIMIT_MCP_STOP_MS. */
+#define LIMIT_MCP_CANCEL_MS 100u
+/* Time from SIGTERM to SIGKILL for a server that the gateway started. It is part of LIMIT_MCP_STOP_MS. */
+#define LIMIT_MCP_TERM_MS 400u
+/* Maximum number of servers that one gateway starts, and of gateways on standard input with one point.id. Each consists
+ * of several processes. */
+#define LIMIT_MCP_SERVERS 256u
+/* Replaces LIMIT_MCP_STOP_MS while an HTTP server has not shown that it has read the call. A busy server could still
+ * start the call. */
+#define LIMIT_MCP_STOP_UNREAD_MS 5000u
+/* Default of point.max-work-ms for a server at a URL, whose calls the gateway cannot verify as stopped. */
+#define LIMIT_MCP_URL_WORK_MS (60u * 60 * 1000)
+/* Rounds of questions of one call that count as one use. */
+#define LIMIT_MCP_ROUNDS 10u
+/* How long the gateway waits for the result of a call that its agent has cancelled, or for a call's next round. */
+#define LIMIT_MCP_CANCELLED_MS 60000u
+/* Maximum number of authenticated connections to the gateway's HTTP port. */
+#define LIMIT_MCP_CONNECTIONS 16384u
+/* Maximum number of unauthenticated connections to the gateway's HTTP port. */
+#define LIMIT_MCP_STRANGERS 1024u
+/* Maximum size of the head of an HTTP request to the gateway. */
+#define LIMIT_MCP_HEAD_BYTES (16u * 1024)
+/* Timeout for a whole HTTP request to the gateway, and between two requests. */
+#define LIMIT_MCP_IDLE_MS 75000u
+/* Time after which an MCP session without calls and streams is closed. */
+#define LIMIT_MCP_SESSION_IDLE_MS (60u * 60 * 1000)
+
+#endif

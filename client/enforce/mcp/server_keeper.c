@@ -1,0 +1,95 @@
+#include "client/enforce/mcp/server_keeper.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/enforce/mcp/limits.h"
+#include "client/enforce/mcp/server_records.h"
+#include "client/lib/program/keeper.h"
+#include "client/lib/program/program.h"
+
+#define LOOK_MS 500
+
+struct job {
+    char *const *command;
+    struct server_keeper_page *page;
+};
+
+static void terminate_server(const struct job *job, int64_t grace_ms)
+{
+    job->page->all_dead = program_end_all(grace_ms);
+    if (job->page->all_dead)
+        server_record_clear(SERVER_KEEPER_RECORD_FD);
+}
+
+static int keep(void *arg)
+{
+    const struct job *job = arg;
+    struct lapse_error error;
+    pid_t pid = 0;
+    int code = PROGRAM_NOT_RUN;
+    job->page->keeper = getpid();
+    bool runs =
+        lapse_is_ok(server_record_fill(SERVER_KEEPER_RECORD_FD)
+                        ? program_start(job->command, (const char *const[]){NULL}, &pid, &error)
+                        : lapse_fail(&error, LAPSE_UNAVAILABLE,
+                                     "cannot write the server's record in point.state-directory: %s", strerror(errno)));
+    if (!runs)
+        fprintf(stderr, "lapse: %s\n", error.message);
+    while (runs) {
+        const int signal = keeper_wait(LOOK_MS).signal;
+        const int64_t until_ms = job->page->until_ms;
+        runs = !program_has_ended(pid, &code) && (signal == 0 || signal == SIGCHLD) &&
+               (until_ms == 0 || clock_boot_ms() < until_ms);
+    }
+    terminate_server(job, LIMIT_MCP_TERM_MS);
+    return code;
+}
+
+static void was_killed(void *arg)
+{
+    terminate_server(arg, 0);
+}
+
+/* For when both keepers are killed at once. Only they hold this pipe: the end that is closed first makes the kernel
+ * signal the owner of the other one, which is the process group that COMMAND will be in. */
+static bool kill_group_at_exit(void)
+{
+    int ends[2];
+    bool armed = pipe2(ends, O_CLOEXEC) == 0;
+    for (size_t i = 0; i < 2 && armed; i++)
+        armed = fcntl(ends[i], F_SETOWN, -getpid()) == 0 && fcntl(ends[i], F_SETSIG, SIGKILL) == 0 &&
+                fcntl(ends[i], F_SETFL, O_ASYNC) == 0;
+    return armed;
+}
+
+int server_keeper_main(char *const *command)
+{
+    const struct job job = {command,
+                            mmap(NULL, sizeof *job.page, PROT_READ | PROT_WRITE, MAP_SHARED, SERVER_KEEPER_PAGE_FD, 0)};
+    if (job.page == MAP_FAILED || command[0] == NULL || fcntl(SERVER_KEEPER_RECORD_FD, F_SETFD, FD_CLOEXEC) != 0) {
+        fputs("lapse: only `lapse mcp` starts a keeper\n", stderr);
+        return EXIT_FAILURE;
+    }
+    (void)close(SERVER_KEEPER_PAGE_FD);
+    (void)close_range(SERVER_KEEPER_RECORD_FD + 1, ~0u, 0);
+    (void)prctl(PR_SET_NAME, SERVER_KEEPER_NAME);
+    (void)prctl(PR_SET_DUMPABLE, 0); /* the server, which has the same user, must not write to the page */
+    (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (getppid() != job.page->gateway)
+        return EXIT_FAILURE;
+    if (!kill_group_at_exit()) {
+        perror("lapse: can't tie the server to its keeper");
+        return EXIT_FAILURE;
+    }
+    job.page->all_dead = false;
+    return keeper_run(&(struct keeper_job){keep, was_killed, sizeof job}, &job);
+}

@@ -1,0 +1,107 @@
+#include "client/enforce/mcp/stdio_front.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "client/lib/include/lapse_governance.h"
+#include "client/enforce/mcp/advisory.h"
+#include "client/enforce/mcp/limits.h"
+#include "client/enforce/mcp/lines.h"
+#include "net/peer_user.h"
+
+struct stdio_front {
+    struct lines *lines;
+    struct mcp_session *session;
+    void (*ended)(void *arg);
+    void *arg;
+};
+
+static void on_send(void *owner, void *route, const json_t *message, bool last)
+{
+    struct stdio_front *front = owner;
+    (void)route, (void)last;
+    (void)lines_send(front->lines, message, NULL);
+}
+
+static void on_dismiss(void *owner, void *route)
+{
+    (void)owner, (void)route;
+}
+
+/* A server over standard input is started again, so its sessions are never gone. */
+static void on_gone(void *owner, const char *why)
+{
+    (void)owner, (void)why;
+}
+
+static void on_line(void *arg, struct slice line)
+{
+    struct stdio_front *front = arg;
+    struct mcp_message message = {0};
+    json_t *answer = mcp_message_parse(line, &message);
+    if (answer == NULL)
+        answer = mcp_session_take(front->session, NULL, &message, front).answer;
+    if (answer != NULL)
+        (void)lines_send(front->lines, answer, NULL);
+    json_decref(answer);
+    mcp_message_free(&message);
+}
+
+static void on_end(void *arg, const char *why)
+{
+    struct stdio_front *front = arg;
+    log_info("the agent has gone", LOG_STR("reason", why));
+    front->ended(front->arg);
+}
+
+lapse_result stdio_front_agent(struct mcp_agent *agent, struct lapse_error *error)
+{
+    const char *token = getenv("LAPSE_TOKEN");
+    struct stat input;
+    uid_t user;
+    *agent = (struct mcp_agent){.has_token = true};
+    if (token == NULL || !lapse_is_ok(lapse_token_hash(token, agent->token_sha256, error)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "the gateway doesn't know who the agent is: set LAPSE_TOKEN to the token of its grant, or "
+                          "give --listen");
+    /* A pipe belongs to the user who has made it. Only root can change that. */
+    if (!peer_user_find(STDIN_FILENO, &user))
+        user = fstat(STDIN_FILENO, &input) == 0 ? input.st_uid : 0;
+    agent->advisory = advisory_of_user(user);
+    return lapse_ok();
+}
+
+lapse_result stdio_front_open(uv_loop_t *loop, struct mcp_core *core, const struct mcp_agent *agent,
+                              void (*ended)(void *arg), void *arg, struct stdio_front **front,
+                              struct lapse_error *error)
+{
+    static const struct lines_callbacks callbacks = {.on_line = on_line, .on_end = on_end};
+    static const struct mcp_front_ops ops = {.send = on_send, .dismiss = on_dismiss, .gone = on_gone};
+    struct stdio_front *made = mem_alloc(sizeof *made);
+    *made = (struct stdio_front){.ended = ended, .arg = arg};
+    made->lines = lines_open(loop, fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3), fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3),
+                             LIMIT_MCP_REQUEST_BYTES, &callbacks, made);
+    if (made->lines == NULL) {
+        free(made);
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "standard input and output must be pipes or sockets: let an MCP client start this command, or "
+            "give --listen");
+    }
+    made->session = mcp_session_open(core, agent, &ops, made);
+    CHECK(made->session != NULL);
+    *front = made;
+    return lapse_ok();
+}
+
+void stdio_front_close(struct stdio_front *front)
+{
+    if (front == NULL)
+        return;
+    mcp_session_close(front->session);
+    lines_close(front->lines);
+    free(front);
+}

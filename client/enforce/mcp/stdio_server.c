@@ -1,0 +1,468 @@
+/* See stdio_server.h. The process of a link:
+ *
+ *   NONE --a request--> GREETING --initialize is answered--> RUNNING --stop--> CANCELLING --> KILLING --it exits--> NONE
+ *     '--the session's first one--------------------------------^--------results arrive--'       '--overdue: an exposure
+ *
+ * Requests that come in another state than RUNNING wait for the next process. */
+#include "client/enforce/mcp/stdio_server.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/queue.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "client/enforce/mcp/limits.h"
+#include "client/enforce/mcp/lines.h"
+#include "client/enforce/mcp/server_keeper.h"
+#include "client/lib/program/program.h"
+
+/* The core's ids are above 0. */
+#define GREETING_ID 0
+
+enum link_state { LINK_NONE, LINK_GREETING, LINK_RUNNING, LINK_CANCELLING, LINK_KILLING };
+
+struct request {
+    TAILQ_ENTRY(request) entry;
+    struct mcp_call *call;
+    json_t *waiting;    /* the message, until a process gets it */
+    bool must_end;      /* the core waits for its fate */
+    const char *unsent; /* why it will never be sent; the core hears it from the loop */
+};
+
+struct process {
+    uv_process_t handle;
+    struct stdio_server *server;
+    struct link *link;
+    uint64_t number; /* of its record */
+    struct server_keeper_page *page;
+};
+
+struct link {
+    struct stdio_server *server;
+    LIST_ENTRY(link) entry;
+    struct mcp_session *session; /* NULL: closed */
+    enum link_state state;
+    struct process *process;
+    struct lines *lines;
+    const char *why;     /* KILLING; NULL: the process ends by itself */
+    json_t *greeting;    /* the agent's initialize; NULL: it has sent none */
+    json_t *initialized; /* likewise */
+    int64_t due_ms;      /* CANCELLING: the end of this state; KILLING: the next attempt */
+    bool is_overdue;     /* KILLING: the processes did not exit in time */
+    uv_timer_t timer;
+    TAILQ_HEAD(, request) requests;
+};
+
+struct stdio_server {
+    struct point *point;
+    char **arguments, **environment;
+    const struct server_records *records;
+    uint64_t n_started;
+    LIST_HEAD(, link) links;
+    uint32_t n_processes;
+    void (*done)(void *arg);
+    void *done_arg;
+};
+
+static void step(uv_timer_t *timer);
+
+static void step_soon(struct link *link)
+{
+    CHECK(uv_timer_start(&link->timer, step, 0, 0) == 0);
+}
+
+static void free_when_done(struct stdio_server *server)
+{
+    if (server->done == NULL || !LIST_EMPTY(&server->links) || server->n_processes > 0)
+        return;
+    server->done(server->done_arg);
+    free(server->arguments);
+    free(server->environment);
+    free(server);
+}
+
+/* ---- The end of a process */
+
+static void kill_process(struct link *link, const char *why)
+{
+    if (link->state == LINK_KILLING || link->state == LINK_NONE)
+        return;
+    link->state = LINK_KILLING;
+    link->why = why;
+    link->due_ms = clock_boot_ms() + LIMIT_MCP_STOP_MS - LIMIT_MCP_CANCEL_MS;
+    (void)uv_process_kill(&link->process->handle, SIGTERM);
+    step_soon(link);
+}
+
+/* Reports the calls as exposures until the keeper exits. A server can stop its keepers, so each retry resumes them. */
+static void retry_kill(struct link *link)
+{
+    const pid_t keeper = link->process->page->keeper;
+    if (link->is_overdue) {
+        (void)uv_process_kill(&link->process->handle, SIGCONT);
+        if (keeper > 0)
+            (void)kill(keeper, SIGCONT);
+    } else {
+        log_error("processes of the MCP server have not ended in time", LOG_I64("keeper", link->process->handle.pid));
+    }
+    link->is_overdue = true;
+    link->due_ms = clock_boot_ms() + LIMIT_MCP_STOP_MS;
+    for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
+         request = TAILQ_NEXT(request, entry)) {
+        if (request->waiting != NULL)
+            request->unsent = "its previous process has not exited";
+        else if (request->unsent == NULL)
+            mcp_server_stalled(request->call, "some of its processes may be alive");
+    }
+}
+
+/* Tells the core the fate of all that the process has got. */
+static void leave_process(struct link *link, enum mcp_fate fate, const char *why)
+{
+    link->state = LINK_KILLING;
+    lines_drain(link->lines);
+    link->process = NULL;
+    link->is_overdue = false;
+    for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
+        next = TAILQ_NEXT(request, entry);
+        if (request->waiting == NULL && request->unsent == NULL)
+            mcp_server_stopped(request->call, fate, why);
+    }
+    lines_close(link->lines);
+    link->lines = NULL;
+    link->state = LINK_NONE;
+    step_soon(link);
+}
+
+static void on_process_closed(uv_handle_t *handle)
+{
+    struct process *process = CONTAINER_OF(handle, struct process, handle);
+    struct stdio_server *server = process->server;
+    if (process->page->all_dead)
+        server_records_remove(server->records, process->number);
+    (void)munmap(process->page, sizeof *process->page);
+    free(process);
+    server->n_processes--;
+    free_when_done(server);
+}
+
+static void on_exit_of_keeper(uv_process_t *handle, int64_t code, int signal)
+{
+    struct process *process = CONTAINER_OF(handle, struct process, handle);
+    struct link *link = process->link;
+    const bool all_dead = process->page->all_dead;
+    char why[80];
+    uv_close((uv_handle_t *)handle, on_process_closed);
+    (void)snprintf(why, sizeof why, "its process has ended with code %d", signal != 0 ? 128 + signal : (int)code);
+    if (link->why == NULL) {
+        log_warn("the MCP server has ended by itself", LOG_STR("error", why));
+        /* Or a server that can't start would be started for ever. */
+        for (struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
+             request = TAILQ_NEXT(request, entry))
+            if (request->waiting != NULL)
+                request->unsent = "its process has ended";
+    }
+    leave_process(link, all_dead ? MCP_FATE_DEAD : MCP_FATE_UNKNOWN,
+                  !all_dead           ? "some of its processes may be alive"
+                  : link->why != NULL ? link->why
+                                      : why);
+}
+
+/* ---- What the process says */
+
+static void on_line(void *arg, struct slice line)
+{
+    struct link *link = arg;
+    json_t *message = link->state == LINK_GREETING ? mcp_message_read(line) : NULL;
+    json_t *id = json_object_get(message, "id");
+    if (json_is_integer(id) && json_integer_value(id) == GREETING_ID && json_object_get(message, "method") == NULL) {
+        link->state = LINK_RUNNING;
+        if (link->initialized != NULL)
+            (void)lines_send(link->lines, link->initialized, NULL);
+        step_soon(link);
+    } else if (link->session != NULL) {
+        mcp_server_message(link->session, NULL, line);
+    }
+    json_decref(message);
+}
+
+/* The keeper holds the pipe, too: so it is ending, unless a line was too long. */
+static void on_end(void *arg, const char *why)
+{
+    struct link *link = arg;
+    if (link->process != NULL && !link->process->page->all_dead)
+        kill_process(link, why);
+}
+
+static bool may_write(void *arg, void *tag)
+{
+    const struct request *request = tag;
+    return ((struct link *)arg)->state != LINK_KILLING && mcp_call_may_pass(request->call);
+}
+
+/* ---- A new process */
+
+/* False: a limit of the gateway or of the machine is reached. */
+static bool start_process(struct link *link)
+{
+    static const struct lines_callbacks callbacks = {on_line, on_end, may_write};
+    struct stdio_server *server = link->server;
+    struct server_keeper_page *page = MAP_FAILED;
+    int to[2] = {-1, -1}, from[2] = {-1, -1}, memory = memfd_create(SERVER_KEEPER_NAME, MFD_CLOEXEC);
+    if (server->n_processes < LIMIT_MCP_SERVERS && memory >= 0 && ftruncate(memory, sizeof *page) == 0 &&
+        pipe2(to, O_CLOEXEC) == 0 && pipe2(from, O_CLOEXEC) == 0)
+        page = mmap(NULL, sizeof *page, PROT_READ | PROT_WRITE, MAP_SHARED, memory, 0);
+    const uint64_t number = ++server->n_started;
+    const int record = page == MAP_FAILED ? -1 : server_records_create(server->records, number);
+    if (page != MAP_FAILED && record < 0)
+        (void)munmap(page, sizeof *page);
+    if (record >= 0) {
+        struct process *process = mem_alloc(sizeof *process);
+        uv_stdio_container_t files[] = {{UV_INHERIT_FD, {.fd = to[0]}},
+                                        {UV_INHERIT_FD, {.fd = from[1]}},
+                                        {UV_INHERIT_FD, {.fd = STDERR_FILENO}},
+                                        [SERVER_KEEPER_PAGE_FD] = {UV_INHERIT_FD, {.fd = memory}},
+                                        [SERVER_KEEPER_RECORD_FD] = {UV_INHERIT_FD, {.fd = record}}};
+        /* In a session of its own: who kills the gateway's process group leaves the keeper to do its work. */
+        const uv_process_options_t options = {.exit_cb = on_exit_of_keeper,
+                                              .file = "/proc/self/exe",
+                                              .args = server->arguments,
+                                              .env = server->environment,
+                                              .flags = UV_PROCESS_DETACHED,
+                                              .stdio_count = ARRAY_LEN(files),
+                                              .stdio = files};
+        *process = (struct process){.server = server, .link = link, .number = number, .page = page};
+        page->gateway = getpid();
+        page->all_dead = true;
+        server->n_processes++;
+        if (uv_spawn(&server->point->loop, &process->handle, &options) == 0)
+            link->process = process;
+        else
+            uv_close((uv_handle_t *)&process->handle, on_process_closed);
+    }
+    const int unused[] = {
+        memory, record, to[0], from[1], link->process == NULL ? to[1] : -1, link->process == NULL ? from[0] : -1};
+    for (size_t i = 0; i < ARRAY_LEN(unused); i++)
+        if (unused[i] >= 0)
+            (void)close(unused[i]);
+    if (link->process == NULL)
+        return false;
+    link->lines = lines_open(&server->point->loop, from[0], to[1], LIMIT_MCP_RESULT_BYTES, &callbacks, link);
+    CHECK(link->lines != NULL);
+    link->why = NULL;
+    link->state = link->greeting != NULL ? LINK_GREETING : LINK_RUNNING;
+    if (link->greeting != NULL)
+        (void)lines_send(link->lines, link->greeting, NULL);
+    return true;
+}
+
+/* ---- Requests */
+
+/* Sets the time at which the keeper terminates the server if this process is frozen. */
+static void update_keeper_deadline(const struct link *link)
+{
+    struct lapse_guard_status status;
+    const int64_t now_ms = clock_boot_ms();
+    lapse_guard_get_status(link->server->point->guard, &status);
+    int64_t left_ms = status.sessions_valid_for_ms;
+    for (const struct request *request = TAILQ_FIRST(&link->requests); request != NULL;
+         request = TAILQ_NEXT(request, entry))
+        left_ms = min_i64(left_ms, mcp_call_get_status(request->call).left_ms);
+    link->process->page->until_ms = TAILQ_EMPTY(&link->requests) ? 0 : now_ms + left_ms + LIMIT_MCP_STOP_MS;
+}
+
+static void write_request(struct link *link, struct request *request)
+{
+    json_t *message = request->waiting;
+    update_keeper_deadline(link);
+    if (!lines_send(link->lines, message, request)) {
+        request->unsent = "it doesn't read its input";
+        step_soon(link);
+        return;
+    }
+    request->waiting = NULL;
+    if (strcmp(json_string_value(json_object_get(message, "method")), "initialize") == 0) {
+        json_decref(link->greeting);
+        link->greeting = json_copy(message);
+        CHECK(json_object_set_new(link->greeting, "id", json_integer(GREETING_ID)) == 0);
+    }
+    json_decref(message);
+}
+
+static void on_link_closed(uv_handle_t *timer)
+{
+    struct link *link = CONTAINER_OF(timer, struct link, timer);
+    struct stdio_server *server = link->server;
+    LIST_REMOVE(link, entry);
+    json_decref(link->greeting);
+    json_decref(link->initialized);
+    free(link);
+    free_when_done(server);
+}
+
+/* All that can't be done within a call of the core, and what is due. */
+static void step(uv_timer_t *timer)
+{
+    struct link *link = CONTAINER_OF(timer, struct link, timer);
+    bool must_end = false;
+    if (link->state == LINK_KILLING && clock_boot_ms() >= link->due_ms)
+        retry_kill(link);
+    for (struct request *next, *request = TAILQ_FIRST(&link->requests); request != NULL; request = next) {
+        next = TAILQ_NEXT(request, entry);
+        const bool waits = request->waiting != NULL && request->unsent == NULL;
+        if (waits && link->state == LINK_NONE && !start_process(link))
+            request->unsent = "the gateway can't start another process";
+        if (waits && link->state == LINK_RUNNING)
+            write_request(link, request);
+        if (request->unsent != NULL)
+            mcp_server_stopped(request->call, MCP_FATE_UNSENT, request->unsent);
+        else
+            must_end |= request->must_end;
+    }
+    if (link->state == LINK_CANCELLING && !must_end) {
+        link->state = LINK_RUNNING;
+        step_soon(link);
+    } else if (link->session == NULL && link->state == LINK_NONE) {
+        uv_close((uv_handle_t *)timer, on_link_closed);
+    } else if (link->state == LINK_CANCELLING && clock_boot_ms() >= link->due_ms) {
+        kill_process(link, "the gateway has ended its processes, to stop another call");
+    } else if (link->state == LINK_CANCELLING || link->state == LINK_KILLING) {
+        const int64_t left_ms = link->due_ms - clock_boot_ms();
+        CHECK(uv_timer_start(timer, step, left_ms > 0 ? (uint64_t)left_ms : 0, 0) == 0);
+    }
+}
+
+/* ---- What the core calls */
+
+static void *open_link(void *arg, struct mcp_session *session)
+{
+    struct link *link = mem_alloc(sizeof *link);
+    *link = (struct link){.server = arg, .session = session};
+    TAILQ_INIT(&link->requests);
+    CHECK(uv_timer_init(&link->server->point->loop, &link->timer) == 0);
+    LIST_INSERT_HEAD(&link->server->links, link, entry);
+    return link;
+}
+
+static void send_message(void *arg, struct mcp_call *call, const json_t *message)
+{
+    struct link *link = arg;
+    json_t *kept = json_copy((json_t *)(uintptr_t)message);
+    const char *method = json_string_value(json_object_get(message, "method"));
+    if (call != NULL) {
+        struct request *request = mem_alloc(sizeof *request);
+        *request = (struct request){.call = call, .waiting = kept};
+        *mcp_call_data(call) = request;
+        TAILQ_INSERT_TAIL(&link->requests, request, entry);
+        if (link->state == LINK_RUNNING)
+            write_request(link, request);
+        else
+            step_soon(link);
+        return;
+    }
+    const bool is_initialized = method != NULL && strcmp(method, "notifications/initialized") == 0;
+    if (link->state == LINK_RUNNING || link->state == LINK_CANCELLING ||
+        (link->state == LINK_GREETING && method == NULL))
+        (void)lines_send(link->lines, message, NULL);
+    if (is_initialized && link->initialized == NULL)
+        link->initialized = json_incref(kept);
+    json_decref(kept);
+}
+
+static void stop_call(void *arg, struct mcp_call *call, bool enforce)
+{
+    struct link *link = arg;
+    struct request *request = *mcp_call_data(call);
+    if (request->waiting != NULL || request->unsent != NULL || lines_withdraw(link->lines, request)) {
+        request->unsent = "the call was stopped before it was sent";
+    } else {
+        json_t *cancellation = mcp_call_cancellation(call);
+        (void)lines_send(link->lines, cancellation, NULL);
+        json_decref(cancellation);
+        request->must_end |= enforce;
+        if (enforce && link->state == LINK_RUNNING) {
+            link->state = LINK_CANCELLING;
+            link->due_ms = clock_boot_ms() + LIMIT_MCP_CANCEL_MS;
+        }
+    }
+    step_soon(link);
+}
+
+static void forget_call(void *arg, struct mcp_call *call)
+{
+    struct link *link = arg;
+    struct request *request = *mcp_call_data(call);
+    if (link->lines != NULL)
+        (void)lines_withdraw(link->lines, request);
+    if (request->must_end)
+        step_soon(link);
+    TAILQ_REMOVE(&link->requests, request, entry);
+    json_decref(request->waiting);
+    free(request);
+}
+
+static void close_link(void *arg)
+{
+    struct link *link = arg;
+    link->session = NULL;
+    kill_process(link, "its session is over");
+    step_soon(link);
+}
+
+const struct mcp_server_ops stdio_server_ops = {.open = open_link,
+                                                .send = send_message,
+                                                .stop = stop_call,
+                                                .forget = forget_call,
+                                                .close = close_link,
+                                                .kills = true};
+
+/* ---- From beginning to end */
+
+/* What the gateway was given for itself, and the agent's token. */
+static bool is_private(const char *variable)
+{
+    static const char *const prefixes[] = {"LAPSE_", "NOTIFY_SOCKET=", "WATCHDOG_", "CREDENTIALS_DIRECTORY="};
+    for (size_t i = 0; i < ARRAY_LEN(prefixes); i++)
+        if (slice_starts_with(slice_str(variable), slice_str(prefixes[i])))
+            return true;
+    return false;
+}
+
+struct stdio_server *stdio_server_new(struct point *point, char *const *command, const struct server_records *records)
+{
+    static char name[] = SERVER_KEEPER_NAME;
+    struct stdio_server *server = mem_calloc(1, sizeof *server);
+    size_t n = 0;
+    server->point = point;
+    server->records = records;
+    while (command[n] != NULL)
+        n++;
+    server->arguments = mem_calloc(n + 2, sizeof *command);
+    server->arguments[0] = name;
+    memcpy(server->arguments + 1, command, n * sizeof *command);
+    char **kept = server->environment = program_environment((const char *const[]){NULL});
+    for (char **each = kept; *each != NULL; each++)
+        if (!is_private(*each))
+            *kept++ = *each;
+    *kept = NULL;
+    return server;
+}
+
+void stdio_server_tick(struct stdio_server *server)
+{
+    for (struct link *link = LIST_FIRST(&server->links); link != NULL; link = LIST_NEXT(link, entry))
+        if (link->process != NULL)
+            update_keeper_deadline(link);
+}
+
+void stdio_server_close(struct stdio_server *server, void (*done)(void *arg), void *arg)
+{
+    server->done = done;
+    server->done_arg = arg;
+    free_when_done(server);
+}

@@ -1,0 +1,332 @@
+/* pam_lapse.so: who has no active grant isn't let in, and who is in has to go when it ends. pam_lapse(8).
+ *
+ *   auth            the password is the bearer token of a grant that allows it
+ *   account         asks the agent; no permit, no access
+ *   session open    asks again (the grant may have ended meanwhile), and has the agent keep the session: when its grant
+ *                   ends, the agent ends all that has come from this process
+ *   session close   tells the agent
+ *
+ * It fails closed: no agent, no answer, a wrong argument, are all PAM_PERM_DENIED (auth: PAM_AUTH_ERR). Never
+ * PAM_SESSION_ERR: sudo takes that for a session that may go on without. Nothing is kept open between calls. */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <jansson.h>
+#include <security/pam_ext.h>
+#include <security/pam_modules.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <syslog.h>
+#include <unistd.h>
+
+#include "base/limits.h"
+#include "client/enforce/pam/ask.h"
+#include "client/enforce/pam/orphans.h"
+#include "proto/grant/reasons.h"
+#include "proto/grant/token.h"
+
+#define DATA_NAME "lapse_session"
+#define EXPORT __attribute__((visibility("default")))
+
+/* What one PAM transaction remembers. */
+struct memory {
+    pid_t pid;        /* a forked process has a copy that isn't its own */
+    char grant[27];   /* whose use the account check has counted; "" when there was none */
+    char session[33]; /* "": none is open */
+    bool has_cgroup;  /* the session's processes are found without us */
+};
+
+struct names {
+    char host[256], terminal[64];
+    struct pam_attributes attributes;
+};
+
+struct question {
+    char subject[LIMIT_SUBJECT + 1], resource[LIMIT_RESOURCE + 1], action[LIMIT_ACTION + 1];
+    const char *address; /* NULL: none */
+    char description[LIMIT_SESSION_DESCRIPTION + 1];
+};
+
+/* ---- What PAM knows */
+
+static const char *item(const pam_handle_t *pamh, int type)
+{
+    const void *value = NULL;
+    return pam_get_item(pamh, type, &value) == PAM_SUCCESS ? value : NULL;
+}
+
+static void collect(const pam_handle_t *pamh, struct names *names)
+{
+    if (gethostname(names->host, sizeof names->host) != 0)
+        names->host[0] = '\0';
+    names->host[(sizeof names->host) - 1] = '\0';
+    for (char *at = names->host; *at != '\0'; at++)
+        *at = *at >= 'A' && *at <= 'Z' ? (char)(*at - 'A' + 'a') : *at;
+    /* "/dev/pts/3" becomes "pts-3". */
+    const char *terminal = item(pamh, PAM_TTY);
+    if (terminal != NULL && strncmp(terminal, "/dev/", 5) == 0)
+        terminal += 5;
+    (void)snprintf(names->terminal, sizeof names->terminal, "%s", terminal == NULL ? "" : terminal);
+    for (char *at = names->terminal; *at != '\0'; at++)
+        *at = *at == '/' ? '-' : *at;
+    names->attributes = (struct pam_attributes){.user = item(pamh, PAM_USER),
+                                                .invoker = item(pamh, PAM_RUSER),
+                                                .remote_host = item(pamh, PAM_RHOST),
+                                                .host = names->host,
+                                                .service = item(pamh, PAM_SERVICE),
+                                                .terminal = names->terminal};
+}
+
+/* sshd says link-local ones with their zone: fe80::1%eth0. */
+static bool is_address(const char *text)
+{
+    struct in6_addr parsed;
+    char address[INET6_ADDRSTRLEN];
+    if (text == NULL || strlen(text) >= sizeof address)
+        return false;
+    (void)snprintf(address, sizeof address, "%.*s", (int)strcspn(text, "%"), text);
+    return inet_pton(AF_INET, address, &parsed) == 1 || inet_pton(AF_INET6, address, &parsed) == 1;
+}
+
+static lapse_result make_question(const struct pam_arguments *arguments, const struct names *names,
+                                  struct question *out, struct lapse_error *error)
+{
+    struct lapse_error inner;
+    const struct {
+        const char *name, *text;
+        char *out;
+        size_t size;
+    } texts[] = {[PAM_TEXT_SUBJECT] = {"subject", arguments->subject, out->subject, sizeof out->subject},
+                 [PAM_TEXT_RESOURCE] = {"resource", arguments->resource, out->resource, sizeof out->resource},
+                 [PAM_TEXT_ACTION] = {"action", arguments->action, out->action, sizeof out->action}};
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
+        if (!lapse_is_ok(pam_template_expand((enum pam_text)i, texts[i].text, &names->attributes, texts[i].out,
+                                             texts[i].size, &inner)))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "%s=%s: %s", texts[i].name, texts[i].text, inner.message);
+    out->address = is_address(names->attributes.remote_host) ? names->attributes.remote_host : NULL;
+    return lapse_ok();
+}
+
+/* ---- Memory between calls */
+
+static void forget(pam_handle_t *pamh, void *data, int status)
+{
+    (void)pamh, (void)status;
+    free(data);
+}
+
+/* This process's; NULL when there is none. */
+static struct memory *recall(const pam_handle_t *pamh)
+{
+    const void *data = NULL;
+    if (pam_get_data(pamh, DATA_NAME, &data) != PAM_SUCCESS || data == NULL)
+        return NULL;
+    struct memory *memory = (struct memory *)(uintptr_t)data; /* PAM gives back what was given, as const */
+    return memory->pid == getpid() ? memory : NULL;
+}
+
+static void copy(char *out, size_t size, const char *text)
+{
+    (void)snprintf(out, size, "%s", text == NULL ? "" : text);
+}
+
+static bool remember(pam_handle_t *pamh, const json_t *answer)
+{
+    struct memory *memory = calloc(1, sizeof *memory);
+    if (memory == NULL)
+        return false;
+    memory->pid = getpid();
+    copy(memory->grant, sizeof memory->grant, json_string_value(json_object_get(answer, "grant")));
+    copy(memory->session, sizeof memory->session, json_string_value(json_object_get(answer, "session")));
+    memory->has_cgroup = json_is_true(json_object_get(answer, "cgroup"));
+    if (pam_set_data(pamh, DATA_NAME, memory, forget) == PAM_SUCCESS)
+        return true;
+    free(memory);
+    return false;
+}
+
+/* ---- Asking */
+
+/* Also when the program wants silence (sudo always does here): who is refused should learn what to do. */
+static void tell(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
+                 const char *reason, const char *detail, const char *grant)
+{
+    const struct reason_case about = {question->resource, question->action, grant, question->subject};
+    char text[REASON_MESSAGE_SIZE];
+    if (arguments->silent)
+        return;
+    if (reason == NULL) {
+        (void)pam_info(pamh, "lapse: %s on %s is refused: it can't be found out whether there is a grant",
+                       question->action, question->resource);
+    } else if (strcmp(reason, "NO_GRANT") == 0) {
+        (void)reason_advice(reason, &about, text);
+        (void)pam_info(pamh, "lapse: no active grant for %s on %s. %s", question->action, question->resource, text);
+    } else {
+        (void)pam_info(pamh, "lapse: %s on %s is refused: %s", question->action, question->resource,
+                       reason_explain(reason, &about, text));
+        if (detail != NULL && *detail != '\0')
+            (void)pam_info(pamh, "lapse: %s", detail);
+    }
+}
+
+static json_t *pack(const struct question *question, const char *op)
+{
+    json_t *object = json_pack("{s:s,s:s,s:s,s:s}", "op", op, "subject", question->subject, "resource",
+                               question->resource, "action", question->action);
+    if (object != NULL && question->address != NULL)
+        (void)json_object_set_new(object, "address", json_string(question->address));
+    return object;
+}
+
+/* Takes `object` over. Permitted: true, and it is remembered. */
+static bool ask(pam_handle_t *pamh, const struct pam_arguments *arguments, const struct question *question,
+                json_t *object)
+{
+    struct lapse_error error = {.message = "no memory"};
+    json_t *answer = NULL;
+    bool asked = object != NULL && lapse_is_ok(pam_ask(arguments, object, &answer, &error));
+    bool permit = asked && json_is_true(json_object_get(answer, "permit"));
+    const char *reason = json_string_value(json_object_get(answer, "reason"));
+    const char *detail = json_string_value(json_object_get(answer, "detail"));
+    if (!permit) {
+        pam_syslog(pamh, asked ? LOG_NOTICE : LOG_ERR, "denied: subject %s, resource %s, action %s: %s %s",
+                   question->subject, question->resource, question->action, asked && reason ? reason : "",
+                   asked ? (detail ? detail : "") : error.message);
+        tell(pamh, arguments, question, asked ? reason : NULL, detail,
+             json_string_value(json_object_get(answer, "grant")));
+    } else if (arguments->debug) {
+        pam_syslog(pamh, LOG_DEBUG, "permitted: subject %s, resource %s, action %s, grant %s", question->subject,
+                   question->resource, question->action, json_string_value(json_object_get(answer, "grant")) ?: "none");
+    }
+    if (permit && !remember(pamh, answer))
+        permit = false;
+    json_decref(answer);
+    json_decref(object);
+    return permit;
+}
+
+static bool prepare(pam_handle_t *pamh, int argc, const char **argv, struct pam_arguments *arguments,
+                    struct question *question)
+{
+    struct names names;
+    struct lapse_error error;
+    lapse_result result = pam_arguments_parse(argc, argv, arguments, &error);
+    bool parsed = lapse_is_ok(result);
+    collect(pamh, &names);
+    /* For people: plain characters only, because a user's or host's name may be anything. */
+    (void)snprintf(question->description, sizeof question->description, "%.60s user=%.60s%s%.40s%s%.60s%s%.20s pid=%d",
+                   names.attributes.service ? names.attributes.service : "pam",
+                   names.attributes.user ? names.attributes.user : "?", names.attributes.invoker ? " by=" : "",
+                   names.attributes.invoker ? names.attributes.invoker : "",
+                   names.attributes.remote_host ? " from=" : "",
+                   names.attributes.remote_host ? names.attributes.remote_host : "",
+                   *names.attributes.terminal ? " tty=" : "", names.attributes.terminal, (int)getpid());
+    for (char *at = question->description; *at != '\0'; at++)
+        *at = *at < ' ' || *at > '~' ? '?' : *at;
+    if (parsed)
+        result = make_question(arguments, &names, question, &error);
+    if (lapse_is_ok(result))
+        return true;
+    pam_syslog(pamh, LOG_ERR, "denied: %s: %s", question->description, error.message);
+    if (parsed && !arguments->silent)
+        (void)pam_info(pamh,
+                       "lapse: refused: no grant can be looked up for this name. If it is written DOMAIN\\NAME, try "
+                       "NAME or NAME@DOMAIN; the system's log says what the administrator can do");
+    return false;
+}
+
+/* ---- What PAM calls */
+
+EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char **argv)
+{
+    struct pam_arguments arguments;
+    struct question question;
+    (void)flags;
+    if (!prepare(pamh, argc, argv, &arguments, &question))
+        return PAM_PERM_DENIED;
+    return ask(pamh, &arguments, &question, pack(&question, "check")) ? PAM_SUCCESS : PAM_PERM_DENIED;
+}
+
+/* Whoever adopts orphans would have to wait for them, which sshd and sudo don't: only where the agent can't find a
+ * session's processes otherwise. */
+EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
+{
+    struct pam_arguments arguments;
+    struct question question;
+    bool adopted_before = orphans_are_adopted();
+    (void)flags;
+    if (!prepare(pamh, argc, argv, &arguments, &question))
+        return PAM_PERM_DENIED;
+    if (arguments.end_sessions && !orphans_adopt(true)) {
+        pam_syslog(pamh, LOG_ERR, "denied: this process can't become the reaper of its descendants: %s",
+                   strerror(errno));
+        return PAM_PERM_DENIED;
+    }
+    const struct memory *memory = recall(pamh);
+    json_t *object = pack(&question, "session_begin");
+    if (object != NULL) {
+        (void)json_object_set_new(object, "description", json_string(question.description));
+        (void)json_object_set_new(object, "end_processes", json_boolean(arguments.end_sessions));
+        (void)json_object_set_new(object, "grant", json_string(memory == NULL ? "" : memory->grant));
+    }
+    if (!ask(pamh, &arguments, &question, object))
+        return PAM_PERM_DENIED;
+    memory = recall(pamh); /* with what the agent has answered */
+    if (memory != NULL && memory->has_cgroup)
+        (void)orphans_adopt(adopted_before);
+    return PAM_SUCCESS;
+}
+
+/* The agent also notices when this process ends, so what goes wrong here is only logged. */
+EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
+{
+    struct pam_arguments arguments;
+    struct lapse_error error;
+    struct memory *memory = recall(pamh);
+    json_t *answer = NULL;
+    (void)flags;
+    if (memory == NULL || memory->session[0] == '\0')
+        return PAM_SUCCESS;
+    json_t *object = json_pack("{s:s,s:s}", "op", "session_end", "session", memory->session);
+    lapse_result result = pam_arguments_parse(argc, argv, &arguments, &error);
+    if (lapse_is_ok(result) && arguments.end_sessions && !memory->has_cgroup && orphans_live())
+        (void)json_object_set_new(object, "left", json_true());
+    if (lapse_is_ok(result) && object != NULL)
+        result = pam_ask(&arguments, object, &answer, &error);
+    if (!lapse_is_ok(result))
+        pam_syslog(pamh, LOG_WARNING, "the session's end could not be told: %s", error.message);
+    memory->session[0] = '\0';
+    json_decref(answer);
+    json_decref(object);
+    return PAM_SUCCESS;
+}
+
+/* What doesn't look like a token is somebody's password, for another module: the agent isn't shown it. */
+static const char *get_token(pam_handle_t *pamh)
+{
+    const char *token = NULL;
+    if (pam_get_authtok(pamh, PAM_AUTHTOK, &token, "Token of your grant: ") != PAM_SUCCESS || token == NULL)
+        return NULL;
+    return strncmp(token, TOKEN_PREFIX, sizeof TOKEN_PREFIX - 1) == 0 && strlen(token) == TOKEN_LENGTH ? token : NULL;
+}
+
+EXPORT int pam_sm_authenticate(pam_handle_t *pamh, int flags, int argc, const char **argv)
+{
+    struct pam_arguments arguments;
+    struct question question;
+    const char *token = get_token(pamh);
+    (void)flags;
+    if (token == NULL || !prepare(pamh, argc, argv, &arguments, &question))
+        return PAM_AUTH_ERR;
+    json_t *object = pack(&question, "check");
+    if (object != NULL)
+        (void)json_object_set_new(object, "token", json_string(token));
+    return ask(pamh, &arguments, &question, object) ? PAM_SUCCESS : PAM_AUTH_ERR;
+}
+
+/* A token gives no credentials beyond the login. */
+EXPORT int pam_sm_setcred(pam_handle_t *pamh, int flags, int argc, const char **argv)
+{
+    (void)pamh, (void)flags, (void)argc, (void)argv;
+    return PAM_SUCCESS;
+}

@@ -1,0 +1,174 @@
+#include "client/enforce/probe/config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/enforce/common/databases.h"
+#include "client/enforce/probe/limits.h"
+#include "proto/grant/grant.h"
+#include "proto/grant/identifiers.h"
+
+/* ---- Settings of a door */
+
+static lapse_result add_way(void *config, const char *name, const char *value, struct lapse_error *error)
+{
+    struct probe_door *door = config;
+    struct probe_way *way = &door->never[door->n_never];
+    if (door->n_never == LIMIT_PROBE_WAYS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u ways", LIMIT_PROBE_WAYS);
+    lapse_result result = setting_take_text(name, way->name, sizeof way->name, error);
+    if (lapse_is_ok(result))
+        result = setting_take_text(value, way->target, sizeof way->target, error);
+    door->n_never += lapse_is_ok(result);
+    return result;
+}
+
+static lapse_result add_header(const struct setting *setting, const char *value, void *config,
+                               struct lapse_error *error)
+{
+    struct probe_door *door = config;
+    (void)setting;
+    if (door->n_headers == LIMIT_PROBE_HEADERS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u headers", LIMIT_PROBE_HEADERS);
+    if (strchr(value, ':') == NULL)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "accepted: NAME: VALUE");
+    return setting_take_text(value, door->headers[door->n_headers++], sizeof door->headers[0], error);
+}
+
+static lapse_result set_action(const struct setting *setting, const char *value, void *config,
+                               struct lapse_error *error)
+{
+    lapse_result result = action_validate(slice_str(value), error);
+    return lapse_is_ok(result) ? setting_text(setting, value, config, error) : result;
+}
+
+const char *const probe_kinds[] = {"http", "postgresql", "mariadb", "exec", "ssh", "sudo", NULL}; /* enum probe_kind */
+
+static const struct setting of_door[] = {
+#define MEMBER(name) SETTING_MEMBER(struct probe_door, name)
+#define MS(fallback_, min_, max_) .fallback = fallback_, .min = min_, .max = max_
+    {NULL, "kind", setting_word, MEMBER(kind), .words = probe_kinds},
+    {NULL, "resource", databases_set_resource, MEMBER(resource)},
+    {NULL, "action", set_action, MEMBER(action)},
+    {NULL, "url", setting_text, MEMBER(target)},
+    {NULL, "server", setting_text, MEMBER(target)},
+    {NULL, "command", setting_text, MEMBER(target)},
+    {NULL, "never.", NULL, MEMBER(never), .add = add_way},
+    {NULL, "refused", setting_text, MEMBER(refused)},
+    {NULL, "bound", setting_switch, MEMBER(bound), .fallback = "yes"},
+    {NULL, "access-ms", setting_number, MEMBER(access_ms), MS("10000", 1000, 600000)},
+    {NULL, "timeout-ms", setting_number, MEMBER(timeout_ms), MS("5000", 100, 60000)},
+    {NULL, "pause-ms", setting_number, MEMBER(pause_ms), MS("100", 0, 60000)},
+    {NULL, "late-ms", setting_number, MEMBER(late_ms), MS("3000", 0, 60000)},
+    {NULL, "header", add_header, MEMBER(headers), .repeats = true},
+    {NULL, "authorities", setting_text, MEMBER(authorities)},
+    {NULL, "status", setting_number, MEMBER(status), MS("200", 100, 599)},
+    {NULL, "query", setting_text, MEMBER(query), .fallback = "SELECT 1"},
+    {.key = NULL},
+#undef MS
+#undef MEMBER
+};
+
+static const struct setting of_probe[] = {
+    {"probe", "interval-s", setting_number, SETTING_MEMBER(struct probe_config, interval_s), .fallback = "60",
+     .max = 86400},
+    {.key = NULL},
+};
+
+/* ---- The file */
+
+/* The one with this name, made when it is new. */
+static lapse_result get_door(void *arg, const char *name, uint32_t line, void **item, struct lapse_error *error)
+{
+    struct probe_config *config = arg;
+    struct probe_door *door = config->doors;
+    while (door < config->doors + config->n_doors && strcmp(door->name, name) != 0)
+        door++;
+    *item = door;
+    if (door < config->doors + config->n_doors)
+        return lapse_ok();
+    if (config->n_doors == LIMIT_PROBE_DOORS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "there are more than %u doors: run a second prober",
+                          LIMIT_PROBE_DOORS);
+    lapse_result result = point_id_validate(slice_str(name), error);
+    if (!lapse_is_ok(result))
+        return result;
+    config->n_doors++;
+    door->line = line;
+    settings_set_defaults(of_door, door);
+    (void)snprintf(door->name, sizeof door->name, "%s", name);
+    return lapse_ok();
+}
+
+static const char *missing_in(const struct probe_door *door)
+{
+    static const char *const targets[] = {
+        "url must be set: what is asked for?", "server must be set: how is it reached?",
+        "server must be set: how is it reached?", "command must be set: which program repeats what it reads?",
+        "server must be set: as whom, and where, does ssh log in?"};
+#ifndef LAPSE_MARIADB
+    if (door->kind == PROBE_MARIADB)
+        return "cannot use kind = mariadb: this program was built without MariaDB support. Rebuild it with "
+               "scripts/build (-Dmariadb=enabled)";
+#endif
+    if (*door->resource == '\0' || *door->action == '\0')
+        return "resource and action must be set: which grant opens it?";
+    return door->kind < ARRAY_LEN(targets) && *door->target == '\0' ? targets[door->kind] : NULL;
+}
+
+static lapse_result complete(const char *file, const struct probe_config *config, struct lapse_error *error)
+{
+    if (config->n_doors == 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s: there is no section [door NAME]: nothing to do", file);
+    for (uint32_t i = 0; i < config->n_doors; i++) {
+        const char *missing = missing_in(&config->doors[i]);
+        if (missing != NULL)
+            return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "%s:%u: door %s: %s", file, config->doors[i].line,
+                              config->doors[i].name, missing);
+    }
+    return lapse_ok();
+}
+
+/* Lapse sees none of who comes by the others: their grants would never hold. */
+static bool shows_certificate(enum probe_kind kind)
+{
+    return kind == PROBE_HTTP || kind == PROBE_POSTGRESQL || kind == PROBE_EXEC;
+}
+
+lapse_result probe_config_load(const char *file, struct probe_config *config, struct lapse_error *error)
+{
+    struct probe_config *made = mem_calloc(1, sizeof *made);
+    const struct settings_part parts[] = {{of_probe, made},
+                                          {of_door, made, .prefix = "door ", .get = get_door, .last_counts = true}};
+    settings_set_defaults(of_probe, made);
+    lapse_result result = point_config_load_client(file, parts, ARRAY_LEN(parts), &made->cluster, error);
+    if (lapse_is_ok(result))
+        result = complete(file, made, error);
+    for (uint32_t i = 0; i < made->n_doors; i++)
+        made->doors[i].bound = made->doors[i].bound && shows_certificate(made->doors[i].kind);
+    if (lapse_is_ok(result))
+        *config = *made;
+    free(made);
+    return result;
+}
+
+const char probe_config_example[] = "# lapse probe --config FILE; see lapse-probe(5).\n"
+                                    "\n"
+                                    "[cluster]\n"
+                                    "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"
+                                    "certificate = /etc/lapse/probe.pem\n"
+                                    "key = /etc/lapse/probe.key\n"
+                                    "authorities = /etc/lapse/ca.pem\n"
+                                    "\n"
+                                    "[metrics]\n"
+                                    "listen = 127.0.0.1:7483\n"
+                                    "\n"
+                                    "# This page has to open with a grant, and only with one.\n"
+                                    "[door reports]\n"
+                                    "kind = http\n"
+                                    "resource = web/reports/probe\n"
+                                    "action = read\n"
+                                    "url = https://www.example.org/reports/probe\n"
+                                    "# Another way in, which must never open: the application's own port.\n"
+                                    "never.application = http://app1.example.org:8081/reports/probe\n";

@@ -1,0 +1,57 @@
+#include "client/enforce/probe/door.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+const struct door_kind *door_kind_of(enum probe_kind kind)
+{
+    static const struct door_kind *const kinds[] = {
+        [PROBE_HTTP] = &door_http,       [PROBE_POSTGRESQL] = &door_postgresql,
+#ifdef LAPSE_MARIADB
+        [PROBE_MARIADB] = &door_mariadb,
+#endif
+        [PROBE_EXEC] = &door_exec,       [PROBE_SSH] = &door_exec,
+        [PROBE_SUDO] = &door_exec,
+    };
+    return kinds[kind];
+}
+
+/* Servers say what they like: one line of whole characters goes into logs and the cluster's record. */
+static void copy_line(const char *text, char *out, size_t size)
+{
+    const uint8_t *at = (const uint8_t *)text, *end = at + strlen(text);
+    size_t len = 0;
+    while (end > at && (end[-1] == '\n' || end[-1] == ' '))
+        end--;
+    while (at < end) {
+        uint32_t code = 0;
+        const size_t n = utf8_decode(at, end, &code);
+        const bool is_text = n > 0 && slice_is_text(slice_of(at, n), false);
+        if (len + n + 1 >= size)
+            break;
+        memcpy(out + len, is_text ? (const char *)at : " ", is_text ? n : 1);
+        len += is_text ? n : 1;
+        at += n > 0 ? n : 1;
+    }
+    out[len] = '\0';
+}
+
+void door_answer(struct door_answer *answer, enum door_word word, const char *format, ...)
+{
+    char text[1024];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    answer->word = word;
+    copy_line(text, answer->said, sizeof answer->said);
+}
+
+enum door_word door_judge(const struct probe_door *door, const char *said, const char *const *usual)
+{
+    const char *const own[] = {door->refused, NULL};
+    for (const char *const *words = *door->refused == '\0' ? usual : own; *words != NULL; words++)
+        if (strstr(said, *words) != NULL)
+            return DOOR_REFUSED;
+    return DOOR_UNKNOWN;
+}

@@ -1,0 +1,256 @@
+/* A program that repeats each line that it reads, as long as it has access: `ssh HOST cat`, `sudo cat`, or one's own.
+ * lapse-probe(5) has the contract. Arguments, never a shell. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <sysexits.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/random.h"
+#include "client/enforce/probe/door.h"
+
+#define WORDS_MAX 64u
+#define OUTPUT_MAX (64u * 1024)
+#define TOLD_MAX 1000u /* of each output, when it has ended */
+#define END_MS 1000    /* for a program to end when it has nothing more to read */
+#define LINGER_MS 100  /* from its last word to its exit code */
+
+extern char **environ;
+
+/* What pam_lapse tells whom it refuses. */
+static const char *const refusals[] = {"lapse: ", NULL};
+
+struct visit {
+    const struct probe_door *door;
+    pid_t pid;
+    int files[3]; /* its input, output and errors */
+    struct buf said, complaints;
+    uint64_t id;
+    uint32_t n_asked;
+    int code; /* its exit code, once it has ended; -1: none */
+};
+
+/* ---- The program */
+
+struct words {
+    char text[AGENT_PATH_SIZE];
+    char timeout[32];
+    char *argv[WORDS_MAX + 1];
+    size_t n;
+};
+
+static void add_word(struct words *words, char *word)
+{
+    if (words->n < WORDS_MAX)
+        words->argv[words->n++] = word;
+}
+
+static void write_words(const struct probe_door *door, const char *target, struct words *words)
+{
+    char *rest = NULL;
+    *words = (struct words){.n = 0};
+    (void)snprintf(words->text, sizeof words->text, "%s", target);
+    (void)snprintf(words->timeout, sizeof words->timeout, "ConnectTimeout=%u", (door->timeout_ms + 999) / 1000);
+    char *const ssh[] = {"ssh", "-o", "BatchMode=yes", "-o", words->timeout, NULL}, *const sudo[] = {"sudo", "-n",
+                                                                                                     NULL};
+    for (char *const *word = door->kind == PROBE_SSH ? ssh : sudo; door->kind != PROBE_EXEC && *word != NULL; word++)
+        add_word(words, *word);
+    for (char *word = strtok_r(words->text, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest))
+        add_word(words, word);
+    if (door->kind != PROBE_EXEC)
+        add_word(words, "cat");
+}
+
+/* It leads a session of its own: without a terminal, and so that nothing of it is left. */
+static int spawn(char *const *argv, const int files[3], pid_t *pid)
+{
+    posix_spawnattr_t attributes;
+    posix_spawn_file_actions_t actions;
+    sigset_t none, defaults;
+    CHECK(sigemptyset(&none) == 0 && sigemptyset(&defaults) == 0 && sigaddset(&defaults, SIGPIPE) == 0);
+    CHECK(posix_spawnattr_init(&attributes) == 0 && posix_spawn_file_actions_init(&actions) == 0);
+    CHECK(posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF) ==
+          0);
+    CHECK(posix_spawnattr_setsigmask(&attributes, &none) == 0);
+    CHECK(posix_spawnattr_setsigdefault(&attributes, &defaults) == 0);
+    for (int i = 0; i < 3; i++)
+        CHECK(posix_spawn_file_actions_adddup2(&actions, files[i], i) == 0);
+    int failure = posix_spawnp(pid, argv[0], &actions, &attributes, argv, environ);
+    CHECK(posix_spawn_file_actions_destroy(&actions) == 0 && posix_spawnattr_destroy(&attributes) == 0);
+    return failure;
+}
+
+/* Its input, output and errors: ours[i] and theirs[i] are the ends of a pipe. */
+static bool open_pipes(int ours[3], int theirs[3])
+{
+    for (int i = 0; i < 3; i++) {
+        int ends[2];
+        if (pipe2(ends, O_CLOEXEC) != 0) {
+            while (i-- > 0) {
+                (void)close(ours[i]);
+                (void)close(theirs[i]);
+            }
+            return false;
+        }
+        ours[i] = ends[i == STDIN_FILENO];
+        theirs[i] = ends[i != STDIN_FILENO];
+    }
+    return true;
+}
+
+/* False: errno says why, and nothing is left. */
+static bool start(struct visit *visit, const char *target)
+{
+    struct words words;
+    int theirs[3];
+    if (!open_pipes(visit->files, theirs))
+        return false;
+    write_words(visit->door, target, &words);
+    int failure = spawn(words.argv, theirs, &visit->pid);
+    for (int i = 0; i < 3; i++) {
+        (void)close(theirs[i]);
+        if (failure != 0)
+            (void)close(visit->files[i]);
+    }
+    errno = failure;
+    return failure == 0;
+}
+
+/* Whether it has ended, after `ms` at most. */
+static bool has_ended(struct visit *visit, int64_t ms)
+{
+    const struct timespec pause = {.tv_nsec = 2000000};
+    const int64_t until_ms = clock_boot_ms() + ms;
+    int status = 0;
+    while (visit->pid != 0) {
+        if (waitpid(visit->pid, &status, WNOHANG) == visit->pid) {
+            visit->pid = 0;
+            visit->code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+        } else if (clock_boot_ms() >= until_ms) {
+            return false;
+        } else {
+            (void)nanosleep(&pause, NULL);
+        }
+    }
+    return true;
+}
+
+static void free_visit(struct visit *visit)
+{
+    buf_free(&visit->said);
+    buf_free(&visit->complaints);
+    free(visit);
+}
+
+/* sudo is root's: nobody else can kill it, but it ends when nothing is to be read any more. */
+static void leave(struct visit *visit)
+{
+    if (visit == NULL)
+        return;
+    (void)close(visit->files[STDIN_FILENO]);
+    if (!has_ended(visit, END_MS)) {
+        (void)kill(-visit->pid, SIGKILL);
+        (void)has_ended(visit, END_MS);
+    }
+    (void)close(visit->files[STDOUT_FILENO]);
+    (void)close(visit->files[STDERR_FILENO]);
+    free_visit(visit);
+}
+
+/* ---- One question */
+
+/* False: nothing will come any more. */
+static bool take(int file, struct buf *into)
+{
+    char bytes[4096];
+    ssize_t n = read(file, bytes, sizeof bytes);
+    return (n < 0 && errno == EINTR) || (n > 0 && lapse_is_ok(buf_append(into, bytes, (size_t)n)));
+}
+
+/* Until `line` has come back, or nothing comes any more. */
+static bool is_repeated(struct visit *visit, const char *line)
+{
+    const int64_t until_ms = clock_boot_ms() + visit->door->timeout_ms;
+    struct pollfd pollers[] = {{.fd = visit->files[STDOUT_FILENO], .events = POLLIN},
+                               {.fd = visit->files[STDERR_FILENO], .events = POLLIN}};
+    while (pollers[0].fd >= 0 || pollers[1].fd >= 0) {
+        int64_t left_ms = until_ms - clock_boot_ms();
+        if (left_ms <= 0 || poll(pollers, 2, (int)left_ms) == 0)
+            return false;
+        if (pollers[0].revents != 0 && !take(visit->files[STDOUT_FILENO], &visit->said))
+            pollers[0].fd = -1;
+        if (pollers[1].revents != 0 && !take(visit->files[STDERR_FILENO], &visit->complaints))
+            pollers[1].fd = -1;
+        if (visit->said.len > 0 && memmem(visit->said.data, visit->said.len, line, strlen(line)) != NULL)
+            return true;
+    }
+    return false;
+}
+
+static int last_of(const struct buf *text, const char **at)
+{
+    const size_t len = text->len < TOLD_MAX ? text->len : TOLD_MAX;
+    *at = text->len == 0 ? "" : (const char *)text->data + text->len - len;
+    return (int)len;
+}
+
+/* What it said last is why: sudo passes on PAM's words on standard output, ssh on standard error. */
+static void tell_end(struct visit *visit, struct door_answer *answer)
+{
+    char told[2 * TOLD_MAX + 2];
+    const char *said, *complaints;
+    const int n_said = last_of(&visit->said, &said), n_complaints = last_of(&visit->complaints, &complaints);
+    (void)snprintf(told, sizeof told, "%.*s %.*s", n_said, said, n_complaints, complaints);
+    if (!has_ended(visit, LINGER_MS))
+        door_answer(answer, DOOR_UNKNOWN, "no answer in time");
+    else if (visit->code == EX_NOPERM)
+        door_answer(answer, DOOR_REFUSED, "%s", told);
+    else
+        door_answer(answer, door_judge(visit->door, told, refusals), "exit code %d: %s", visit->code, told);
+}
+
+static void ask(struct visit *visit, struct door_answer *answer)
+{
+    char line[64];
+    int len = snprintf(line, sizeof line, "lapse-probe-%016llx-%u\n", (unsigned long long)visit->id, ++visit->n_asked);
+    buf_clear(&visit->said);
+    /* If it has ended already, why is still to be read. */
+    (void)!write(visit->files[STDIN_FILENO], line, (size_t)len);
+    if (is_repeated(visit, line)) {
+        door_answer(answer, DOOR_OPEN, "repeated");
+        return;
+    }
+    tell_end(visit, answer);
+}
+
+static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
+                           struct door_answer *answer)
+{
+    struct visit *visit = mem_calloc(1, sizeof *visit);
+    (void)identity;
+    visit->door = door;
+    visit->code = -1;
+    random_bytes(&visit->id, sizeof visit->id);
+    buf_init(&visit->said, OUTPUT_MAX);
+    buf_init(&visit->complaints, OUTPUT_MAX);
+    if (!start(visit, target)) {
+        door_answer(answer, DOOR_UNKNOWN, "%s can't be run: %s", target, strerror(errno));
+        free_visit(visit);
+        return NULL;
+    }
+    ask(visit, answer);
+    if (answer->word == DOOR_OPEN)
+        return visit;
+    leave(visit);
+    return NULL;
+}
+
+const struct door_kind door_exec = {.knock = knock, .ask = ask, .leave = leave};

@@ -1,0 +1,86 @@
+/* A web server, by libcurl. What the agent says of a denial the proxy passes on in X-Lapse-Reason, as the shipped examples
+ * do: that is how one knows who refused. */
+#include <stdlib.h>
+
+#include "client/enforce/probe/door.h"
+#include "net/http_client.h"
+#include "proto/grant/reasons.h"
+
+#define ANSWER_MAX (1024u * 1024)
+
+struct visit {
+    const struct probe_door *door;
+    const char *url;
+    struct http_client client;
+    struct curl_slist *headers;
+};
+
+static void leave(struct visit *visit)
+{
+    if (visit == NULL)
+        return;
+    http_client_close(&visit->client);
+    curl_slist_free_all(visit->headers);
+    free(visit);
+}
+
+/* The door's own words for a refusal stand in the page. A reason also stands in the application's answers: "ALLOWS". */
+static bool has_refused(const struct visit *visit, const struct buf *page, const char **reason)
+{
+    const char *words = visit->door->refused;
+    struct curl_header *header = NULL;
+    if (*words != '\0')
+        return page->len > 0 && memmem(page->data, page->len, words, strlen(words)) != NULL;
+    if (curl_easy_header(visit->client.curl, "X-Lapse-Reason", 0, CURLH_HEADER, -1, &header) == CURLHE_OK)
+        *reason = header->value;
+    return **reason != '\0' && strcmp(*reason, "ALLOWS") != 0;
+}
+
+static enum door_word judge(const struct visit *visit, long status, const struct buf *page, const char **reason)
+{
+    if (status == (long)visit->door->status)
+        return DOOR_OPEN;
+    return (status == 401 || status == 403) && has_refused(visit, page, reason) ? DOOR_REFUSED : DOOR_UNKNOWN;
+}
+
+static void ask(struct visit *visit, struct door_answer *answer)
+{
+    long status = 0;
+    const char *reason = "";
+    struct buf page;
+    buf_init(&page, ANSWER_MAX);
+    const struct http_request request = {
+        .url = visit->url, .headers = visit->headers, .timeout_ms = visit->door->timeout_ms, .answer = &page};
+    CURLcode code = http_client_ask(&visit->client, &request, &status);
+    if (status == 0) {
+        door_answer(answer, DOOR_UNKNOWN, "%s", http_client_fault(&visit->client, code));
+    } else {
+        enum door_word word = judge(visit, status, &page, &reason);
+        const char *text = reason_text(reason);
+        door_answer(answer, word, "HTTP %ld%s%s%s%s", status, *reason == '\0' ? "" : ", ", reason,
+                    text == reason ? "" : ": ", text == reason ? "" : text);
+    }
+    buf_free(&page);
+}
+
+static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
+                           struct door_answer *answer)
+{
+    struct visit *visit = mem_calloc(1, sizeof *visit);
+    visit->door = door;
+    visit->url = target;
+    http_client_open(&visit->client, door->authorities, ANSWER_MAX, false);
+    for (uint32_t i = 0; i < door->n_headers; i++)
+        visit->headers = curl_slist_append(visit->headers, door->headers[i]);
+    if (door->bound) {
+        (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLCERT, identity->certificate);
+        (void)curl_easy_setopt(visit->client.curl, CURLOPT_SSLKEY, identity->key);
+    }
+    ask(visit, answer);
+    if (answer->word == DOOR_OPEN)
+        return visit;
+    leave(visit);
+    return NULL;
+}
+
+const struct door_kind door_http = {.knock = knock, .ask = ask, .leave = leave};

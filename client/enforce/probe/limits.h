@@ -1,0 +1,12 @@
+/* Limits that only client/enforce/probe/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_CLIENT_ENFORCE_PROBE_LIMITS_H
+#define LAPSE_CLIENT_ENFORCE_PROBE_LIMITS_H
+
+/* Maximum number of targets of one `lapse probe`. Each has its own thread. */
+#define LIMIT_PROBE_DOORS 64u
+/* Maximum number of additional access paths of one probe target that must always be denied. */
+#define LIMIT_PROBE_WAYS 8u
+/* Maximum number of headers in a probe's HTTP request. */
+#define LIMIT_PROBE_HEADERS 8u
+
+#endif

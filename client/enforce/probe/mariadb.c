@@ -1,0 +1,107 @@
+/* MariaDB, by libmariadb: roles by `lapse provisioner`, or passwords by pam_lapse. */
+#include <mysql.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/enforce/probe/door.h"
+
+/* To who has no role. "Access denied ... (using password: YES)" may be a wrong password. */
+static const char *const refusals[] = {"to database", "command denied to user", "account is locked", NULL};
+
+struct visit {
+    const struct probe_door *door;
+    const struct door_identity *identity;
+    MYSQL *connection;
+};
+
+static void leave(struct visit *visit)
+{
+    if (visit == NULL)
+        return;
+    mysql_close(visit->connection);
+    free(visit);
+}
+
+/* `first` gets whether the first row has a value that isn't NULL; it may be NULL. */
+static void question(struct visit *visit, const char *sql, bool *first, struct door_answer *answer)
+{
+    MYSQL *connection = visit->connection;
+    MYSQL_RES *rows = mysql_query(connection, sql) == 0 ? mysql_store_result(connection) : NULL;
+    MYSQL_ROW row = rows == NULL ? NULL : mysql_fetch_row(rows);
+    if (first != NULL)
+        *first = row != NULL && row[0] != NULL;
+    if (mysql_errno(connection) == 0)
+        door_answer(answer, DOOR_OPEN, "OK");
+    else
+        door_answer(answer, door_judge(visit->door, mysql_error(connection), refusals), "%s", mysql_error(connection));
+    mysql_free_result(rows);
+}
+
+static void ask(struct visit *visit, struct door_answer *answer)
+{
+    question(visit, visit->door->query, NULL, answer);
+}
+
+/* `target`: FILE [GROUP] */
+static bool connect_server(MYSQL *connection, const char *target, uint32_t timeout_ms)
+{
+    const unsigned timeout_s = (timeout_ms + 999) / 1000;
+    char file[AGENT_PATH_SIZE];
+    (void)snprintf(file, sizeof file, "%s", target);
+    char *group = strchr(file, ' ');
+    if (group != NULL)
+        *group++ = '\0';
+    (void)mysql_options(connection, MYSQL_READ_DEFAULT_FILE, file);
+    (void)mysql_options(connection, MYSQL_READ_DEFAULT_GROUP, group == NULL ? "lapse" : group);
+    (void)mysql_options(connection, MYSQL_OPT_CONNECT_TIMEOUT, &timeout_s);
+    (void)mysql_options(connection, MYSQL_OPT_READ_TIMEOUT, &timeout_s);
+    (void)mysql_options(connection, MYSQL_OPT_WRITE_TIMEOUT, &timeout_s);
+    return mysql_real_connect(connection, NULL, NULL, NULL, NULL, 0, NULL, 0) != NULL;
+}
+
+static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
+                           struct door_answer *answer)
+{
+    struct visit *visit = mem_calloc(1, sizeof *visit);
+    visit->door = door;
+    visit->identity = identity;
+    visit->connection = mysql_init(NULL);
+    CHECK(visit->connection != NULL);
+    if (connect_server(visit->connection, target, door->timeout_ms)) {
+        ask(visit, answer);
+    } else {
+        const char *said = mysql_error(visit->connection);
+        door_answer(answer, door_judge(door, said, refusals), "%s", said);
+    }
+    if (answer->word == DOOR_OPEN)
+        return visit;
+    leave(visit);
+    return NULL;
+}
+
+/* ---- What may stay behind */
+
+/* A lock's name has 64 characters at most. */
+#define LOCK "CONCAT('lapse probe ', MD5('%s %s'))"
+
+static void begin_statement(struct visit *visit, uint32_t for_s)
+{
+    char sql[1024];
+    int len = snprintf(sql, sizeof sql, "SELECT GET_LOCK(" LOCK ", 0), SLEEP(%u)", visit->door->name,
+                       visit->identity->principal, for_s);
+    (void)mysql_send_query(visit->connection, sql, (unsigned long)len);
+}
+
+static void find_statement(struct visit *visit, struct door_answer *answer)
+{
+    char sql[1024];
+    bool is_held = false;
+    (void)snprintf(sql, sizeof sql, "SELECT IS_USED_LOCK(" LOCK ")", visit->door->name, visit->identity->principal);
+    question(visit, sql, &is_held, answer);
+    if (answer->word == DOOR_OPEN && !is_held)
+        door_answer(answer, DOOR_REFUSED, "no statement is seen");
+}
+
+const struct door_kind door_mariadb = {
+    .knock = knock, .ask = ask, .leave = leave, .begin_statement = begin_statement, .find_statement = find_statement};

@@ -1,0 +1,129 @@
+/* PostgreSQL, by libpq: behind `lapse proxy`, or with roles by `lapse provisioner`. */
+#include <libpq-fe.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "client/enforce/db/postgres/pg_receive.h"
+#include "client/enforce/probe/door.h"
+
+/* What the proxy says, and the server itself to who has no role any more. */
+static const char *const refusals[] = {"no access to ", "your access has ended", "permission denied",
+                                       "is not permitted to log in", NULL};
+
+/* The first number of our locks, "Laps"; the second is this prober's at this door. */
+#define LOCK "1281454195, hashtext('%s %s')"
+
+struct visit {
+    const struct probe_door *door;
+    const struct door_identity *identity;
+    PGconn *connection;
+};
+
+static void leave(struct visit *visit)
+{
+    if (visit == NULL)
+        return;
+    PQfinish(visit->connection);
+    free(visit);
+}
+
+/* ---- One question */
+
+/* `n_rows` may be NULL. */
+static void question(struct visit *visit, const char *sql, int *n_rows, struct door_answer *answer)
+{
+    const int64_t until_ms = clock_boot_ms() + visit->door->timeout_ms;
+    PGresult *rows = PQsendQuery(visit->connection, sql) ? pg_receive(visit->connection, until_ms) : NULL;
+    const char *said = rows == NULL ? PQerrorMessage(visit->connection) : PQresultErrorMessage(rows);
+    if (PQresultStatus(rows) == PGRES_TUPLES_OK || PQresultStatus(rows) == PGRES_COMMAND_OK)
+        door_answer(answer, DOOR_OPEN, "%s", PQcmdStatus(rows));
+    else
+        door_answer(answer, door_judge(visit->door, said, refusals), "%s", *said == '\0' ? "no answer in time" : said);
+    if (n_rows != NULL)
+        *n_rows = PQntuples(rows);
+    PQclear(rows);
+}
+
+static void ask(struct visit *visit, struct door_answer *answer)
+{
+    question(visit, visit->door->query, NULL, answer);
+}
+
+/* ---- A new connection */
+
+/* What `target` says itself counts. */
+static PGconn *start_connection(const struct probe_door *door, const char *target, const struct door_identity *identity)
+{
+    const char *const keys[] = {"fallback_application_name", "dbname", NULL};
+    const char *const values[] = {"lapse probe", target, NULL};
+    const char *const bound_keys[] = {"fallback_application_name", "sslcert", "sslkey", "sslrootcert", "dbname", NULL};
+    const char *const bound_values[] = {
+        "lapse probe", identity->certificate, identity->key, identity->authorities, target, NULL};
+    return door->bound ? PQconnectStartParams(bound_keys, bound_values, 1) : PQconnectStartParams(keys, values, 1);
+}
+
+static bool finish_connection(PGconn *connection, int64_t until_ms)
+{
+    PostgresPollingStatusType status = PGRES_POLLING_WRITING;
+    while (status == PGRES_POLLING_WRITING || status == PGRES_POLLING_READING) {
+        if (!pg_wait(connection, status == PGRES_POLLING_READING ? POLLIN : POLLOUT, until_ms))
+            return false;
+        status = PQconnectPoll(connection);
+    }
+    return status == PGRES_POLLING_OK;
+}
+
+static void ignore_notice(void *arg, const char *message)
+{
+    (void)arg, (void)message;
+}
+
+static struct visit *knock(const struct probe_door *door, const char *target, const struct door_identity *identity,
+                           struct door_answer *answer)
+{
+    struct visit *visit = mem_calloc(1, sizeof *visit);
+    visit->door = door;
+    visit->identity = identity;
+    visit->connection = start_connection(door, target, identity);
+    (void)PQsetNoticeProcessor(visit->connection, ignore_notice, NULL);
+    if (PQstatus(visit->connection) != CONNECTION_BAD &&
+        finish_connection(visit->connection, clock_boot_ms() + door->timeout_ms)) {
+        ask(visit, answer);
+    } else {
+        const char *said = PQerrorMessage(visit->connection);
+        door_answer(answer, door_judge(door, said, refusals), "%s", *said == '\0' ? "no answer in time" : said);
+    }
+    if (answer->word == DOOR_OPEN)
+        return visit;
+    leave(visit);
+    return NULL;
+}
+
+/* ---- What may stay behind */
+
+static void begin_statement(struct visit *visit, uint32_t for_s)
+{
+    char sql[1024];
+    (void)snprintf(sql, sizeof sql, "SELECT pg_try_advisory_lock(" LOCK "), pg_sleep(%u)", visit->door->name,
+                   visit->identity->principal, for_s);
+    (void)PQsendQuery(visit->connection, sql);
+}
+
+static void find_statement(struct visit *visit, struct door_answer *answer)
+{
+    char sql[1024];
+    int n = 0;
+    (void)snprintf(sql, sizeof sql,
+                   "SELECT pid FROM pg_catalog.pg_locks WHERE locktype = 'advisory' AND granted AND objsubid = 2 AND "
+                   "(classid, objid) = (" LOCK "::oid) AND database = (SELECT oid FROM pg_catalog.pg_database WHERE "
+                   "datname = current_database())",
+                   visit->door->name, visit->identity->principal);
+    question(visit, sql, &n, answer);
+    if (answer->word == DOOR_OPEN && n == 0)
+        door_answer(answer, DOOR_REFUSED, "no statement is seen");
+}
+
+const struct door_kind door_postgresql = {
+    .knock = knock, .ask = ask, .leave = leave, .begin_statement = begin_statement, .find_statement = find_statement};

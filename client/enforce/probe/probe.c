@@ -1,0 +1,348 @@
+#include "client/enforce/probe/probe.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/notify.h"
+#include "client/enforce/common/metrics_port.h"
+#include "client/enforce/common/point.h"
+#include "client/enforce/probe/limits.h"
+#include "client/enforce/probe/tally.h"
+
+#define HOUR_MS (3600ll * 1000)
+#define REPORT_TIMEOUT_MS 5000u
+
+/* A grant opens all doors of its resource. So they take turns, in the order in which they come: a mutex might leave one of
+ * them out for ever. */
+struct turn {
+    uint64_t taken, done;
+};
+
+struct prober {
+    const struct probe_config *config;
+    struct door_counters counters[LIMIT_PROBE_DOORS];
+    struct turn turns[LIMIT_PROBE_DOORS]; /* under `lock` */
+    pthread_mutex_t lock;
+    pthread_cond_t changed; /* a turn, or `stopping` */
+    bool stopping;
+    FILE *out; /* of probe_once() */
+};
+
+/* Of one door. */
+struct watcher {
+    struct prober *prober;
+    const struct probe_door *door;
+    struct door_counters *counters;
+    struct turn *turn; /* of the first door with this resource */
+    pthread_t thread;
+    bool ends_open;             /* by the last revocation, what is open at this door ends with access */
+    struct round_result result; /* of the last round */
+    struct door_hour hour;      /* what the cluster hasn't been told yet */
+    int64_t told_ms;            /* when it was last told something; 0: never */
+    bool told_fault;            /* whether that was a fault */
+};
+
+static struct prober *prober_new(const struct probe_config *config)
+{
+    struct prober *prober = mem_calloc(1, sizeof *prober);
+    prober->config = config;
+    CHECK(pthread_mutex_init(&prober->lock, NULL) == 0);
+    clock_condition_init(&prober->changed);
+    CHECK(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
+    return prober;
+}
+
+static void prober_free(struct prober *prober)
+{
+    CHECK(pthread_cond_destroy(&prober->changed) == 0 && pthread_mutex_destroy(&prober->lock) == 0);
+    free(prober);
+}
+
+/* ---- A door's thread */
+
+static bool pause_for(void *arg, uint32_t ms)
+{
+    struct prober *prober = arg;
+    const struct timespec until = clock_moment_after(ms);
+    CHECK(pthread_mutex_lock(&prober->lock) == 0);
+    while (!prober->stopping && ms > 0 && pthread_cond_timedwait(&prober->changed, &prober->lock, &until) == 0)
+        ;
+    const bool goes_on = !prober->stopping;
+    CHECK(pthread_mutex_unlock(&prober->lock) == 0);
+    return goes_on;
+}
+
+static void take_turn(struct prober *prober, struct turn *turn)
+{
+    CHECK(pthread_mutex_lock(&prober->lock) == 0);
+    const uint64_t mine = turn->taken++;
+    while (turn->done != mine)
+        CHECK(pthread_cond_wait(&prober->changed, &prober->lock) == 0);
+    CHECK(pthread_mutex_unlock(&prober->lock) == 0);
+}
+
+static void end_turn(struct prober *prober, struct turn *turn)
+{
+    CHECK(pthread_mutex_lock(&prober->lock) == 0);
+    turn->done++;
+    CHECK(pthread_cond_broadcast(&prober->changed) == 0);
+    CHECK(pthread_mutex_unlock(&prober->lock) == 0);
+}
+
+static void go_round(struct watcher *watcher, enum round_end end)
+{
+    const struct round_options options = {.config = watcher->prober->config,
+                                          .door = watcher->door,
+                                          .end = end,
+                                          .ends_open = watcher->ends_open,
+                                          .pause = pause_for,
+                                          .arg = watcher->prober};
+    take_turn(watcher->prober, watcher->turn);
+    round_run(&options, &watcher->result);
+    if (end == ROUND_REVOCATION)
+        watcher->ends_open = watcher->result.ends_open;
+    end_turn(watcher->prober, watcher->turn);
+}
+
+static enum probe_verdict verdict_of(const struct round_result *result)
+{
+    if (round_has_fault(result))
+        return PROBE_FAULT;
+    return result->unknown ? PROBE_NOT_KNOWN : PROBE_RIGHT;
+}
+
+static void log_result(const struct watcher *watcher)
+{
+    const struct round_result *result = &watcher->result;
+    const enum probe_verdict verdict = verdict_of(result);
+    if (verdict == PROBE_FAULT)
+        log_error("access doesn't end as it should", LOG_STR("door", watcher->door->name),
+                  LOG_STR("resource", watcher->door->resource), LOG_STR("finding", result->finding));
+    else if (verdict == PROBE_NOT_KNOWN)
+        log_warn("whether access ends isn't known", LOG_STR("door", watcher->door->name),
+                 LOG_STR("reason", result->finding));
+    else
+        log_debug("access has ended", LOG_STR("door", watcher->door->name), LOG_I64("opened_us", result->opened_us),
+                  LOG_I64("closed_us", result->closed_us));
+}
+
+/* The hour's numbers, for the cluster's record. */
+static lapse_result tell(struct watcher *watcher, struct lapse_error *error)
+{
+    const struct probe_door *door = watcher->door;
+    const struct door_hour *hour = &watcher->hour;
+    const struct lapse_client_options options = point_client_options(&watcher->prober->config->cluster);
+    const struct lapse_report_door_args args = {.report = {.door = door->name,
+                                                           .kind = probe_kinds[door->kind],
+                                                           .resource = door->resource,
+                                                           .rounds = hour->rounds,
+                                                           .unknown = hour->unknown,
+                                                           .broken = hour->broken,
+                                                           .bypasses = hour->bypasses,
+                                                           .left_behind = hour->left_behind,
+                                                           .opened_ms_max = hour->opened_ms_max,
+                                                           .revoked_ms_max = hour->revoked_ms_max,
+                                                           .expired_ms_max = hour->expired_ms_max,
+                                                           .finding = hour->finding}};
+    struct lapse_client *client = NULL;
+    struct lapse_roles_change done;
+    lapse_result result = lapse_client_new(&options, &client, error);
+    if (lapse_is_ok(result))
+        result = lapse_report_door(client, &args, REPORT_TIMEOUT_MS, &done, error);
+    lapse_client_free(client);
+    if (!lapse_is_ok(result))
+        return result;
+    watcher->told_ms = clock_boot_ms();
+    watcher->told_fault = *hour->finding != '\0';
+    watcher->hour = (struct door_hour){0};
+    return result;
+}
+
+static void report(struct watcher *watcher)
+{
+    struct lapse_error error;
+    if (!lapse_is_ok(tell(watcher, &error)))
+        log_warn("the hour's numbers are kept, since the cluster doesn't take them",
+                 LOG_STR("door", watcher->door->name), LOG_STR("error", error.message));
+}
+
+/* Each hour, and a new fault at once. */
+static bool is_due(const struct watcher *watcher)
+{
+    return clock_boot_ms() - watcher->told_ms >= HOUR_MS || (*watcher->hour.finding != '\0' && !watcher->told_fault);
+}
+
+/* Of a round that was broken off only its grant is told. */
+static void *watch_door(void *arg)
+{
+    struct watcher *watcher = arg;
+    const int64_t interval_ms = watcher->prober->config->interval_s * 1000ll;
+    watcher->told_ms = clock_boot_ms();
+    for (enum round_end end = ROUND_REVOCATION;; end = end == ROUND_REVOCATION ? ROUND_DEADLINE : ROUND_REVOCATION) {
+        const int64_t began_ms = clock_boot_ms();
+        go_round(watcher, end);
+        door_hour_add(&watcher->hour, end, &watcher->result);
+        if (!pause_for(watcher->prober, 0))
+            break;
+        door_counters_add(watcher->counters, end, &watcher->result);
+        log_result(watcher);
+        if (is_due(watcher))
+            report(watcher);
+        const int64_t left_ms = began_ms + interval_ms - clock_boot_ms();
+        if (!pause_for(watcher->prober, left_ms > 0 ? (uint32_t)left_ms : 0))
+            break;
+    }
+    if (watcher->hour.rounds > 0 || watcher->hour.unknown > 0)
+        report(watcher);
+    return NULL;
+}
+
+/* ---- All of them */
+
+static struct turn *turn_of(struct prober *prober, const struct probe_door *door)
+{
+    uint32_t first = 0;
+    while (strcmp(prober->config->doors[first].resource, door->resource) != 0)
+        first++;
+    return &prober->turns[first];
+}
+
+static struct watcher *start_watchers(struct prober *prober, void *(*run)(void *arg))
+{
+    struct watcher *watchers = mem_calloc(prober->config->n_doors, sizeof *watchers);
+    for (uint32_t i = 0; i < prober->config->n_doors; i++) {
+        watchers[i] = (struct watcher){.prober = prober,
+                                       .door = &prober->config->doors[i],
+                                       .counters = &prober->counters[i],
+                                       .turn = turn_of(prober, &prober->config->doors[i])};
+        CHECK(pthread_create(&watchers[i].thread, NULL, run, &watchers[i]) == 0);
+    }
+    return watchers;
+}
+
+static void join_watchers(const struct prober *prober, const struct watcher *watchers)
+{
+    for (uint32_t i = 0; i < prober->config->n_doors; i++)
+        CHECK(pthread_join(watchers[i].thread, NULL) == 0);
+}
+
+static lapse_result render(void *arg, struct buf *out)
+{
+    const struct prober *prober = arg;
+    struct exposition page = exposition_begin(out);
+    door_counters_write(prober->config, prober->counters, &page);
+    exposition_process(&page, lapse_version());
+    return exposition_end(&page);
+}
+
+static bool is_ready(void *arg, char line[METRICS_READINESS_SIZE])
+{
+    (void)arg;
+    (void)snprintf(line, METRICS_READINESS_SIZE, "ready");
+    return true;
+}
+
+/* Other threads have these signals blocked, too. */
+static void wait_for_signal(const sigset_t *signals)
+{
+    const struct timespec second = {.tv_sec = 1};
+    notify_ready();
+    while (sigtimedwait(signals, NULL, &second) < 0)
+        notify_watchdog();
+    notify_stopping();
+    log_info("stopping: grants of rounds that are under way are ended");
+}
+
+static void stop(struct prober *prober)
+{
+    CHECK(pthread_mutex_lock(&prober->lock) == 0);
+    prober->stopping = true;
+    CHECK(pthread_cond_broadcast(&prober->changed) == 0);
+    CHECK(pthread_mutex_unlock(&prober->lock) == 0);
+}
+
+lapse_result probe_run(const struct probe_config *config, struct lapse_error *error)
+{
+    sigset_t signals;
+    log_setup(config->cluster.log_level, config->cluster.log_format, STDERR_FILENO);
+    CHECK(sigemptyset(&signals) == 0 && sigaddset(&signals, SIGTERM) == 0 && sigaddset(&signals, SIGINT) == 0);
+    CHECK(pthread_sigmask(SIG_BLOCK, &signals, NULL) == 0);
+    struct prober *prober = prober_new(config);
+    struct metrics_port port = {.config = &config->cluster, .render = render, .is_ready = is_ready, .arg = prober};
+    lapse_result result = notify_check_support(error);
+    if (lapse_is_ok(result))
+        result = metrics_port_start(&port, error);
+    if (lapse_is_ok(result)) {
+        struct watcher *watchers = start_watchers(prober, watch_door);
+        wait_for_signal(&signals);
+        stop(prober);
+        join_watchers(prober, watchers);
+        metrics_port_stop(&port);
+        free(watchers);
+    }
+    prober_free(prober);
+    return result;
+}
+
+/* ---- Once */
+
+static void print(const struct watcher *watcher)
+{
+    const struct round_result *result = &watcher->result;
+    const enum probe_verdict verdict = verdict_of(result);
+    FILE *out = watcher->prober->out;
+    if (verdict == PROBE_RIGHT)
+        (void)fprintf(out,
+                      "%s: right: it opened after %" PRId64 " ms, and closed %" PRId64 " ms after the revocation\n",
+                      watcher->door->name, result->opened_us / 1000, result->closed_us / 1000);
+    else
+        (void)fprintf(out, "%s: %s: %s\n", watcher->door->name, verdict == PROBE_FAULT ? "FAULT" : "NOT KNOWN",
+                      result->finding);
+    (void)fflush(out);
+}
+
+/* The cluster takes a door's next report after LIMIT_DOOR_REPORT_MS. This one waits for that: a grant that is in no report looks
+ * as if somebody else had used the prober's certificate. */
+static void report_once(struct watcher *watcher)
+{
+    struct lapse_error error;
+    const int64_t until_ms = clock_boot_ms() + LIMIT_DOOR_REPORT_MS + 1000;
+    lapse_result result = tell(watcher, &error);
+    while (!lapse_is_ok(result) && error.code == LAPSE_RESOURCE_EXHAUSTED && clock_boot_ms() < until_ms) {
+        (void)pause_for(watcher->prober, 500);
+        result = tell(watcher, &error);
+    }
+    if (!lapse_is_ok(result))
+        (void)fprintf(watcher->prober->out, "%s: this is not in the audit log: %s\n", watcher->door->name,
+                      error.message);
+}
+
+static void *go_once(void *arg)
+{
+    struct watcher *watcher = arg;
+    go_round(watcher, ROUND_REVOCATION);
+    door_hour_add(&watcher->hour, ROUND_REVOCATION, &watcher->result);
+    print(watcher);
+    report_once(watcher);
+    return NULL;
+}
+
+enum probe_verdict probe_once(const struct probe_config *config, FILE *out)
+{
+    enum probe_verdict worst = PROBE_RIGHT;
+    struct prober *prober = prober_new(config);
+    prober->out = out;
+    struct watcher *watchers = start_watchers(prober, go_once);
+    join_watchers(prober, watchers);
+    for (uint32_t i = 0; i < config->n_doors; i++) {
+        const enum probe_verdict verdict = verdict_of(&watchers[i].result);
+        worst = verdict > worst ? verdict : worst;
+    }
+    free(watchers);
+    prober_free(prober);
+    return worst;
+}

@@ -1,0 +1,104 @@
+#include "client/enforce/probe/tally.h"
+
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+
+/* ---- Since the start */
+
+void door_counters_add(struct door_counters *counters, enum round_end end, const struct round_result *result)
+{
+    atomic_fetch_add(&counters->rounds, 1);
+    atomic_fetch_add(&counters->unknown, result->unknown);
+    atomic_fetch_add(&counters->broken, result->broken);
+    atomic_fetch_add(&counters->bypasses, result->bypass);
+    atomic_fetch_add(&counters->left_behind, result->left_behind);
+    if (result->opened_us >= 0)
+        histogram_add(&counters->opened, result->opened_us);
+    if (result->closed_us >= 0)
+        histogram_add(&counters->closed[end], result->closed_us);
+    if (!result->unknown)
+        atomic_store(&counters->complete_ms, clock_wall_ms());
+}
+
+/* Names of doors have no character that would have to be escaped. */
+static const char *label(const struct probe_config *config, uint32_t door, const char *more, char out[128])
+{
+    (void)snprintf(out, 128, "door=\"%s\"%s", config->doors[door].name, more);
+    return out;
+}
+
+static void write_times(const struct probe_config *config, const struct door_counters *counters,
+                        struct exposition *page)
+{
+    static const char *const ends[] = {",end=\"revocation\"", ",end=\"deadline\""}; /* enum round_end */
+    char labels[128];
+    exposition_metric(page, "lapse_probe_opened_seconds", "histogram", "From a grant to when its door let somebody in");
+    for (uint32_t i = 0; i < config->n_doors; i++)
+        exposition_histogram(page, "lapse_probe_opened_seconds", label(config, i, "", labels), &counters[i].opened,
+                             100);
+    exposition_metric(page, "lapse_probe_closed_seconds", "histogram",
+                      "From a revocation, or a deadline, to when the door let nobody in");
+    for (uint32_t i = 0; i < config->n_doors; i++)
+        for (size_t end = 0; end < ARRAY_LEN(ends); end++)
+            exposition_histogram(page, "lapse_probe_closed_seconds", label(config, i, ends[end], labels),
+                                 &counters[i].closed[end], 100);
+}
+
+void door_counters_write(const struct probe_config *config, const struct door_counters *counters,
+                         struct exposition *page)
+{
+    static const struct {
+        const char *name, *type, *help;
+        size_t offset;
+    } rows[] = {
+#define COUNTER(member) offsetof(struct door_counters, member)
+        {"lapse_probe_rounds_total", "counter", "Rounds at a door", COUNTER(rounds)},
+        {"lapse_probe_unknown_total", "counter", "Rounds that couldn't find out what they had to", COUNTER(unknown)},
+        {"lapse_probe_broken_total", "counter", "Knocks that began after access was over, and were let in",
+         COUNTER(broken)},
+        {"lapse_probe_bypasses_total", "counter", "Rounds in which something opened without a grant",
+         COUNTER(bypasses)},
+        {"lapse_probe_left_behind_total", "counter", "Rounds that found a statement whose access had ended before",
+         COUNTER(left_behind)},
+#undef COUNTER
+    };
+    char labels[128];
+    for (size_t row = 0; row < ARRAY_LEN(rows); row++) {
+        exposition_metric(page, rows[row].name, rows[row].type, rows[row].help);
+        for (uint32_t i = 0; i < config->n_doors; i++) {
+            const void *member = (const char *)&counters[i] + rows[row].offset;
+            exposition_sample(page, rows[row].name, label(config, i, "", labels),
+                              (double)atomic_load((const _Atomic(uint64_t) *)member));
+        }
+    }
+    exposition_metric(page, "lapse_probe_last_complete_timestamp_seconds", "gauge",
+                      "When the last round ended that found out all; 0: none yet");
+    for (uint32_t i = 0; i < config->n_doors; i++)
+        exposition_sample(page, "lapse_probe_last_complete_timestamp_seconds", label(config, i, "", labels),
+                          (double)atomic_load(&counters[i].complete_ms) / 1000);
+    write_times(config, counters, page);
+}
+
+/* ---- By the hour */
+
+static void keep_longest(uint32_t *max_ms, int64_t took_us)
+{
+    const int64_t ms = (took_us + 999) / 1000;
+    if (took_us >= 0 && ms > *max_ms)
+        *max_ms = ms > UINT32_MAX ? UINT32_MAX : (uint32_t)ms;
+}
+
+void door_hour_add(struct door_hour *hour, enum round_end end, const struct round_result *result)
+{
+    hour->rounds += result->grants;
+    hour->unknown += result->unknown;
+    hour->broken += result->broken;
+    hour->bypasses += result->bypass;
+    hour->left_behind += result->left_behind;
+    keep_longest(&hour->opened_ms_max, result->opened_us);
+    keep_longest(end == ROUND_REVOCATION ? &hour->revoked_ms_max : &hour->expired_ms_max, result->closed_us);
+    if (round_has_fault(result))
+        (void)snprintf(hour->finding, sizeof hour->finding, "%s", result->finding);
+}

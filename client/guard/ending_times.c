@@ -1,3 +1,0 @@
-#include "client/guard/ending_times.h"
-
-struct histogram guard_ending_times, guard_confirming_times;

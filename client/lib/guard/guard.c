@@ -1,0 +1,793 @@
+/* A guard's life, and the turn of its thread. See guard_internal.h.
+ *
+ * Whatever happens, a message, a timer or a call from another thread, ends in look(), which always goes in one order:
+ *
+ *   publish a view          checks that begin now decide from it; what the cache dropped is out of sight already
+ *   acknowledge `received`
+ *   end sessions            on_end_session, for those whose grants ended, or are past their deadlines
+ *   acknowledge `enforced`  up to the oldest closing session, if the set of unverified sessions is committed
+ *   say the rest, and sleep until something is due */
+#include <openssl/rand.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/limits.h"
+#include "net/tls/tls.h"
+#include "proto/grant/identifiers.h"
+
+#define USE_SHARE_DEFAULT 1
+#define SESSION_END_MS_DEFAULT 2000u
+#define LOOK_AGAIN_MS 60000 /* at deadlines that are far away */
+#define DEREGISTER_MS 1000  /* how long lapse_guard_close waits for the stream to end */
+#define LATE_US 100000      /* a turn that is later was kept from the processor */
+#define TIMER_SLACK_MS 2    /* rounding */
+#define LONG_LEASE_MS 5000  /* from here on a link may be silent for longer than usual */
+
+_Static_assert(LAPSE_GUARD_HEAD_MAX == LIMIT_SIGNED_HEAD, "what is told can be kept");
+
+void guard_wake(struct lapse_guard *guard)
+{
+    (void)client_post(guard->client, &guard->look_task);
+}
+
+void guard_set_message(struct lapse_guard *guard, const char *message)
+{
+    pthread_mutex_lock(&guard->lock);
+    (void)snprintf(guard->message, sizeof guard->message, "%s", message);
+    pthread_mutex_unlock(&guard->lock);
+}
+
+/* ---- Publishing */
+
+static void view_release(struct guard_garbage *garbage)
+{
+    free(CONTAINER_OF(garbage, struct guard_view, garbage));
+}
+
+static struct guard_view *view_new(const struct lapse_guard *guard)
+{
+    struct guard_view *view = mem_calloc(1, sizeof *view);
+    view->state = guard->state;
+    view->cache = guard->cache;
+    view->locks = guard->lock_set;
+    view->domains = guard->domains;
+    view->members = guard->members;
+    view->settings = &guard->settings;
+    view->tally = guard->tally;
+    view->process = guard->process;
+    view->failed = guard->failed;
+    view->is_denied = guard->is_denied;
+    view->lease_expiry_us = guard->lease_expiry_us;
+    return view;
+}
+
+/* Lets checks that begin now decide from the guard's present state. They stop seeing entries that the cache has dropped
+ * before the guard says anything more to the cluster. */
+void guard_publish(struct lapse_guard *guard)
+{
+    if (guard_state_phase(&guard->state, guard_now_us(guard)) == GUARD_DECIDING)
+        guard->lease_expiry_us = guard->state.valid_until_us;
+    struct guard_view *old = atomic_exchange(&guard->view, view_new(guard));
+    guard_reaper_defer(guard->reaper, &old->garbage, view_release);
+    guard->changed_view = false;
+    pthread_mutex_lock(&guard->lock);
+    CHECK(pthread_cond_broadcast(&guard->changed) == 0);
+    pthread_mutex_unlock(&guard->lock);
+}
+
+static struct guard_domains *domains_new(const char *text)
+{
+    size_t len = strlen(text);
+    struct guard_domains *domains = mem_calloc(1, sizeof *domains + len + 1);
+    domains->len = len;
+    memcpy(domains->text, text, len);
+    return domains;
+}
+
+static void domains_release(struct guard_garbage *garbage)
+{
+    free(CONTAINER_OF(garbage, struct guard_domains, garbage));
+}
+
+void guard_publish_domains(struct lapse_guard *guard, const char *text)
+{
+    struct guard_domains *old = guard->domains;
+    if (strcmp(old->text, text) == 0)
+        return;
+    guard->domains = domains_new(text);
+    guard_publish(guard);
+    guard_reaper_defer(guard->reaper, &old->garbage, domains_release);
+}
+
+static bool has_removed_signer(void *arg, const struct lapse_guard_session *session)
+{
+    const struct lapse_guard *guard = arg;
+    return guard_is_signer_removed(&guard->members, session->login_signer);
+}
+
+/* Denies the logins that a former member has signed, and terminates their sessions. */
+static void on_membership(void *arg)
+{
+    struct lapse_guard *guard = arg;
+    const struct membership *membership = link_membership(guard->client->link);
+    const struct session_end end = {.reason = "SIGNER_REMOVED", .detail = ""};
+    struct guard_members members = {0};
+    for (uint32_t i = 0; i < membership->n_nodes; i++)
+        members.ids[i] = membership->nodes[i].id;
+    if (guard->closing || memcmp(&members, &guard->members, sizeof members) == 0)
+        return;
+    pthread_mutex_lock(&guard->lock);
+    guard->members = members;
+    const struct session_time now = guard_session_time(guard);
+    guard_sessions_end_those(&guard->sessions, has_removed_signer, guard, &end, &now);
+    pthread_mutex_unlock(&guard->lock);
+    guard_publish(guard);
+    guard_wake(guard);
+}
+
+static bool is_missing(void *arg, struct grant_id grant)
+{
+    const struct lapse_guard *guard = arg;
+    return guard_cache_get(guard->cache, grant) == NULL;
+}
+
+/* Whether the cache misses the session's grant, or one that the session has left. Either has ended unseen, perhaps
+ * because it was revoked. */
+static bool is_without_grant(void *arg, const struct lapse_guard_session *session)
+{
+    const struct session_tie *tie = SLIST_FIRST(&session->ties);
+    while (tie != NULL && !is_missing(arg, tie->group->grant))
+        tie = SLIST_NEXT(tie, in_session);
+    return tie != NULL || is_missing(arg, session->group->grant);
+}
+
+static bool is_locked(void *arg, const struct lapse_guard_session *session)
+{
+    const struct lapse_guard *guard = arg;
+    return guard_lock_set_denies(guard->lock_set, &session->query);
+}
+
+/* Ends the sessions that a new lock denies. The caller holds the lock under which sessions begin, so none is missed.
+ * Returns the old set, which the caller drops when the view is published. */
+static struct guard_lock_set *take_locks(struct lapse_guard *guard, uint64_t revision, uint64_t barrier,
+                                         const char *reason)
+{
+    const struct session_end end = {.reason = "LOCKED", .detail = reason, .revision = revision, .barrier = barrier};
+    const struct session_time now = guard_session_time(guard);
+    struct guard_lock_set *old = guard->lock_set;
+    guard->lock_set = guard_locks_set(guard->locks);
+    if (guard->lock_set != NULL)
+        guard_sessions_end_those(&guard->sessions, is_locked, guard, &end, &now);
+    return old;
+}
+
+static void drop_locks(struct lapse_guard *guard, struct guard_lock_set *old)
+{
+    if (old != NULL)
+        guard_reaper_defer(guard->reaper, &old->garbage, guard_lock_set_release);
+}
+
+void guard_publish_locks(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    pthread_mutex_lock(&guard->lock);
+    struct guard_lock_set *old = take_locks(guard, event->revision, event->barrier_id, event->lock.reason);
+    pthread_mutex_unlock(&guard->lock);
+    guard_publish(guard);
+    drop_locks(guard, old);
+}
+
+static void tell_gone(void *arg, struct grant_id id)
+{
+    const struct lapse_guard *guard = arg;
+    char grant[GRANT_ID_TEXT_SIZE];
+    grant_id_format(id, grant);
+    guard->callbacks.on_grant_gone(guard->arg, grant);
+}
+
+void guard_drop_told(struct lapse_guard *guard, struct guard_cache *told)
+{
+    if (told == NULL)
+        return;
+    if (guard->callbacks.on_grant_gone == NULL) {
+        guard_cache_retire(told);
+        return;
+    }
+    struct guard_former *former = mem_alloc(sizeof *former);
+    *former = (struct guard_former){guard->former, told};
+    guard->former = former;
+}
+
+void guard_request_evidence(struct lapse_guard *guard, bool needs_scan)
+{
+    if (guard->sessions.options.reports_exposures)
+        guard_exposures_request(&guard->sessions.exposures, guard->state.revision,
+                                needs_scan && guard->callbacks.on_scan != NULL);
+}
+
+void guard_swap_cache(struct lapse_guard *guard, uint64_t missing_since)
+{
+    const struct session_end end = {
+        .reason = "ENDED",
+        .detail = "the grant was revoked or has ended while the enforcement point was disconnected",
+        .revision = missing_since};
+    struct guard_cache *old = guard->cache;
+    struct guard_use *use;
+    guard_cache_share(guard->staging);
+    guard_locks_free(guard->locks);
+    guard->locks = guard->staging_locks;
+    guard->staging_locks = NULL;
+    pthread_mutex_lock(&guard->lock);
+    guard->cache = guard->staging;
+    guard->staging = NULL;
+    const struct session_time now = guard_session_time(guard);
+    guard_sessions_end_those(&guard->sessions, is_without_grant, guard, &end, &now);
+    struct guard_lock_set *old_locks = take_locks(guard, missing_since, 0, "");
+    if (missing_since == 1)
+        session_reports_repeat_starts(&guard->sessions);
+    guard_request_evidence(guard, true); /* an instance may have ended meanwhile */
+    for (use = TAILQ_FIRST(&guard->uses); use != NULL; use = TAILQ_NEXT(use, entry))
+        use->ended = use->ended || is_missing(guard, use->grant);
+    pthread_mutex_unlock(&guard->lock);
+    guard_publish(guard);
+    guard_drop_told(guard, old);
+    /* The cache is whole again: the application hears which grants are gone. */
+    struct guard_former *former;
+    while ((former = guard->former) != NULL) {
+        guard_cache_each_missing(former->cache, guard->cache, tell_gone, guard);
+        guard_cache_retire(former->cache);
+        guard->former = former->next;
+        free(former);
+    }
+    drop_locks(guard, old_locks);
+}
+
+/* The sessions stay for now: the snapshot will tell which of them are still under a grant. */
+void guard_begin_anew(struct lapse_guard *guard, bool fenced)
+{
+    struct guard_cache *old = guard->cache, *empty = guard_cache_new(guard->reaper, guard->settings.grants_max);
+    guard_state_ended(&guard->state, fenced);
+    guard_batches_drop(guard);
+    CHECK(RAND_bytes(guard->instance, sizeof guard->instance) == 1);
+    guard_cache_share(empty);
+    guard_locks_free(guard->locks);
+    guard->locks = guard_locks_new();
+    pthread_mutex_lock(&guard->lock);
+    guard->cache = empty;
+    struct guard_lock_set *old_locks = take_locks(guard, 0, 0, "");
+    guard_uses_ended_all(guard);
+    guard_sessions_reset(&guard->sessions);
+    pthread_mutex_unlock(&guard->lock);
+    guard_publish(guard);
+    guard_drop_told(guard, old);
+    drop_locks(guard, old_locks);
+}
+
+/* ---- The turn */
+
+static void announce(struct lapse_guard *guard, int64_t now_us)
+{
+    enum lapse_guard_state state = guard_view_state(guard_view(guard), now_us);
+    char message[LAPSE_ERROR_MESSAGE_SIZE];
+    if (state == guard->told)
+        return;
+    pthread_mutex_lock(&guard->lock);
+    memcpy(message, guard->message, sizeof message);
+    pthread_mutex_unlock(&guard->lock);
+    guard->told = state;
+    if (guard->callbacks.on_state != NULL)
+        guard->callbacks.on_state(guard->arg, state, message);
+}
+
+static void call_sessions(struct lapse_guard *guard)
+{
+    struct lapse_guard_session *session;
+    enum session_call what;
+    pthread_mutex_lock(&guard->lock);
+    while ((session = guard_sessions_take_call(&guard->sessions, &what)) != NULL) {
+        const struct lapse_guard_callbacks *callbacks = &guard->callbacks;
+        char grant[GRANT_ID_TEXT_SIZE];
+        bool ends = what == SESSION_CALL_END;
+        char *detail = ends ? mem_strdup(session->detail) : NULL; /* the callback may free the session */
+        const struct lapse_guard_ending ending = {
+            .grant = grant,
+            .reason = ends ? session->reason : "EXPIRED",
+            .detail = ends ? detail : "",
+            .left_ms = ends ? 0 : session->end_ms - guard_session_time(guard).ms,
+            .revision = ends ? session->revision : 0,
+        };
+        grant_id_format(ends ? session->ended_grant : session->group->grant, grant);
+        guard->calling = session;
+        pthread_mutex_unlock(&guard->lock);
+        if (ends)
+            callbacks->on_end_session(guard->arg, session, &ending);
+        else if (what == SESSION_CALL_WARN)
+            callbacks->on_warn_session(guard->arg, session, &ending);
+        else if (callbacks->on_move_session != NULL)
+            callbacks->on_move_session(guard->arg, session, grant);
+        free(detail);
+        pthread_mutex_lock(&guard->lock);
+        guard->calling = NULL;
+        CHECK(pthread_cond_broadcast(&guard->changed) == 0);
+    }
+    pthread_mutex_unlock(&guard->lock);
+}
+
+struct session_time guard_session_time(const struct lapse_guard *guard)
+{
+    int64_t now_us = guard_now_us(guard);
+    struct guard_state clock = {.time_us = guard->clock.time_us, .time_at_us = guard->clock.at_us};
+    return (struct session_time){now_us, clock.time_us == 0 ? 0 : guard_state_time_ms(&clock, now_us)};
+}
+
+void guard_end_overdue(struct lapse_guard *guard)
+{
+    const struct session_time now = guard_session_time(guard);
+    guard_read_begin();
+    const struct session_end end = {.reason = guard_view_end_reason(guard_view(guard), now.us), .detail = ""};
+    guard_read_end();
+    if (end.reason != NULL)
+        guard_sessions_end_all(&guard->sessions, &end, &now);
+    guard_sessions_end_due(&guard->sessions, &now);
+}
+
+/* Ends sessions at their deadlines or without a lease, warns others, and reports those that have not ended in time. Returns when there is
+ * something to do again. */
+static int64_t look_at_sessions(struct lapse_guard *guard)
+{
+    pthread_mutex_lock(&guard->lock);
+    const struct session_time now = guard_session_time(guard);
+    const int64_t until_us = guard_view_sessions_until_us(guard_view(guard));
+    guard_end_overdue(guard);
+    int64_t overdue_us =
+        min_i64(guard_sessions_look(&guard->sessions, now.us), until_us > now.us ? until_us : INT64_MAX);
+    int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
+    pthread_mutex_unlock(&guard->lock);
+    if (due_ms == INT64_MAX)
+        return overdue_us;
+    /* Our bound of cluster time runs ahead a little: 49 for 48. */
+    int64_t left_ms = due_ms - now.ms < LOOK_AGAIN_MS ? due_ms - now.ms : LOOK_AGAIN_MS;
+    return min_i64(now.us + left_ms * 980, overdue_us);
+}
+
+/* Raises `enforced` as far as rule E2 allows (docs/decisions/0081-exposures.md), and starts a scan if one is due. */
+static void confirm_sessions(struct lapse_guard *guard)
+{
+    struct guard_sessions *sessions = &guard->sessions;
+    pthread_mutex_lock(&guard->lock);
+    sessions->received = guard->state.received;
+    const struct lapse_guard_session *oldest = TAILQ_FIRST(&sessions->ending);
+    guard_exposures_settle_scan(&sessions->exposures, oldest == NULL ? INT64_MAX : oldest->ending_us);
+    const uint64_t enforced = guard_exposures_confirmable(&sessions->exposures, guard_sessions_settled(sessions));
+    const bool starts_scan = guard->told == LAPSE_GUARD_DECIDING && !guard->is_flushing &&
+                             guard_exposures_start_scan(&sessions->exposures, guard->state.received);
+    if (guard->is_flushing)
+        CHECK(pthread_cond_broadcast(&guard->changed) == 0);
+    pthread_mutex_unlock(&guard->lock);
+    guard_state_enforce(&guard->state, enforced);
+    if (starts_scan)
+        guard->callbacks.on_scan(guard->arg);
+}
+
+static void on_timer(uv_timer_t *timer);
+
+static void arm(struct lapse_guard *guard, int64_t due_us)
+{
+    int64_t left_us = due_us - guard_now_us(guard);
+    uint64_t ms = left_us <= 0 ? 0 : (uint64_t)(left_us + 999) / 1000;
+    if (due_us == INT64_MAX)
+        uv_timer_stop(&guard->timer);
+    else
+        CHECK(uv_timer_start(&guard->timer, on_timer, ms, 0) == 0);
+}
+
+static void look(struct lapse_guard *guard)
+{
+    int64_t now_us = guard_now_us(guard);
+    /* And a little more, to read what has come meanwhile. */
+    if (now_us - LATE_US > guard->due_us)
+        guard->stream.late_us += now_us - guard->due_us + LATE_US;
+    if (guard->state.time_us != 0) /* nodes' new certificates have begun, also if this machine's clock is slow */
+        tls_set_latest(guard_state_time_ms(&guard->state, now_us));
+    if (guard->changed_view)
+        guard_publish(guard);
+    int64_t due_us = look_at_sessions(guard);
+    announce(guard, now_us);
+    guard_state_receive(&guard->state);
+    guard_speak_acks(guard, now_us);
+    call_sessions(guard);
+    confirm_sessions(guard);
+    due_us = min_i64(due_us, guard->state.valid_until_us > now_us ? guard->state.valid_until_us : INT64_MAX);
+    due_us = min_i64(due_us, guard_stream_doubt(guard, now_us));
+    due_us = min_i64(due_us, guard_speak(guard, now_us));
+    due_us = min_i64(due_us, guard_history_tell(guard, now_us));
+    /* The timer's clock stands still while the machine is suspended. */
+    int64_t armed_ms = (int64_t)uv_timer_get_due_in(&guard->timer);
+    if (due_us != guard->due_us || !uv_is_active((uv_handle_t *)&guard->timer) ||
+        armed_ms > (due_us - now_us) / 1000 + TIMER_SLACK_MS)
+        arm(guard, due_us);
+    guard->due_us = max_i64(due_us, now_us);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct lapse_guard *guard = timer->data;
+    if (!guard->closing)
+        look(guard);
+    else if (guard->stream.request != NULL && guard_now_us(guard) >= guard->close_by_us)
+        guard_stream_leave(guard, "the guard is closed");
+    else if (guard->stream.request != NULL)
+        arm(guard, guard->close_by_us);
+}
+
+static void run_look(struct client_task *task)
+{
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, look_task);
+    if (!guard->closing)
+        look(guard);
+}
+
+/* ---- Sessions that go on under another grant */
+
+/* Finds another grant in the cache that allows the session to go on, also while the cluster is not heard: a session
+ * goes on under its own grant then, too. A token stands for one grant only. */
+static bool find_grant(void *arg, const struct grant_query *query, int64_t time_ms, struct session_grant *grant)
+{
+    const struct lapse_guard *guard = arg;
+    if (query->token_sha256.len > 0)
+        return false;
+    struct guard_match match = guard_cache_find(guard->cache, query, time_ms);
+    if (match.entry == NULL || match.verdict != GRANT_ALLOWS || match.entry->max_uses > 0)
+        return false;
+    grant->deadline_ms = match.entry->deadline_ms;
+    CHECK(lapse_is_ok(grant_id_parse(slice_str(match.entry->id), &grant->id)));
+    return true;
+}
+
+/* A session that goes on under a grant uses it, unless sessions here say nothing of use. */
+static void on_moved(void *arg, struct grant_id grant, int64_t time_ms)
+{
+    const struct lapse_guard *guard = arg;
+    if (!guard->settings.misses_use)
+        guard_tally_add(guard->tally, grant, time_ms);
+}
+
+/* ---- Renewed certificates */
+
+static void run_reload(struct client_task *task)
+{
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, reload_task);
+    if (guard->closing)
+        return;
+    link_renew(guard->client->link);
+    guard_stream_leave(guard, "the certificate is read anew");
+    guard->pending.not_before_ms = 0;
+    client_look(guard->client);
+}
+
+lapse_result lapse_guard_reload(struct lapse_guard *guard, struct lapse_error *error)
+{
+    lapse_result result = guard_may_call(guard, false, error);
+    if (lapse_is_ok(result))
+        result = link_check_files(guard->client->link, error);
+    if (lapse_is_ok(result))
+        (void)client_post(guard->client, &guard->reload_task);
+    return result;
+}
+
+/* ---- Opening */
+
+static void run_start(struct client_task *task)
+{
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, start_task);
+    CHECK(uv_timer_init(client_thread_loop(guard->client->thread), &guard->timer) == 0);
+    guard->timer.data = guard;
+    guard->client->on_move = guard_stream_on_move;
+    guard->client->on_move_arg = guard;
+    /* Where there are many points their leases are long, and a node that returns needs longer to take them back. */
+    link_survey_after(guard->client->link, 3 * guard->settings.lease_ms);
+    client_wait(guard->client, &guard->pending);
+    look(guard);
+}
+
+/* What this kind of point needs, and for how long it may keep revocations waiting. */
+static lapse_result take_ends(struct guard_settings *settings, const struct lapse_guard_options *options,
+                              bool ends_sessions, struct lapse_error *error)
+{
+    bool always = options->ends == LAPSE_POINT_ENDS_ALWAYS;
+    settings->ends = options->ends;
+    const bool keeps_sessions = !options->end_sessions_when_stale && !always;
+    /* The cluster may attest an absence only after the sessions have ended, so `max_work_ms` implies a maximum. */
+    const uint32_t default_stale_ms = options->max_work_ms != 0 ? options->max_work_ms : LIMIT_MAX_STALE_MS;
+    settings->max_stale_ms = !keeps_sessions              ? 0
+                             : options->max_stale_ms != 0 ? options->max_stale_ms
+                                                          : default_stale_ms;
+    settings->max_work_ms = options->max_work_ms;
+    settings->session_end_ms = options->session_end_ms == 0 ? SESSION_END_MS_DEFAULT : options->session_end_ms;
+    settings->pause_ms = options->pause_ms;
+    if ((unsigned)options->ends > LAPSE_POINT_ENDS_ASKS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: %u is not a kind of enforcement point",
+                          (unsigned)options->ends);
+    if (options->ends != LAPSE_POINT_ENDS_NOTHING && !ends_sessions)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "ends: without on_end_session this point ends nothing");
+    if (options->max_work_ms != 0 &&
+        (options->max_work_ms < LIMIT_MAX_WORK_MS_MIN || options->max_work_ms > LIMIT_MAX_WORK_MS_MAX))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "max_work_ms must be 0, or between %u and %u",
+                          LIMIT_MAX_WORK_MS_MIN, LIMIT_MAX_WORK_MS_MAX);
+    if (options->max_stale_ms > (keeps_sessions ? LIMIT_MAX_STALE_MS : 0))
+        return lapse_fail(
+            error, LAPSE_INVALID_ARGUMENT,
+            "max_stale_ms must be at most %u, and 0 with end_sessions_when_stale or LAPSE_POINT_ENDS_ALWAYS",
+            LIMIT_MAX_STALE_MS);
+    if (options->pause_ms > LIMIT_POINT_PAUSE_MS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "pause_ms: at most %u", LIMIT_POINT_PAUSE_MS);
+    if (always && settings->session_end_ms > LIMIT_POINT_END_MS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "session_end_ms: at most %u, since revocations wait for it when this point is silent",
+                          LIMIT_POINT_END_MS);
+    return lapse_ok();
+}
+
+static lapse_result take_options(struct guard_settings *settings, const struct lapse_guard_options *options,
+                                 bool ends_sessions, struct lapse_error *error)
+{
+    const struct slice id = slice_str(options->id), address = slice_str(options->address);
+    const struct slice advisory = slice_str(options->advisory);
+    if (id.len == 0 || !slice_to_cstr(id, settings->id, sizeof settings->id))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "id: 1 to %d bytes, for example edge-eu-1", LIMIT_POINT_ID);
+    settings->lease_ms = options->lease_ms == 0 ? LIMIT_LEASE_MS_DEFAULT : options->lease_ms;
+    if (settings->lease_ms < LIMIT_LEASE_MS_MIN || settings->lease_ms > LIMIT_LEASE_MS_MAX)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "lease_ms is not in %u to %u", LIMIT_LEASE_MS_MIN,
+                          LIMIT_LEASE_MS_MAX);
+    settings->grants_max = options->grants_max == 0 ? LIMIT_GUARD_GRANTS_DEFAULT : options->grants_max;
+    settings->misses_use = options->misses_use || advisory.len > 0;
+    settings->use_share = options->use_share == 0 ? USE_SHARE_DEFAULT : options->use_share;
+    lapse_result result = take_ends(settings, options, ends_sessions, error);
+    if (lapse_is_ok(result))
+        result = point_address_validate(address, error);
+    if (lapse_is_ok(result))
+        result = printable_validate(advisory, LIMIT_ADVISORY, "advisory", error);
+    if (!lapse_is_ok(result))
+        return result;
+    CHECK(slice_to_cstr(address, settings->address, sizeof settings->address));
+    CHECK(slice_to_cstr(advisory, settings->advisory, sizeof settings->advisory));
+    if (options->n_scope < 1 || options->n_scope > LIMIT_SCOPE_PATTERNS)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "scope: 1 to %d resources, paths or subtrees",
+                          LIMIT_SCOPE_PATTERNS);
+    for (; settings->n_scope < options->n_scope && lapse_is_ok(result); settings->n_scope++) {
+        const struct slice pattern = slice_str(options->scope[settings->n_scope]);
+        result = resource_validate(pattern, true, error);
+        if (lapse_is_ok(result))
+            CHECK(slice_to_cstr(pattern, settings->scope[settings->n_scope], sizeof settings->scope[0]));
+    }
+    return result;
+}
+
+static lapse_result take_locations(struct guard_settings *settings, const struct lapse_guard_options *options,
+                                   struct lapse_error *error)
+{
+    for (size_t i = 0; i < options->n_locations; i++) {
+        const struct slice pattern = slice_str(options->locations[i].pattern),
+                           name = slice_str(options->locations[i].name);
+        size_t k = 0;
+        while (k < settings->n_scope && !slice_equal(pattern, slice_str(settings->scope[k])))
+            k++;
+        if (k == settings->n_scope || name.len == 0)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "locations: each needs a pattern of the scope and a name");
+        lapse_result result = printable_validate(name, LIMIT_LOCATION_NAME, "locations", error);
+        if (!lapse_is_ok(result))
+            return result;
+        if (!location_append(&settings->locations, pattern, name))
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "locations: at most %u bytes in total", LIMIT_LOCATIONS);
+    }
+    return lapse_ok();
+}
+
+static void guard_init(struct lapse_guard *guard, const struct lapse_guard_callbacks *callbacks, void *arg)
+{
+    clock_condition_init(&guard->changed);
+    CHECK(pthread_mutex_init(&guard->lock, NULL) == 0);
+    if (callbacks != NULL)
+        guard->callbacks = *callbacks;
+    guard->arg = arg;
+    guard->process = guard_process();
+    guard_state_init(&guard->state);
+    guard_sessions_init(&guard->sessions,
+                        &(struct session_options){.awaited = guard->callbacks.on_end_session != NULL,
+                                                  .warned = guard->callbacks.on_warn_session != NULL,
+                                                  .reports_exposures = guard->settings.ends != LAPSE_POINT_ENDS_NOTHING,
+                                                  .advisory = guard->settings.advisory,
+                                                  .end_us = guard->settings.session_end_ms * 1000LL,
+                                                  .find = find_grant,
+                                                  .moved = on_moved,
+                                                  .arg = guard});
+    TAILQ_INIT(&guard->uses);
+    guard->tokens_us = guard_now_us(guard);
+    guard->tokens = LIMIT_GUARD_MESSAGES_PER_SECOND / 10;
+    guard->start_task.run = run_start;
+    guard->look_task.run = run_look;
+    guard->reload_task.run = run_reload;
+    guard->pending.ops = &guard_pending_ops;
+    guard->pending.deadline_ms = INT64_MAX;
+    guard->locks = guard_locks_new();
+    guard->refusals = guard_refusals_new();
+    guard->tally = guard_tally_new();
+    guard->domains = domains_new("");
+    CHECK(RAND_bytes(guard->instance, sizeof guard->instance) == 1);
+    CHECK(RAND_bytes(guard->process_id, sizeof guard->process_id) == 1);
+    guard_batches_init(guard);
+}
+
+/* Its thread has ended, or never began. */
+static void guard_free(struct lapse_guard *guard)
+{
+    guard_reaper_free(guard->reaper);
+    guard_cache_free(guard->staging);
+    struct guard_former *former = guard->former;
+    while (former != NULL) {
+        struct guard_former *next = former->next;
+        guard_cache_free(former->cache);
+        free(former);
+        former = next;
+    }
+    guard_cache_free(guard->cache);
+    guard_tally_free(guard->tally);
+    buf_free(&guard->batches.bytes);
+    buf_free(&guard->settings.locations);
+    guard_locks_free(guard->staging_locks);
+    guard_locks_free(guard->locks);
+    guard_refusals_free(guard->refusals);
+    guard_lock_set_free(guard->lock_set);
+    free(guard->domains);
+    guard_sessions_free(&guard->sessions);
+    free(atomic_load(&guard->view));
+    CHECK(pthread_mutex_destroy(&guard->lock) == 0 && pthread_cond_destroy(&guard->changed) == 0);
+    free(guard);
+}
+
+lapse_result guard_open_on(struct client_thread *thread, const struct lapse_guard_options *options,
+                           const struct lapse_guard_callbacks *callbacks, void *arg, struct lapse_guard **out,
+                           struct lapse_error *error)
+{
+    struct guard_settings settings = {0};
+    struct guard_head head = {0};
+    bool ends_sessions = callbacks != NULL && callbacks->on_end_session != NULL;
+    lapse_result result = take_options(&settings, options, ends_sessions, error);
+    if (lapse_is_ok(result) && options->head.len > 0 &&
+        !guard_head_read(slice_of(options->head.data, options->head.len), &head))
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "head: not what on_head has given; leave it out to accept "
+                            "whatever history the cluster has");
+    buf_init(&settings.locations, LIMIT_LOCATIONS);
+    if (lapse_is_ok(result))
+        result = take_locations(&settings, options, error);
+    if (!lapse_is_ok(result)) {
+        buf_free(&settings.locations);
+        return result;
+    }
+    size_t size = (sizeof(struct lapse_guard) + 63) / 64 * 64;
+    struct lapse_guard *guard = aligned_alloc(64, size);
+    CHECK(guard != NULL);
+    memset(guard, 0, size);
+    guard->settings = settings;
+    guard->lease_ms = settings.lease_ms;
+    guard->head = head;
+    guard_init(guard, callbacks, arg);
+    guard_history_begin(guard, options->history, &head);
+    result = guard_reaper_new(&guard->reaper, error);
+    struct lapse_client_options client = options->client;
+    /* Its own pings come before: a long lease is there to cost little. */
+    if (client.keepalive_ms == 0 && settings.lease_ms > LONG_LEASE_MS)
+        client.keepalive_ms = settings.lease_ms / 5 * 2;
+    if (lapse_is_ok(result))
+        result = client_new_on(thread, &client, &guard->client, error);
+    if (!lapse_is_ok(result)) {
+        guard_free(guard);
+        return result;
+    }
+    link_confirm_nodes(guard->client->link);
+    guard->client->on_membership = on_membership;
+    guard->client->on_membership_arg = guard;
+    guard->cache = guard_cache_new(guard->reaper, settings.grants_max);
+    guard_cache_share(guard->cache);
+    atomic_store(&guard->view, view_new(guard));
+    (void)client_post(guard->client, &guard->start_task);
+    *out = guard;
+    return result;
+}
+
+lapse_result lapse_guard_open(const struct lapse_guard_options *options, const struct lapse_guard_callbacks *callbacks,
+                              void *arg, struct lapse_guard **out, struct lapse_error *error)
+{
+    return guard_open_on(NULL, options, callbacks, arg, out, error);
+}
+
+/* ---- Closing */
+
+static void on_timer_closed(uv_handle_t *handle)
+{
+    struct lapse_guard *guard = handle->data;
+    pthread_mutex_lock(&guard->lock);
+    guard->closed = true;
+    CHECK(pthread_cond_broadcast(&guard->changed) == 0);
+    pthread_mutex_unlock(&guard->lock);
+}
+
+void guard_finish(struct lapse_guard *guard)
+{
+    uv_close((uv_handle_t *)&guard->timer, on_timer_closed);
+}
+
+static void run_close(struct client_task *task)
+{
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, close_task);
+    guard->closing = true;
+    guard->history_due_us = 0;
+    (void)guard_history_tell(guard, guard_now_us(guard));
+    pthread_mutex_lock(&guard->lock);
+    const bool leaves_work = guard->sessions.n > 0 || !TAILQ_EMPTY(&guard->sessions.exposures.entries);
+    pthread_mutex_unlock(&guard->lock);
+    guard_begin_anew(guard, false);
+    client_wait_end(guard->client, &guard->pending);
+    if (guard->stream.request == NULL) {
+        guard_finish(guard);
+    } else if (guard->stream.admitted && guard->stream.fault.code == LAPSE_OK) {
+        guard_deregister(guard, leaves_work);
+        guard->close_by_us = guard_now_us(guard) + DEREGISTER_MS * 1000LL;
+        arm(guard, guard->close_by_us);
+    } else {
+        guard_stream_leave(guard, "the guard is closed");
+    }
+}
+
+static bool is_abandoned(void *arg, const struct lapse_guard_session *session)
+{
+    (void)arg;
+    return session->is_abandoned;
+}
+
+static bool is_flushed(const struct lapse_guard *guard)
+{
+    const struct guard_sessions *sessions = &guard->sessions;
+    return sessions->n_reports == 0 && TAILQ_EMPTY(&sessions->calls) &&
+           sessions->exposures.committed.version == sessions->exposures.version;
+}
+
+static bool may_flush(const struct lapse_guard *guard)
+{
+    guard_read_begin();
+    const struct guard_view *view = guard_view(guard);
+    const bool may_connect = !view->state.fenced && !view->failed;
+    guard_read_end();
+    return may_connect;
+}
+
+void lapse_guard_close(struct lapse_guard *guard)
+{
+    if (guard == NULL || guard_is_forked(guard))
+        return;
+    CHECK(!client_is_own_thread(guard->client));
+    const struct timespec until = clock_moment_after(LIMIT_USE_CLOSE_MS);
+    /* No later process can know the abandoned sessions, so they become exposures now. */
+    pthread_mutex_lock(&guard->lock);
+    const struct session_time now = guard_session_time(guard);
+    const struct session_end end = {.reason = "STALE", .detail = ""};
+    guard_sessions_end_those(&guard->sessions, is_abandoned, NULL, &end, &now);
+    guard->is_flushing = true;
+    pthread_mutex_unlock(&guard->lock);
+    guard_batches_send_last(guard);
+    pthread_mutex_lock(&guard->lock);
+    for (int waited = 0; waited == 0 && !is_flushed(guard) && may_flush(guard);)
+        waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
+    pthread_mutex_unlock(&guard->lock);
+    guard->close_task.run = run_close;
+    (void)client_post(guard->client, &guard->close_task);
+    pthread_mutex_lock(&guard->lock);
+    while (!guard->closed)
+        CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
+    pthread_mutex_unlock(&guard->lock);
+    lapse_client_free(guard->client);
+    guard_free(guard);
+}

@@ -1,0 +1,306 @@
+/* What other threads ask a guard beside checks: waiting, sessions, how it stands. */
+#include <errno.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/minmax.h"
+#include "client/lib/guard/ending_times.h"
+#include "client/lib/guard/guard_internal.h"
+#include "proto/grant/identifiers.h"
+
+#define FORKED "this process was forked from the guard's: fork first, then open a guard in each child"
+
+lapse_result guard_may_call(const struct lapse_guard *guard, bool waits, struct lapse_error *error)
+{
+    if (guard_is_forked(guard))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, FORKED);
+    if (waits && client_is_own_thread(guard->client))
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "from a callback it would wait for itself");
+    return lapse_ok();
+}
+
+/* ---- Waiting */
+
+static enum lapse_guard_state state_now(const struct lapse_guard *guard)
+{
+    guard_read_begin();
+    enum lapse_guard_state state = guard_view_state(guard_view(guard), guard_now_us(guard));
+    guard_read_end();
+    return state;
+}
+
+static uint64_t revision_now(const struct lapse_guard *guard)
+{
+    guard_read_begin();
+    const struct guard_view *view = guard_view(guard);
+    uint64_t revision = view->state.complete ? view->state.revision : 0;
+    guard_read_end();
+    return revision;
+}
+
+lapse_result lapse_guard_wait_ready(struct lapse_guard *guard, uint32_t timeout_ms, struct lapse_error *error)
+{
+    lapse_result result = guard_may_call(guard, true, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const struct timespec until = clock_moment_after(timeout_ms);
+    enum lapse_guard_state state;
+    int waited = 0; /* each change of the view ends it */
+    pthread_mutex_lock(&guard->lock);
+    while ((state = state_now(guard)) != LAPSE_GUARD_DECIDING && state != LAPSE_GUARD_FENCED && waited != ETIMEDOUT)
+        waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
+    if (state != LAPSE_GUARD_DECIDING)
+        result = lapse_fail(error, LAPSE_UNAVAILABLE, "the guard is %s after %u ms%s%s", lapse_guard_state_name(state),
+                            timeout_ms, guard->message[0] == '\0' ? "" : ": ", guard->message);
+    pthread_mutex_unlock(&guard->lock);
+    return result;
+}
+
+lapse_result lapse_guard_wait_revision(struct lapse_guard *guard, uint64_t revision, uint32_t timeout_ms,
+                                       struct lapse_error *error)
+{
+    lapse_result result = guard_may_call(guard, true, error);
+    if (!lapse_is_ok(result))
+        return result;
+    const struct timespec until = clock_moment_after(timeout_ms);
+    uint64_t now;
+    int waited = 0;
+    pthread_mutex_lock(&guard->lock);
+    while ((now = revision_now(guard)) < revision && waited != ETIMEDOUT)
+        waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
+    pthread_mutex_unlock(&guard->lock);
+    if (now >= revision)
+        return result;
+    return lapse_fail(error, LAPSE_DEADLINE_EXCEEDED, "the guard has revision %llu after %u ms, not %llu",
+                      (unsigned long long)now, timeout_ms, (unsigned long long)revision);
+}
+
+/* ---- Sessions */
+
+static lapse_result begin(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                          struct grant_id named, struct lapse_guard_decision *decision,
+                          struct lapse_guard_session **out, struct lapse_error *error)
+{
+    struct guard_question question;
+    struct lapse_guard_decision decided;
+    struct lapse_guard_session *session = NULL;
+    /* Under the lock, with the cache and the locks of this moment, which may not be published yet: so no end comes in
+     * between, and none that is being taken is missed. */
+    int64_t now_us = guard_now_us(guard);
+    guard_read_begin();
+    struct guard_view view = *guard_view(guard);
+    view.cache = guard->cache;
+    view.locks = guard->lock_set;
+    view.members = guard->members;
+    const struct guard_entry *entry =
+        options->grant == NULL ? guard_decide(&view, &options->query, now_us, &question, &decided)
+                               : guard_decide_under(&view, &options->query, named, now_us, &question, &decided);
+    guard_read_end();
+    const bool adopts_denied = options->adopts && !decided.permit &&
+                               guard_view_state(&view, now_us) == LAPSE_GUARD_DECIDING &&
+                               strcmp(decided.verdict, "BAD_VALUE") != 0;
+    if (decided.permit || adopts_denied) {
+        const struct session_time now = guard_session_time(guard);
+        const struct session_terms terms = {.query = &question.query,
+                                            .description = options->description == NULL ? "" : options->description,
+                                            .data = options->data,
+                                            .login_signer = options->query.login_signer,
+                                            .stays = options->stays,
+                                            .unrecorded = options->unrecorded || adopts_denied};
+        struct session_grant grant = {.id = named};
+        if (adopts_denied)
+            entry = guard_cache_get(guard->cache, named);
+        else
+            CHECK(lapse_is_ok(grant_id_parse(slice_str(entry->id), &grant.id)));
+        grant.deadline_ms = entry != NULL ? entry->deadline_ms : now.ms;
+        session = guard_sessions_begin(&guard->sessions, &grant, &terms, now.ms);
+        if (session == NULL)
+            return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "too many sessions are open or still to be reported");
+        session->guard = guard;
+        if (adopts_denied)
+            guard_sessions_end_one(&guard->sessions, session,
+                                   strcmp(decided.verdict, "LOCKED") == 0 ? "LOCKED" : "ENDED", &now);
+    }
+    *decision = decided;
+    *out = session;
+    return lapse_ok();
+}
+
+lapse_result lapse_guard_session_begin(struct lapse_guard *guard, const struct lapse_guard_session_options *options,
+                                       struct lapse_guard_decision *decision, struct lapse_guard_session **session,
+                                       struct lapse_error *error)
+{
+    struct grant_id grant = {{0}};
+    lapse_result result = guard_may_call(guard, false, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (options->grant != NULL && !lapse_is_ok(grant_id_parse(slice_str(options->grant), &grant)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grant: not the id of a grant");
+    if (options->adopts && (options->grant == NULL || guard->callbacks.on_end_session == NULL))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "adopts: requires `grant` and the callback on_end_session");
+    if (options->query.identifies && options->query.token_sha256.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "identifies: without a token there is no grant for a session");
+    result = printable_validate(slice_str(options->description), LIMIT_SESSION_DESCRIPTION, "description", error);
+    if (!lapse_is_ok(result))
+        return result;
+    pthread_mutex_lock(&guard->lock);
+    int64_t due_ms = guard_sessions_due_ms(&guard->sessions);
+    result = begin(guard, options, grant, decision, session, error);
+    bool sooner = guard_sessions_due_ms(&guard->sessions) < due_ms;
+    pthread_mutex_unlock(&guard->lock);
+    if (!lapse_is_ok(result))
+        return result;
+    guard_decided(guard, &options->query, decision);
+    /* Unrecorded ones come with every request, so the guard's thread is left alone. */
+    if (*session != NULL && (sooner || !options->unrecorded || options->adopts))
+        guard_wake(guard);
+    return result;
+}
+
+void *lapse_guard_session_data(const struct lapse_guard_session *session)
+{
+    return session->data;
+}
+
+/* The guard's thread may not have seen yet that its time is over: then what it would do is done here. */
+bool lapse_guard_session_may_pass(struct lapse_guard_session *session)
+{
+    struct lapse_guard *guard = session->guard;
+    int64_t now_us = guard_now_us(guard);
+    if (guard_is_forked(guard))
+        return false;
+    guard_read_begin();
+    const struct guard_view *view = guard_view(guard);
+    bool in_time = guard_state_time_ms(&view->state, now_us) < atomic_load(&session->until_ms) &&
+                   guard_view_end_reason(view, now_us) == NULL;
+    guard_read_end();
+    if (in_time || atomic_load(&session->until_ms) == 0)
+        return in_time;
+    pthread_mutex_lock(&guard->lock);
+    guard_end_overdue(guard);
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+    return atomic_load(&session->until_ms) != 0;
+}
+
+void lapse_guard_session_get_status(struct lapse_guard_session *session, struct lapse_guard_session_status *status)
+{
+    struct lapse_guard *guard = session->guard;
+    *status = (struct lapse_guard_session_status){.end_reason = "FAILED"};
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    status->end_reason = session->reason;
+    if (session->reason == NULL) {
+        const int64_t left_ms =
+            guard_sessions_last_deadline_ms(&guard->sessions, session) - guard_session_time(guard).ms;
+        status->left_ms = max_i64(left_ms - left_ms / 49, 0); /* Our bound of cluster time advances 49 ms in 48. */
+    }
+    pthread_mutex_unlock(&guard->lock);
+}
+
+void lapse_guard_session_ended(struct lapse_guard_session *session, const struct lapse_guard_session_end *end)
+{
+    struct lapse_guard *guard = session->guard;
+    if (guard_is_forked(guard))
+        return;
+    struct lapse_guard_session *twin = end == NULL ? NULL : end->twin;
+    pthread_mutex_lock(&guard->lock);
+    while (guard->calling != NULL && (guard->calling == session || guard->calling == twin) &&
+           !client_is_own_thread(guard->client))
+        CHECK(pthread_cond_wait(&guard->changed, &guard->lock) == 0);
+    const struct session_time now = guard_session_time(guard);
+    if (session->phase != SESSION_OPEN)
+        histogram_add(&guard_ending_times, now.us - session->ending_us);
+    bool is_told = !session->unrecorded || session->phase != SESSION_OPEN || twin != NULL;
+    if (twin != NULL) {
+        session->barrier = twin->barrier = session->barrier != 0 ? session->barrier : twin->barrier;
+        guard_sessions_remove(&guard->sessions, twin, end, now.ms);
+    }
+    guard_sessions_remove(&guard->sessions, session, end, now.ms);
+    pthread_mutex_unlock(&guard->lock);
+    if (is_told)
+        guard_wake(guard);
+}
+
+void lapse_guard_session_failed(struct lapse_guard_session *session, const char *reason)
+{
+    struct lapse_guard *guard = session->guard;
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    guard_sessions_fail(&guard->sessions, session, reason);
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+}
+
+void lapse_guard_scan_complete(struct lapse_guard *guard)
+{
+    if (guard_is_forked(guard))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    guard_exposures_complete_scan(&guard->sessions.exposures, guard_now_us(guard));
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+}
+
+void lapse_guard_record_use(struct lapse_guard *guard, const char *grant)
+{
+    struct grant_id id;
+    if (guard_is_forked(guard) || !lapse_is_ok(grant_id_parse(slice_str(grant), &id)))
+        return;
+    pthread_mutex_lock(&guard->lock);
+    bool is_held = guard_cache_get(guard->cache, id) != NULL;
+    int64_t time_ms = guard_session_time(guard).ms;
+    pthread_mutex_unlock(&guard->lock);
+    if (is_held)
+        guard_tally_add(guard->tally, id, time_ms);
+}
+
+/* ---- How it stands */
+
+void lapse_guard_get_status(struct lapse_guard *guard, struct lapse_guard_status *status)
+{
+    static _Thread_local char message[LAPSE_ERROR_MESSAGE_SIZE], endpoint[LINK_ENDPOINT_SIZE];
+    *status = (struct lapse_guard_status){.message = message, .endpoint = endpoint};
+    int64_t now_us = guard_now_us(guard);
+    guard_read_begin();
+    const struct guard_view *view = guard_view(guard);
+    status->state = guard_view_state(view, now_us);
+    status->epoch = view->state.epoch;
+    status->revision = view->state.revision;
+    status->staleness_ms = guard_state_staleness_ms(&view->state, now_us);
+    status->valid_for_ms = guard_state_valid_for_ms(&view->state, now_us);
+    if (view->lease_expiry_us != 0 && guard_view_end_reason(view, now_us) == NULL)
+        status->sessions_valid_for_ms = (guard_view_sessions_until_us(view) - now_us) / 1000;
+    guard_read_end();
+    for (uint32_t i = 0; i < GUARD_PLACES; i++) {
+        status->checks_permitted += atomic_load_explicit(&guard->counts[i].permitted, memory_order_relaxed);
+        status->checks_denied += atomic_load_explicit(&guard->counts[i].denied, memory_order_relaxed);
+    }
+    if (guard_is_forked(guard)) {
+        (void)snprintf(message, sizeof message, "%s", FORKED);
+        return;
+    }
+    pthread_mutex_lock(&guard->lock);
+    /* Grants that found no place are denied: that has to be said before anything else. */
+    uint64_t refused = guard_cache_refused(guard->cache);
+    if (refused > 0)
+        (void)snprintf(message, LAPSE_ERROR_MESSAGE_SIZE,
+                       "%llu grants are denied since the cache holds at most %u: raise grants_max",
+                       (unsigned long long)refused, guard->settings.grants_max);
+    else
+        (void)snprintf(message, LAPSE_ERROR_MESSAGE_SIZE, "%s", guard->message);
+    memcpy(endpoint, guard->endpoint, sizeof endpoint);
+    status->grants = guard_cache_grants(guard->cache);
+    status->sessions = guard->sessions.n;
+    status->has_unreported_exposures =
+        guard->sessions.exposures.committed.version != guard->sessions.exposures.version ||
+        guard->sessions.exposures.committed.truncated;
+    status->resyncs = guard->resyncs;
+    status->reconnects = guard->reconnects;
+    status->registrations = guard->registrations;
+    status->history_refused = guard->history_refused;
+    status->is_locked = guard->is_locked;
+    pthread_mutex_unlock(&guard->lock);
+}

@@ -1,0 +1,157 @@
+/* Batches of use: when a guard makes one, and what becomes of it. On the guard's thread, behind all that is urgent.
+ *
+ *   IDLE --something is due, or it has been quiet for long--> COLLECTING --> a batch --sent--> answered --> IDLE
+ *                                                                              ^-- refused, or a new stream --'
+ *
+ * One batch is under way at a time, and is sent again with the same number until it is answered. So it is counted once.
+ * When the instance is over, nobody can say any more whether its batch was counted: it is dropped, and the cluster knows
+ * that this instance's record has a gap. */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "client/lib/guard/guard_internal.h"
+#include "client/limits.h"
+#include "proto/model.h"
+
+#define POLL_US 5000 /* for the reaper's thread */
+#define AGAIN_US_MIN 50000
+#define AGAIN_US_MAX 60000000
+
+/* Up to a quarter early, so that points that began together don't report together. */
+static int64_t quiet_until_us(const struct lapse_guard *guard, int64_t now_us)
+{
+    return now_us + LIMIT_USE_QUIET_MS * (1000LL - guard->instance[0]);
+}
+
+void guard_batches_init(struct lapse_guard *guard)
+{
+    buf_init(&guard->batches.bytes, LIMIT_OBJECT_BYTES);
+    guard->batches.quiet_us = quiet_until_us(guard, guard_now_us(guard));
+}
+
+void guard_batches_drop(struct lapse_guard *guard)
+{
+    struct guard_batches *batches = &guard->batches;
+    buf_free(&batches->bytes);
+    buf_init(&batches->bytes, LIMIT_OBJECT_BYTES);
+    batches->again_us = batches->pause_us = 0;
+    guard->stream.has_batch = false;
+}
+
+/* Cluster time that has surely come, or nearly so; 0: it isn't known. */
+static int64_t time_ms(const struct lapse_guard *guard, int64_t now_us)
+{
+    int64_t bound_ms = guard_state_time_ms(&guard->state, now_us);
+    return bound_ms == INT64_MAX ? 0 : bound_ms - guard->settings.pause_ms;
+}
+
+/* Returns when to go on; 0: a batch is made. */
+static int64_t make_batch(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_batches *batches = &guard->batches;
+    const int64_t now_ms = batches->is_closing ? INT64_MAX : now_us / 1000;
+    const bool has_to_speak = batches->is_closing || (now_us >= batches->quiet_us && !guard->settings.misses_use);
+    if (atomic_load(&guard->tally->is_collecting))
+        return now_us + POLL_US;
+    if (!batches->is_collected) {
+        if (now_us < batches->round_us)
+            return batches->was_busy ? batches->round_us : INT64_MAX;
+        batches->was_busy = guard_tally_has_work(guard->tally, now_ms);
+        batches->round_us = now_us + LIMIT_USE_PAUSE_MS_MIN * 1000LL / (batches->was_busy ? 1 : 4);
+        if (!batches->was_busy && !has_to_speak)
+            return INT64_MAX; /* the next ping looks again */
+        guard_tally_collect(guard->tally, guard->reaper, time_ms(guard, now_us));
+        batches->is_collected = true;
+        return now_us + POLL_US;
+    }
+    struct use_batch batch = {.sequence = batches->sequence + 1};
+    struct buf uses;
+    bool more = true;
+    buf_init(&uses, LIMIT_OBJECT_BYTES);
+    bool speaks =
+        guard_tally_take(guard->tally, now_ms, &uses, &batch, &more) && (uses.len > 0 || (has_to_speak && !more));
+    batches->is_collected = more && (batches->is_closing || now_us < batches->round_us);
+    if (speaks) {
+        struct wire_writer writer = wire_writer(&batches->bytes);
+        batches->is_last = batches->is_closing && !more;
+        batches->sequence++;
+        batches->quiet_us = quiet_until_us(guard, now_us);
+        batch.uses = buf_slice(&uses);
+        batch.lost_ms = max_i64(batch.lost_ms, batches->lost_ms);
+        batch.last = batches->is_last && !guard->settings.misses_use;
+        batch.through_ms = guard->settings.misses_use ? 0 : batch.through_ms;
+        use_batch_write(&writer, &batch);
+        CHECK(!writer.failed);
+    }
+    buf_free(&uses);
+    return speaks ? 0 : more ? now_us + POLL_US : batches->round_us;
+}
+
+int64_t guard_batches_next(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_batches *batches = &guard->batches;
+    if (guard->stream.has_batch || batches->is_over)
+        return INT64_MAX;
+    return batches->bytes.len > 0 ? batches->again_us : make_batch(guard, now_us);
+}
+
+static void finish(struct lapse_guard *guard)
+{
+    pthread_mutex_lock(&guard->lock);
+    guard->batches.is_over = true;
+    CHECK(pthread_cond_broadcast(&guard->changed) == 0);
+    pthread_mutex_unlock(&guard->lock);
+}
+
+bool guard_batches_result(struct lapse_guard *guard, const struct guard_write_result *result)
+{
+    struct guard_batches *batches = &guard->batches;
+    char id[LIMIT_REQUEST_ID + 1];
+    (void)snprintf(id, sizeof id, USE_BATCH_ID, (unsigned long long)batches->sequence);
+    if (!guard->stream.has_batch || strcmp(id, result->request_id) != 0)
+        return false;
+    const enum lapse_code code = (enum lapse_code)result->code;
+    const bool is_hopeless = code == LAPSE_PERMISSION_DENIED || code == LAPSE_INVALID_ARGUMENT;
+    guard->stream.has_batch = false;
+    if (is_hopeless)
+        batches->lost_ms = guard_session_time(guard).ms;
+    if (code == LAPSE_OK || is_hopeless) {
+        guard_batches_drop(guard);
+    } else { /* no leader, or too much use */
+        int64_t longest_us = batches->is_closing ? AGAIN_US_MIN : AGAIN_US_MAX;
+        batches->pause_us = min_i64(max_i64(2 * batches->pause_us, AGAIN_US_MIN), longest_us);
+        batches->again_us = guard_now_us(guard) + batches->pause_us;
+    }
+    bool may_pass = code == LAPSE_RESOURCE_EXHAUSTED || client_is_transient(code);
+    if (batches->is_closing && (code == LAPSE_OK ? batches->is_last : !may_pass))
+        finish(guard);
+    return true;
+}
+
+static void run_last(struct client_task *task)
+{
+    struct lapse_guard *guard = CONTAINER_OF(task, struct lapse_guard, batches.last_task);
+    struct guard_batches *batches = &guard->batches;
+    bool has_uses = batches->bytes.len > 0 || guard_tally_has_work(guard->tally, INT64_MAX) ||
+                    atomic_load(&guard->tally->is_collecting);
+    batches->is_closing = true;
+    batches->is_collected = false;
+    batches->round_us = batches->again_us = 0;
+    /* Between two streams it is worth waiting for the next one only if there is use to report. */
+    if (!guard->stream.admitted && (!has_uses || guard->state.fenced || guard->failed))
+        finish(guard);
+    guard_wake(guard);
+}
+
+void guard_batches_send_last(struct lapse_guard *guard)
+{
+    const struct timespec until = clock_moment_after(LIMIT_USE_CLOSE_MS);
+    int waited = 0;
+    guard->batches.last_task.run = run_last;
+    (void)client_post(guard->client, &guard->batches.last_task);
+    pthread_mutex_lock(&guard->lock);
+    while (!guard->batches.is_over && waited == 0)
+        waited = pthread_cond_timedwait(&guard->changed, &guard->lock, &until);
+    pthread_mutex_unlock(&guard->lock);
+}

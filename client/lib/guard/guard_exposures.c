@@ -1,0 +1,172 @@
+#include "client/lib/guard/guard_exposures.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "proto/model.h"
+
+/* Number of recent entries with which an abandoned session is compared. The calls of one grant end together. */
+#define DUPLICATES_WINDOW 32
+
+void guard_exposures_init(struct guard_exposures *exposures)
+{
+    *exposures = (struct guard_exposures){0};
+    TAILQ_INIT(&exposures->entries);
+    guard_exposures_reset(exposures);
+}
+
+static void free_entry(struct guard_exposures *exposures, struct unverified_entry *entry)
+{
+    TAILQ_REMOVE(&exposures->entries, entry, in_set);
+    buf_free(&entry->encoded);
+    free(entry);
+}
+
+void guard_exposures_free(struct guard_exposures *exposures)
+{
+    while (!TAILQ_EMPTY(&exposures->entries))
+        free_entry(exposures, TAILQ_FIRST(&exposures->entries));
+}
+
+/* The cluster assumes that an instance starts with version 1, which is the empty set. */
+void guard_exposures_reset(struct guard_exposures *exposures)
+{
+    exposures->version = TAILQ_EMPTY(&exposures->entries) ? 1 : 2;
+    exposures->committed = (struct exposure_report){.version = 1};
+    exposures->in_flight = (struct exposure_report){0};
+    exposures->wanted_revision = 0;
+    /* The next history may have lower revisions. A running scan completes, but proves nothing. */
+    exposures->scan.wanted = exposures->scan.started = exposures->scan.verified = 0;
+}
+
+/* --- The set --- */
+
+/* Returns true if every command that covers `session` also covers a recent abandoned entry. */
+static bool is_duplicate(const struct guard_exposures *exposures, const struct unverified_session *session)
+{
+    const struct unverified_entry *entry = TAILQ_LAST(&exposures->entries, unverified_entries);
+    for (int n = 0; entry != NULL && n < DUPLICATES_WINDOW;
+         n++, entry = TAILQ_PREV(entry, unverified_entries, in_set)) {
+        struct slice encoded = buf_slice(&entry->encoded);
+        struct unverified_session other;
+        if (entry->is_abandoned && unverified_session_next(&encoded, &other) &&
+            slice_equal(other.grants, session->grants) && slice_equal(other.subject, session->subject) &&
+            slice_equal(other.resource, session->resource) && slice_equal(other.presenter, session->presenter) &&
+            slice_equal(other.requester, session->requester) && slice_equal(other.login_key, session->login_key) &&
+            slice_equal(other.description, session->description))
+            return true;
+    }
+    return false;
+}
+
+struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, struct unverified_entry *entry,
+                                             const struct unverified_session *session)
+{
+    if (entry == NULL && session->abandoned && is_duplicate(exposures, session))
+        return NULL;
+    if (entry == NULL) {
+        entry = mem_calloc(1, sizeof *entry);
+        buf_init(&entry->encoded, LIMIT_EXPOSURE_REPORT_BYTES);
+        TAILQ_INSERT_TAIL(&exposures->entries, entry, in_set);
+    }
+    struct wire_writer writer = wire_writer(&entry->encoded);
+    buf_clear(&entry->encoded);
+    unverified_session_put(&writer, FIELD_EXPOSURE_REPORT_SESSIONS, session);
+    CHECK(!writer.failed);
+    entry->is_abandoned = session->abandoned;
+    entry->is_in_flight = false;
+    exposures->version++;
+    return session->abandoned ? NULL : entry;
+}
+
+void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry)
+{
+    free_entry(exposures, entry);
+    exposures->version++;
+}
+
+/* --- Evidence --- */
+
+void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan)
+{
+    exposures->wanted_revision = revision;
+    if (needs_scan)
+        exposures->scan.wanted = revision;
+}
+
+bool guard_exposures_start_scan(struct guard_exposures *exposures, uint64_t received)
+{
+    if (exposures->scan.phase != SCAN_IDLE || exposures->scan.started >= exposures->scan.wanted)
+        return false;
+    exposures->scan.phase = SCAN_RUNNING;
+    exposures->scan.started = received;
+    return true;
+}
+
+void guard_exposures_complete_scan(struct guard_exposures *exposures, int64_t now_us)
+{
+    if (exposures->scan.phase != SCAN_RUNNING)
+        return;
+    exposures->scan.phase = SCAN_COMPLETE;
+    exposures->scan.completed_us = now_us;
+}
+
+void guard_exposures_settle_scan(struct guard_exposures *exposures, int64_t closing_since_us)
+{
+    if (exposures->scan.phase != SCAN_COMPLETE || closing_since_us <= exposures->scan.completed_us)
+        return;
+    exposures->scan.phase = SCAN_IDLE;
+    exposures->scan.verified = exposures->scan.started;
+}
+
+/* --- Reports --- */
+
+uint64_t guard_exposures_confirmable(const struct guard_exposures *exposures, uint64_t settled)
+{
+    return exposures->committed.version == exposures->version ? settled : exposures->committed.revision;
+}
+
+int64_t guard_exposures_due_us(const struct guard_exposures *exposures, uint64_t settled)
+{
+    const struct exposure_report *committed = &exposures->committed;
+    const bool has_news = committed->version != exposures->version ||
+                          committed->scan_revision < exposures->scan.verified ||
+                          (committed->revision < exposures->wanted_revision && exposures->wanted_revision <= settled);
+    return has_news && exposures->in_flight.version == 0 ? exposures->retry_us : INT64_MAX;
+}
+
+void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, struct wire_writer *writer)
+{
+    struct exposure_report report = {
+        .version = exposures->version, .revision = settled, .scan_revision = exposures->scan.verified};
+    struct unverified_entry *entry;
+    struct buf sessions;
+    buf_init(&sessions, LIMIT_EXPOSURE_REPORT_BYTES);
+    TAILQ_FOREACH (entry, &exposures->entries, in_set) {
+        report.truncated =
+            report.truncated || !lapse_is_ok(buf_append(&sessions, entry->encoded.data, entry->encoded.len));
+        entry->is_in_flight = !report.truncated;
+    }
+    exposures->in_flight = report;
+    report.sessions = buf_slice(&sessions);
+    exposure_report_write(writer, &report);
+    buf_free(&sessions);
+}
+
+void guard_exposures_conclude(struct guard_exposures *exposures, bool is_committed, int64_t retry_us)
+{
+    if (is_committed && exposures->in_flight.version != 0) {
+        bool has_shrunk = false;
+        exposures->committed = exposures->in_flight;
+        for (struct unverified_entry *next, *entry = TAILQ_FIRST(&exposures->entries); entry != NULL; entry = next) {
+            next = TAILQ_NEXT(entry, in_set);
+            if (entry->is_abandoned && entry->is_in_flight) {
+                free_entry(exposures, entry);
+                has_shrunk = true;
+            }
+        }
+        exposures->version += has_shrunk && exposures->committed.truncated;
+    }
+    exposures->in_flight = (struct exposure_report){0};
+    exposures->retry_us = is_committed ? 0 : retry_us;
+}

@@ -1,0 +1,65 @@
+/* The set of unverified sessions that a guard reports to the cluster, and the evidence that it sends with the set
+ * (docs/decisions/0081-exposures.md, rules E1, E2 and E4). Pure: no I/O and no clock. Use it under the guard's lock.
+ *
+ * A revision is *settled* when every session that was closing at its arrival is terminated or in the set. */
+#ifndef LAPSE_CLIENT_LIB_GUARD_GUARD_EXPOSURES_H
+#define LAPSE_CLIENT_LIB_GUARD_GUARD_EXPOSURES_H
+
+#include <sys/queue.h>
+
+#include "proto/command/exposure.h"
+
+struct unverified_entry {
+    TAILQ_ENTRY(unverified_entry) in_set;
+    struct buf encoded; /* the field ExposureReport.sessions */
+    bool is_abandoned;  /* it leaves the set once it is committed */
+    bool is_in_flight;  /* the report in flight has it in this form */
+};
+
+enum scan_phase { SCAN_IDLE, SCAN_RUNNING, SCAN_COMPLETE };
+
+struct guard_exposures {
+    TAILQ_HEAD(unverified_entries, unverified_entry) entries; /* oldest first */
+    uint64_t version;
+    /* These reports have no `sessions`. A version of 0 means that there is no such report. */
+    struct exposure_report in_flight, committed;
+    int64_t retry_us;         /* no report is sent before this time */
+    uint64_t wanted_revision; /* an exposure may wait for a report that is settled up to here */
+    struct {
+        enum scan_phase phase;
+        uint64_t wanted, started, verified; /* revisions */
+        int64_t completed_us;
+    } scan;
+};
+
+void guard_exposures_init(struct guard_exposures *exposures);
+void guard_exposures_free(struct guard_exposures *exposures);
+/* Call it for a new instance, of which the cluster has no report. */
+void guard_exposures_reset(struct guard_exposures *exposures);
+
+/* Adds a session to the set, or replaces `entry` if that is not NULL. Copies the session. Returns the entry, or NULL for
+ * an abandoned session, which the set owns from now on. */
+struct unverified_entry *guard_exposures_put(struct guard_exposures *exposures, struct unverified_entry *entry,
+                                             const struct unverified_session *session);
+/* Removes and frees the entry of a session whose termination is verified. */
+void guard_exposures_remove(struct guard_exposures *exposures, struct unverified_entry *entry);
+/* Requests a report that is settled up to `revision`, and with `needs_scan` a scan that starts after that revision. */
+void guard_exposures_request(struct guard_exposures *exposures, uint64_t revision, bool needs_scan);
+
+/* Returns true if the application must start a scan now. `received` is the revision of the cache. */
+bool guard_exposures_start_scan(struct guard_exposures *exposures, uint64_t received);
+void guard_exposures_complete_scan(struct guard_exposures *exposures, int64_t now_us);
+/* A complete scan becomes evidence when the sessions that were closing at its completion have settled.
+ * `closing_since_us` is the start of the oldest closing session, or INT64_MAX. */
+void guard_exposures_settle_scan(struct guard_exposures *exposures, int64_t closing_since_us);
+
+/* Returns the revision that the guard may confirm as enforced (E2). */
+uint64_t guard_exposures_confirmable(const struct guard_exposures *exposures, uint64_t settled);
+/* Returns when a report is due, or INT64_MAX if none is. */
+int64_t guard_exposures_due_us(const struct guard_exposures *exposures, uint64_t settled);
+/* Writes the fields of an ExposureReport, which is in flight from now on. */
+void guard_exposures_write(struct guard_exposures *exposures, uint64_t settled, struct wire_writer *writer);
+/* Records the result of the report in flight. After a failure, the next report is due at `retry_us`. */
+void guard_exposures_conclude(struct guard_exposures *exposures, bool is_committed, int64_t retry_us);
+
+#endif

@@ -1,0 +1,117 @@
+/* Which history a guard believes, and what it keeps of that: docs/decisions/0033-points-and-restores.md.
+ *
+ * The rule is guard_state.c's. Here is what it needs: signatures, words for who has to act, and the application, which
+ * keeps for the next process what is known. */
+#include "base/check.h"
+#include "client/lib/guard/guard_internal.h"
+#include "net/pki/recovery_key.h"
+#include "proto/command/epoch.h"
+#include "proto/model.h"
+
+#define TELL_PAUSE_US 1000000 /* a busy cluster goes on with every event */
+
+static bool is_zero(const uint8_t bytes[32])
+{
+    static const uint8_t zero[32];
+    return memcmp(bytes, zero, sizeof zero) == 0;
+}
+
+void guard_history_begin(struct lapse_guard *guard, const struct lapse_guard_history *history,
+                         const struct guard_head *head)
+{
+    struct guard_known *known = &guard->state.known;
+    if (history != NULL) {
+        guard->history = *history;
+        *known = (struct guard_known){
+            .epoch = history->epoch, .revision = history->revision, .has_hash = !is_zero(history->hash)};
+        memcpy(known->hash, history->hash, sizeof known->hash);
+    }
+    /* Of a process that kept only that. */
+    if (known->epoch == 0 && head->len > 0)
+        *known = (struct guard_known){.epoch = head->epoch, .revision = head->revision};
+}
+
+/* ---- Judging */
+
+static void set_refused(struct lapse_guard *guard, bool refused)
+{
+    pthread_mutex_lock(&guard->lock);
+    guard->history_refused = refused;
+    pthread_mutex_unlock(&guard->lock);
+}
+
+void guard_history_lost(struct lapse_guard *guard)
+{
+    guard->failed = true;
+    set_refused(guard, true);
+    guard_begin_anew(guard, false);
+}
+
+static bool is_signed(const struct lapse_guard *guard, uint64_t epoch, struct lapse_bytes bytes)
+{
+    struct epoch_start start = {0};
+    struct slice key = slice_of(guard->history.recovery_key, sizeof guard->history.recovery_key);
+    if (is_zero(key.data) || !epoch_start_read(slice_of(bytes.data, bytes.len), &start) || start.epoch != epoch ||
+        start.hash.len != EPOCH_HASH_BYTES)
+        return false;
+    struct epoch_statement statement = {.cluster = start.cluster, .epoch = epoch, .revision = start.revision};
+    memcpy(statement.hash, start.hash.data, sizeof statement.hash);
+    return epoch_signature_verifies(&statement, start.signature, key);
+}
+
+bool guard_history_accept(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered)
+{
+    switch (guard_state_epoch(&guard->state, epoch, is_signed(guard, epoch, registered->epoch_start))) {
+    case GUARD_HISTORY_GOES_ON:
+        /* The first key is kept: whoever could change it could sign. */
+        if (is_zero(guard->history.recovery_key) &&
+            registered->recovery_key.len == sizeof guard->history.recovery_key) {
+            memcpy(guard->history.recovery_key, registered->recovery_key.data, registered->recovery_key.len);
+            guard->history_due_us = 0;
+        }
+        set_refused(guard, false);
+        return true;
+    case GUARD_HISTORY_ANEW:
+        guard_begin_anew(guard, false);
+        guard_stream_leave(guard, "the cluster was restored, and its recovery key has signed that: registering anew");
+        return false;
+    case GUARD_HISTORY_EARLIER:
+        guard_stream_leave(guard, "it is in an epoch that a restore has ended: stop the cluster's old nodes");
+        return false;
+    case GUARD_HISTORY_UNSIGNED:
+        break;
+    }
+    /* Short, because it is shown behind a state and an address. */
+    const char *why =
+        is_zero(guard->history.recovery_key)
+            ? "the cluster was restored, and this point knows no recovery key: look into it, then start the "
+              "point with --accept-new-history"
+            : "the cluster was restored, and its recovery key has not signed that: lapse cluster open "
+              "--recovery-key FILE";
+    guard_set_message(guard, why);
+    guard_history_lost(guard);
+    guard_stream_leave(guard, why);
+    return false;
+}
+
+/* ---- Keeping */
+
+int64_t guard_history_tell(struct lapse_guard *guard, int64_t now_us)
+{
+    const struct guard_known *known = &guard->state.known;
+    const struct lapse_guard_history *told = &guard->history;
+    bool is_told = known->epoch == told->epoch && known->revision == told->revision &&
+                   (!known->has_hash || memcmp(known->hash, told->hash, sizeof told->hash) == 0);
+    if (guard->callbacks.on_history == NULL || known->epoch == 0 || (is_told && guard->history_due_us != 0))
+        return INT64_MAX;
+    if (now_us < guard->history_due_us)
+        return guard->history_due_us;
+    guard->history.epoch = known->epoch;
+    guard->history.revision = known->revision;
+    memset(guard->history.hash, 0, sizeof guard->history.hash);
+    if (known->has_hash)
+        memcpy(guard->history.hash, known->hash, sizeof known->hash);
+    guard->history_due_us = now_us + TELL_PAUSE_US;
+    guard->callbacks.on_history(guard->arg, &guard->history);
+    return INT64_MAX;
+}

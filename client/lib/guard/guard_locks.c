@@ -1,0 +1,295 @@
+/* Locks by name, and the set that checks look at. See guard_locks.h.
+ *
+ * Whether a lock denies a query is decided by lock_denies (proto/grant/lock.h) and by nothing else; hashes only choose
+ * whom to ask. So what one lock can deny must have its hash: a path is known by itself and by each pattern above it. */
+#include "client/lib/guard/guard_locks.h"
+
+#include <stdlib.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/check.h"
+#include "client/lib/include/lapse.h"
+
+/* ---- What is known */
+
+struct known_lock {
+    enum lock_kind kind;
+    uint64_t revision;
+    uint32_t n_targets; /* The target and, for a subject, the person's other names. */
+    size_t targets_len;
+    char *targets; /* Stored after `name`; each one is terminated by NUL. */
+    char name[];
+};
+
+/* As in the store, the locks on logins and on leavers have separate limits. */
+enum quota { QUOTA_OPERATORS, QUOTA_LOGINS, QUOTA_LEAVERS, QUOTAS };
+static const uint32_t quota_limits[QUOTAS] = {LIMIT_LOCKS, LIMIT_LOGINS, LIMIT_LEAVERS};
+
+static enum quota quota_of(enum lock_kind kind, const char *name)
+{
+    return kind == LOCK_LOGIN ? QUOTA_LOGINS : lock_is_of_leaver(slice_str(name)) ? QUOTA_LEAVERS : QUOTA_OPERATORS;
+}
+
+struct guard_locks {
+    struct known_lock **known; /* sorted by name, like a snapshot */
+    uint32_t n, capacity, n_targets;
+    uint32_t n_in_quota[QUOTAS];
+    size_t text; /* bytes of all targets */
+};
+
+struct guard_locks *guard_locks_new(void)
+{
+    return mem_calloc(1, sizeof(struct guard_locks));
+}
+
+void guard_locks_free(struct guard_locks *locks)
+{
+    if (locks == NULL)
+        return;
+    for (uint32_t i = 0; i < locks->n; i++)
+        free(locks->known[i]);
+    free(locks->known);
+    free(locks);
+}
+
+uint32_t guard_locks_count(const struct guard_locks *locks)
+{
+    return locks->n;
+}
+
+/* Returns true if a lock has this name. Sets `*place` to its index, or to the index at which it belongs. */
+static bool find_lock(const struct guard_locks *locks, const char *name, uint32_t *place)
+{
+    uint32_t low = 0, high = locks->n;
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        if (strcmp(locks->known[middle]->name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    *place = low;
+    return low < locks->n && strcmp(locks->known[low]->name, name) == 0;
+}
+
+static void take_out(struct guard_locks *locks, uint32_t place)
+{
+    struct known_lock *lock = locks->known[place];
+    locks->n_targets -= lock->n_targets;
+    locks->n_in_quota[quota_of(lock->kind, lock->name)]--;
+    locks->text -= lock->targets_len;
+    memmove(locks->known + place, locks->known + place + 1, (--locks->n - place) * sizeof *locks->known);
+    free(lock);
+}
+
+static void put_in(struct guard_locks *locks, uint32_t place, struct known_lock *lock)
+{
+    ARRAY_GROW(locks->known, locks->n, locks->capacity);
+    memmove(locks->known + place + 1, locks->known + place, (locks->n++ - place) * sizeof *locks->known);
+    locks->known[place] = lock;
+    locks->n_targets += lock->n_targets;
+    locks->n_in_quota[quota_of(lock->kind, lock->name)]++;
+    locks->text += lock->targets_len;
+}
+
+static bool is_well_formed(const struct lapse_lock *lock)
+{
+    struct slice target = slice_str(lock->target);
+    if (*lock->name == '\0' || strlen(lock->name) > LIMIT_OBJECT_NAME)
+        return false;
+    if (lock->n_other_names > (lock->kind == LAPSE_LOCK_SUBJECT ? LIMIT_ACCOUNTS_PER_PERSON : 0))
+        return false;
+    for (size_t i = 0; i < lock->n_other_names; i++)
+        if (!lapse_is_ok(principal_validate(slice_str(lock->other_names[i]), "other_names", NULL)))
+            return false;
+    return lapse_is_ok(lock->kind == LAPSE_LOCK_RESOURCE ? resource_validate(target, true, NULL)
+                                                         : principal_validate(target, "target", NULL));
+}
+
+static struct known_lock *copy_lock(const struct lapse_lock *lock)
+{
+    size_t name_len = strlen(lock->name) + 1, targets_len = strlen(lock->target) + 1;
+    for (size_t i = 0; i < lock->n_other_names; i++)
+        targets_len += strlen(lock->other_names[i]) + 1;
+    struct known_lock *known = mem_alloc(sizeof *known + name_len + targets_len);
+    known->kind = (enum lock_kind)lock->kind;
+    known->revision = lock->revision;
+    known->n_targets = 1 + (uint32_t)lock->n_other_names;
+    known->targets_len = targets_len;
+    known->targets = known->name + name_len;
+    memcpy(known->name, lock->name, name_len);
+    char *at = known->targets;
+    for (uint32_t i = 0; i < known->n_targets; i++) {
+        const char *target = i == 0 ? lock->target : lock->other_names[i - 1];
+        size_t len = strlen(target) + 1;
+        memcpy(at, target, len);
+        at += len;
+    }
+    return known;
+}
+
+bool guard_locks_put(struct guard_locks *locks, const struct lapse_lock *lock)
+{
+    if (lock->kind != LAPSE_LOCK_SUBJECT && lock->kind != LAPSE_LOCK_RESOURCE && lock->kind != LAPSE_LOCK_LOGIN)
+        return true;
+    uint32_t place;
+    const bool is_known = find_lock(locks, lock->name, &place);
+    const enum quota quota = quota_of((enum lock_kind)lock->kind, lock->name);
+    if (!is_well_formed(lock) || (!is_known && locks->n_in_quota[quota] >= quota_limits[quota]))
+        return false;
+    if (is_known && locks->known[place]->revision > lock->revision)
+        return true;
+    if (is_known)
+        take_out(locks, place);
+    put_in(locks, place, copy_lock(lock));
+    return true;
+}
+
+void guard_locks_lift(struct guard_locks *locks, const char *name, uint64_t revision)
+{
+    uint32_t place;
+    if (find_lock(locks, name, &place) && locks->known[place]->revision <= revision)
+        take_out(locks, place);
+}
+
+/* ---- Hashes */
+
+enum { SALT_PRINCIPAL = 1, SALT_PATH, SALT_BELOW };
+
+static uint64_t hash_principal(struct slice principal)
+{
+    return XXH3_64bits_withSeed(principal.data, principal.len, SALT_PRINCIPAL);
+}
+
+static uint64_t hash_resource(struct slice resource)
+{
+    bool pattern = resource.data[resource.len - 1] == '*';
+    return XXH3_64bits_withSeed(resource.data, pattern ? resource.len - 1 : resource.len,
+                                pattern ? SALT_BELOW : SALT_PATH);
+}
+
+/* ---- The set */
+
+/* One target of a lock. A subject lock has one entry for each of the person's names. */
+struct guard_set_lock {
+    uint64_t hash;
+    enum lock_kind kind;
+    struct slice target;
+};
+
+static void add_target(struct guard_lock_set *set, enum lock_kind kind, struct slice target)
+{
+    uint64_t hash = kind == LOCK_RESOURCE ? hash_resource(target) : hash_principal(target);
+    set->locks[set->n++] = (struct guard_set_lock){hash, kind, target};
+    uint32_t slot = (uint32_t)hash & set->mask;
+    while (set->slots[slot] != 0)
+        slot = (slot + 1) & set->mask;
+    set->slots[slot] = set->n;
+}
+
+static void add(struct guard_lock_set *set, const struct known_lock *known, uint8_t **text)
+{
+    memcpy(*text, known->targets, known->targets_len);
+    for (uint32_t i = 0; i < known->n_targets; i++) {
+        const struct slice target = slice_str((const char *)*text);
+        add_target(set, known->kind, target);
+        *text += target.len + 1;
+    }
+}
+
+struct guard_lock_set *guard_locks_set(const struct guard_locks *locks)
+{
+    uint8_t *text;
+    if (locks->n == 0)
+        return NULL;
+    uint32_t slots = 8;
+    while (slots < locks->n_targets * 2)
+        slots *= 2;
+    size_t held = locks->n_targets * sizeof(struct guard_set_lock), found = slots * sizeof(uint32_t);
+    struct guard_lock_set *set = mem_calloc(1, sizeof *set + held + found + locks->text);
+    set->locks = (struct guard_set_lock *)(void *)(set + 1);
+    set->slots = (uint32_t *)(void *)((uint8_t *)set->locks + held);
+    set->mask = slots - 1;
+    text = (uint8_t *)set->slots + found;
+    for (uint32_t i = 0; i < locks->n; i++)
+        if (locks->known[i]->kind != LOCK_RESOURCE)
+            add(set, locks->known[i], &text);
+    set->n_named = set->n;
+    for (uint32_t i = 0; i < locks->n; i++)
+        if (locks->known[i]->kind == LOCK_RESOURCE)
+            add(set, locks->known[i], &text);
+    CHECK(set->n == locks->n_targets);
+    return set;
+}
+
+void guard_lock_set_free(struct guard_lock_set *set)
+{
+    free(set);
+}
+
+void guard_lock_set_release(struct guard_garbage *garbage)
+{
+    guard_lock_set_free(CONTAINER_OF(garbage, struct guard_lock_set, garbage));
+}
+
+/* ---- Looking */
+
+/* The lock has no end time here, because only an event lifts it. */
+static bool entry_denies(const struct guard_set_lock *held, const struct grant_query *query)
+{
+    return lock_denies(&(struct lock){.kind = held->kind, .target = held->target}, query, 0);
+}
+
+static bool denied_at(const struct guard_lock_set *set, uint64_t hash, const struct grant_query *query)
+{
+    uint32_t slot = (uint32_t)hash & set->mask;
+    for (; set->slots[slot] != 0; slot = (slot + 1) & set->mask) {
+        const struct guard_set_lock *held = &set->locks[set->slots[slot] - 1];
+        if (held->hash == hash && entry_denies(held, query))
+            return true;
+    }
+    return false;
+}
+
+static bool denied_by_name(const struct guard_lock_set *set, const struct grant_query *query)
+{
+    char key[2 * LOGIN_KEY_BYTES + 1] = "";
+    if (query->key.len == LOGIN_KEY_BYTES)
+        slice_to_hex(query->key, key);
+    return (*key != '\0' && denied_at(set, hash_principal(slice_str(key)), query)) ||
+           (query->subject.len > 0 && denied_at(set, hash_principal(query->subject), query)) ||
+           (query->spiffe_id.len > 0 && denied_at(set, hash_principal(query->spiffe_id), query)) ||
+           (query->requester.len > 0 && denied_at(set, hash_principal(query->requester), query));
+}
+
+/* By a lock on the path itself, or on a pattern above it. */
+static bool denied_by_path(const struct guard_lock_set *set, const struct grant_query *query)
+{
+    struct slice path = query->resource;
+    bool denied = denied_at(set, XXH3_64bits_withSeed(path.data, path.len, SALT_PATH), query);
+    for (size_t len = path.len; len > 0 && !denied; len--)
+        if (path.data[len - 1] == '/')
+            denied = denied_at(set, XXH3_64bits_withSeed(path.data, len, SALT_BELOW), query);
+    return denied || denied_at(set, XXH3_64bits_withSeed(path.data, 0, SALT_BELOW), query);
+}
+
+/* A subtree may also hold what is locked, anywhere below: all are looked at. No check asks for one. */
+static bool denied_by_subtree(const struct guard_lock_set *set, const struct grant_query *query)
+{
+    bool denied = false;
+    for (uint32_t i = set->n_named; i < set->n && !denied; i++)
+        denied = entry_denies(&set->locks[i], query);
+    return denied;
+}
+
+bool guard_lock_set_denies(const struct guard_lock_set *set, const struct grant_query *query)
+{
+    if (set->n_named > 0 && denied_by_name(set, query))
+        return true;
+    if (set->n == set->n_named || query->resource.len == 0)
+        return false;
+    return query->resource.data[query->resource.len - 1] == '*' ? denied_by_subtree(set, query)
+                                                                : denied_by_path(set, query);
+}

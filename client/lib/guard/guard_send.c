@@ -1,0 +1,359 @@
+/* Sends a guard's messages, in the order of urgency: acks, exposure reports, pings, session reports, uses, batches of use.
+ *
+ * A node limits the messages of one stream, so a token bucket counts them here. Acks, exposure reports and pings may use
+ * the last tokens. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "base/wire.h"
+#include "client/lib/guard/ending_times.h"
+#include "client/lib/guard/guard_internal.h"
+#include "client/lib/guard/limits.h"
+#include "proto/command/exposure.h"
+#include "proto/command/levels.h"
+#include "proto/lapse/v1/enforcement.pb.h"
+
+#define TOKENS_MAX (LIMIT_GUARD_MESSAGES_PER_SECOND / 10)
+#define TOKENS_LEFT_TO_ACKS 100
+#define PING_GAP_US 60000 /* a node takes 20 a second */
+#define REPORT_RETRY_US 100000
+#define REFUSALS_PAUSE_US 900000
+
+/* ---- Messages */
+
+void guard_registration(const struct lapse_guard *guard, struct buf *out)
+{
+    struct wire_writer writer = wire_writer(out);
+    const struct guard_settings *settings = &guard->settings;
+    size_t mark = wire_begin(&writer, lapse_v1_SubscribeRequest_registration_tag);
+    wire_put_bytes(&writer, lapse_v1_Registration_id_tag, slice_str(settings->id));
+    wire_put_bytes(&writer, lapse_v1_Registration_instance_tag, slice_of(guard->instance, sizeof guard->instance));
+    for (size_t i = 0; i < settings->n_scope; i++)
+        wire_put_bytes(&writer, lapse_v1_Registration_scope_tag, slice_str(settings->scope[i]));
+    wire_put_uint(&writer, lapse_v1_Registration_lease_ms_tag, settings->lease_ms);
+    if (guard->state.complete) {
+        wire_put_uint(&writer, lapse_v1_Registration_epoch_tag, guard->state.epoch);
+        wire_put_uint(&writer, lapse_v1_Registration_revision_tag, guard->state.revision);
+    }
+    wire_put_bytes(&writer, lapse_v1_Registration_head_tag, slice_of(guard->head.bytes, guard->head.len));
+    wire_put_uint(&writer, lapse_v1_Registration_ends_tag, settings->ends);
+    /* How much longer than its lease a revocation has to wait for this point when it is silent. */
+    wire_put_uint(&writer, lapse_v1_Registration_grace_ms_tag,
+                  settings->pause_ms + (settings->ends == LAPSE_POINT_ENDS_ALWAYS ? settings->session_end_ms : 0));
+    wire_put_bytes(&writer, lapse_v1_Registration_address_tag, slice_str(settings->address));
+    wire_put_uint(&writer, lapse_v1_Registration_level_tag, level_newest());
+    if (guard->state.known.epoch != 0) {
+        size_t inner = wire_begin(&writer, lapse_v1_Registration_known_tag);
+        wire_put_uint(&writer, lapse_v1_History_epoch_tag, guard->state.known.epoch);
+        wire_put_uint(&writer, lapse_v1_History_revision_tag, guard->state.known.revision);
+        if (guard->state.known.has_hash)
+            wire_put_bytes(&writer, lapse_v1_History_hash_tag,
+                           slice_of(guard->state.known.hash, sizeof guard->state.known.hash));
+        wire_end(&writer, inner);
+    }
+    wire_put_bytes(&writer, lapse_v1_Registration_process_tag, slice_of(guard->process_id, sizeof guard->process_id));
+    wire_put_bytes(&writer, lapse_v1_Registration_advisory_tag, slice_str(settings->advisory));
+    wire_put_bytes(&writer, REGISTRATION_LOCATIONS_TAG, buf_slice(&settings->locations));
+    wire_put_uint(&writer, lapse_v1_Registration_max_work_ms_tag, settings->max_work_ms);
+    wire_put_uint(&writer, lapse_v1_Registration_max_stale_ms_tag, settings->max_stale_ms);
+    wire_end(&writer, mark);
+    CHECK(!writer.failed);
+}
+
+/* A message that is being encoded. */
+struct message {
+    struct buf bytes;
+    struct wire_writer writer;
+    size_t mark;
+};
+
+/* `tag` selects a member of SubscribeRequest. */
+static void send_begin(struct message *message, uint32_t tag)
+{
+    buf_init(&message->bytes, LIMIT_MESSAGE_IN);
+    message->writer = wire_writer(&message->bytes);
+    message->mark = wire_begin(&message->writer, tag);
+}
+
+static void send_end(struct lapse_guard *guard, struct message *message)
+{
+    wire_end(&message->writer, message->mark);
+    CHECK(!message->writer.failed); /* all members have limits below the message's */
+    if (!grpc_request_send(guard->stream.request, buf_slice(&message->bytes)))
+        guard->stream.full = true;
+    buf_free(&message->bytes);
+    guard->tokens--;
+}
+
+/* For what can wait. */
+static bool may_send(const struct lapse_guard *guard)
+{
+    return guard->tokens > TOKENS_LEFT_TO_ACKS && !guard->stream.full;
+}
+
+/* ---- Acks */
+
+static void send_ack(struct lapse_guard *guard, uint64_t received, uint64_t enforced)
+{
+    struct message message;
+    send_begin(&message, lapse_v1_SubscribeRequest_ack_tag);
+    wire_put_uint(&message.writer, lapse_v1_Ack_received_tag, received);
+    wire_put_uint(&message.writer, lapse_v1_Ack_enforced_tag, enforced);
+    send_end(guard, &message);
+    guard->stream.received = received;
+    guard->stream.enforced = enforced;
+    if (guard->stream.unconfirmed_us != 0 && enforced >= guard->state.revision) {
+        histogram_add(&guard_confirming_times, guard_now_us(guard) - guard->stream.unconfirmed_us);
+        guard->stream.unconfirmed_us = 0;
+    }
+}
+
+/* All that is not confirmed yet are marks of pongs: the next ping does that. */
+static bool is_quiet(const struct lapse_guard *guard)
+{
+    const struct guard_stream *stream = &guard->stream;
+    return stream->enforced != 0 && stream->enforced == stream->received && stream->enforced >= stream->awaited;
+}
+
+static bool acks_due(const struct lapse_guard *guard)
+{
+    return !is_quiet(guard) &&
+           (guard->state.received != guard->stream.received || guard->state.enforced != guard->stream.enforced);
+}
+
+static bool can_speak(const struct lapse_guard *guard)
+{
+    const struct guard_stream *stream = &guard->stream;
+    return stream->request != NULL && stream->admitted && !stream->half_closed && stream->fault.code == LAPSE_OK;
+}
+
+/* What the cache holds means nothing to a node that is about to send another history. */
+static bool can_confirm(const struct lapse_guard *guard)
+{
+    return guard->stream.settled && guard->state.complete && !guard->state.resyncing;
+}
+
+void guard_speak_acks(struct lapse_guard *guard, int64_t now_us)
+{
+    int64_t gained = (now_us - guard->tokens_us) * LIMIT_GUARD_MESSAGES_PER_SECOND / 1000000;
+    if (gained > 0) {
+        guard->tokens_us = now_us;
+        guard->tokens = guard->tokens + gained < TOKENS_MAX ? guard->tokens + gained : TOKENS_MAX;
+    }
+    if (!can_speak(guard) || !can_confirm(guard) || guard->tokens <= 0)
+        return;
+    if (acks_due(guard))
+        send_ack(guard, guard->state.received, guard->state.enforced);
+}
+
+/* ---- Pings */
+
+static int64_t ping(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_stream *stream = &guard->stream;
+    int64_t due_us = stream->ping_due_us;
+    if (due_us < stream->pinged_us + PING_GAP_US)
+        due_us = stream->pinged_us + PING_GAP_US;
+    if (now_us < due_us)
+        return due_us;
+    uint64_t confirmed = can_confirm(guard) ? stream->enforced : 0;
+    if (confirmed != 0 && is_quiet(guard))
+        confirmed = guard->state.enforced;
+    struct message message;
+    send_begin(&message, lapse_v1_SubscribeRequest_ping_tag);
+    int64_t sent_us = guard_now_us(guard);
+    wire_put_uint(&message.writer, lapse_v1_Ping_sequence_tag, guard_state_ping(&guard->state, sent_us));
+    wire_put_uint(&message.writer, lapse_v1_Ping_confirmed_tag, confirmed);
+    send_end(guard, &message);
+    stream->pinged_us = sent_us;
+    /* A tenth early or late, so that points don't ping in step. */
+    int64_t third = (int64_t)guard->lease_ms * 1000 / 3;
+    uint32_t spread = (uint32_t)(guard->state.next_ping * 2654435761u ^ (uint32_t)guard->stream.opened_us);
+    stream->ping_due_us = sent_us + third - third / 10 + spread % (third / 5);
+    return stream->ping_due_us;
+}
+
+/* ---- Sessions */
+
+/* Returns when a report is due. Under the lock. */
+static int64_t send_exposures(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_exposures *exposures = &guard->sessions.exposures;
+    const uint64_t settled = guard_sessions_settled(&guard->sessions);
+    const int64_t due_us = can_confirm(guard) ? guard_exposures_due_us(exposures, settled) : INT64_MAX;
+    if (due_us > now_us || guard->tokens <= 0)
+        return max_i64(due_us, now_us + 1000);
+    struct message message;
+    send_begin(&message, lapse_v1_SubscribeRequest_exposures_tag);
+    guard_exposures_write(exposures, settled, &message.writer);
+    send_end(guard, &message);
+    return INT64_MAX;
+}
+
+/* Returns when more reports can be sent. Under the lock. */
+static int64_t send_reports(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_sessions *sessions = &guard->sessions;
+    while (!STAILQ_EMPTY(&sessions->reports) && sessions->n_in_flight < LIMIT_GUARD_REPORTS_IN_FLIGHT &&
+           !guard->stream.full) {
+        if (!may_send(guard) || now_us < guard->stream.reports_retry_us)
+            return max_i64(now_us + 1000, guard->stream.reports_retry_us);
+        const struct session_report *report = session_reports_take(sessions);
+        struct message message;
+        send_begin(&message, report->ended ? lapse_v1_SubscribeRequest_session_ended_tag
+                                           : lapse_v1_SubscribeRequest_session_began_tag);
+        if (report->ended) {
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_session_tag,
+                           slice_of(report->session, sizeof report->session));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_ended_ms_tag, (uint64_t)report->ended_ms);
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_record_tag, slice_str(report->record));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_call_end_tag, report->call_end);
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_barrier_tag, report->barrier);
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_advisory_tag, slice_str(report->advisory));
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_failure_tag, slice_str(report->failure));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_sequence_tag, report->sequence);
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_grant_id_tag, slice_str(report->grant));
+            wire_put_bytes(&message.writer, lapse_v1_SessionEnded_description_tag, slice_str(report->description));
+            wire_put_uint(&message.writer, lapse_v1_SessionEnded_began_ms_tag, (uint64_t)report->began_ms);
+        } else {
+            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_session_tag,
+                           slice_of(report->session, sizeof report->session));
+            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_grant_id_tag, slice_str(report->grant));
+            wire_put_bytes(&message.writer, lapse_v1_SessionBegan_description_tag, slice_str(report->description));
+            wire_put_uint(&message.writer, lapse_v1_SessionBegan_began_ms_tag, (uint64_t)report->began_ms);
+            wire_put_uint(&message.writer, lapse_v1_SessionBegan_sequence_tag, report->sequence);
+        }
+        send_end(guard, &message);
+    }
+    return INT64_MAX;
+}
+
+bool guard_reports_result(struct lapse_guard *guard, const struct guard_write_result *result)
+{
+    const enum lapse_code code = (enum lapse_code)result->code;
+    const int64_t retry_us = guard_now_us(guard) + REPORT_RETRY_US;
+    const bool is_exposures = strcmp(result->request_id, EXPOSURE_REPORT_ID) == 0;
+    if (!is_exposures && !slice_starts_with(slice_str(result->request_id), slice_str(SESSION_REPORT_ID)))
+        return false;
+    /* These codes reject the report itself, so a retry would fail again. */
+    const bool is_final = code == LAPSE_OK || code == LAPSE_INVALID_ARGUMENT || code == LAPSE_PERMISSION_DENIED ||
+                          code == LAPSE_NOT_FOUND || code == LAPSE_ALREADY_EXISTS || code == LAPSE_FAILED_PRECONDITION;
+    pthread_mutex_lock(&guard->lock);
+    if (is_exposures)
+        guard_exposures_conclude(&guard->sessions.exposures, code == LAPSE_OK, retry_us);
+    else
+        session_reports_conclude(&guard->sessions, strtoull(result->request_id + strlen(SESSION_REPORT_ID), NULL, 10),
+                                 !is_final);
+    pthread_mutex_unlock(&guard->lock);
+    if (!is_exposures && !is_final)
+        guard->stream.reports_retry_us = retry_us;
+    return true;
+}
+
+/* ---- Uses */
+
+static void send_uses(struct lapse_guard *guard, int64_t now_us)
+{
+    for (struct guard_use *use = TAILQ_FIRST(&guard->uses); use != NULL && may_send(guard);
+         use = TAILQ_NEXT(use, entry))
+        if (!use->sent && !use->done && use->again_us <= now_us) {
+            char grant[GRANT_ID_TEXT_SIZE];
+            struct message message;
+            grant_id_format(use->grant, grant);
+            send_begin(&message, lapse_v1_SubscribeRequest_use_tag);
+            wire_put_bytes(&message.writer, lapse_v1_UseReport_request_id_tag, slice_str(use->request_id));
+            wire_put_bytes(&message.writer, lapse_v1_UseReport_grant_id_tag, slice_str(grant));
+            wire_put_uint(&message.writer, lapse_v1_UseReport_count_tag, use->count);
+            send_end(guard, &message);
+            use->sent = use->ever_sent = true;
+        }
+}
+
+/* Returns when there is more to do about it. */
+static int64_t send_batch(struct lapse_guard *guard, int64_t now_us)
+{
+    struct message message;
+    int64_t due_us = guard_batches_next(guard, now_us);
+    if (due_us > now_us)
+        return due_us;
+    if (guard->batches.bytes.len == 0 || !may_send(guard))
+        return guard->stream.full ? INT64_MAX : now_us + 1000;
+    send_begin(&message, lapse_v1_SubscribeRequest_use_batch_tag);
+    CHECK(lapse_is_ok(buf_append(&message.bytes, guard->batches.bytes.data, guard->batches.bytes.len)));
+    send_end(guard, &message);
+    guard->stream.has_batch = true;
+    return INT64_MAX;
+}
+
+/* ---- Refusals */
+
+/* Cluster time, as far as it is known; 0: it isn't. */
+static uint64_t moment_ms(const struct lapse_guard *guard, int64_t at_us, int64_t now_us)
+{
+    int64_t now_ms = guard_state_time_ms(&guard->state, now_us), past_ms = (now_us - at_us) / 1000;
+    return now_ms == INT64_MAX || now_ms < past_ms ? 0 : (uint64_t)(now_ms - past_ms);
+}
+
+/* With a ping, so that nothing is woken for them; one of each set, so that a flood of different ones is told no faster
+ * than nodes take them, and holds up nobody else's. They have no answer: those that a node dies with are forgotten. */
+static void send_refusals(struct lapse_guard *guard, int64_t now_us)
+{
+    struct guard_refusal refusal;
+    if (now_us < guard->refusals_due_us)
+        return;
+    guard->refusals_due_us = now_us + REFUSALS_PAUSE_US;
+    for (uint32_t set = 0; set < LIMIT_GUARD_REFUSAL_SETS && may_send(guard); set++)
+        if (guard_refusals_take(guard->refusals, set, &refusal)) {
+            struct message message;
+            send_begin(&message, lapse_v1_SubscribeRequest_refusal_tag);
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_subject_tag, slice_str(refusal.subject));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_resource_tag, slice_str(refusal.resource));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_action_tag, slice_str(refusal.action));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_reason_tag, slice_str(refusal.reason));
+            wire_put_bytes(&message.writer, lapse_v1_Refusal_grant_id_tag, slice_str(refusal.grant));
+            wire_put_uint(&message.writer, lapse_v1_Refusal_first_ms_tag, moment_ms(guard, refusal.first_us, now_us));
+            wire_put_uint(&message.writer, lapse_v1_Refusal_last_ms_tag, moment_ms(guard, refusal.last_us, now_us));
+            wire_put_uint(&message.writer, lapse_v1_Refusal_count_tag, refusal.count);
+            send_end(guard, &message);
+        }
+}
+
+/* ---- All of it */
+
+void guard_deregister(struct lapse_guard *guard, bool leaves_work)
+{
+    struct message message;
+    guard->refusals_due_us = 0; /* the last word */
+    send_refusals(guard, guard_now_us(guard));
+    send_begin(&message, lapse_v1_SubscribeRequest_goodbye_tag);
+    wire_put_uint(&message.writer, lapse_v1_Goodbye_not_ended_tag, leaves_work);
+    send_end(guard, &message);
+    grpc_request_half_close(guard->stream.request);
+    guard->stream.half_closed = true;
+}
+
+int64_t guard_speak(struct lapse_guard *guard, int64_t now_us)
+{
+    const struct guard_stream *stream = &guard->stream;
+    if (!can_speak(guard))
+        return INT64_MAX;
+    guard_speak_acks(guard, now_us);
+    int64_t pinged_us = stream->pinged_us, due_us = ping(guard, now_us);
+    if (stream->pinged_us != pinged_us)
+        send_refusals(guard, now_us);
+    pthread_mutex_lock(&guard->lock);
+    due_us = min_i64(due_us, send_exposures(guard, now_us));
+    due_us = min_i64(due_us, send_reports(guard, now_us));
+    send_uses(guard, now_us);
+    const struct guard_use *use = TAILQ_FIRST(&guard->uses);
+    while (use != NULL && (use->sent || use->done))
+        use = TAILQ_NEXT(use, entry);
+    bool waits = use != NULL && !stream->full;
+    pthread_mutex_unlock(&guard->lock);
+    if (stream->ping_due_us < due_us)
+        due_us = stream->pinged_us + PING_GAP_US;
+    if ((waits || (acks_due(guard) && can_confirm(guard))) && now_us + 1000 < due_us)
+        due_us = now_us + 1000; /* tokens come back */
+    return min_i64(due_us, send_batch(guard, now_us));
+}

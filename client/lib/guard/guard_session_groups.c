@@ -1,0 +1,151 @@
+/* Sessions of one grant, and when there is something to do for them. See guard_sessions.h. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/lib/guard/guard_sessions.h"
+
+/* ---- The heap: the group at [i] is not due after those at [2i] and [2i + 1] */
+
+static void heap_put(struct guard_sessions *sessions, size_t place, struct session_group *group)
+{
+    sessions->heap[place] = group;
+    group->place = place;
+}
+
+static void sift_up(struct guard_sessions *sessions, size_t place, struct session_group *group)
+{
+    for (; place > 1 && sessions->heap[place / 2]->due_ms > group->due_ms; place /= 2)
+        heap_put(sessions, place, sessions->heap[place / 2]);
+    heap_put(sessions, place, group);
+}
+
+static void sift_down(struct guard_sessions *sessions, size_t place, struct session_group *group)
+{
+    for (;;) {
+        size_t child = place * 2;
+        if (child > sessions->heap_n)
+            break;
+        if (child < sessions->heap_n && sessions->heap[child + 1]->due_ms < sessions->heap[child]->due_ms)
+            child++;
+        if (sessions->heap[child]->due_ms >= group->due_ms)
+            break;
+        heap_put(sessions, place, sessions->heap[child]);
+        place = child;
+    }
+    heap_put(sessions, place, group);
+}
+
+/* The one that belongs at that place, or near it. */
+static void sift(struct guard_sessions *sessions, size_t place, struct session_group *group)
+{
+    if (place > 1 && sessions->heap[place / 2]->due_ms > group->due_ms)
+        sift_up(sessions, place, group);
+    else
+        sift_down(sessions, place, group);
+}
+
+void session_group_set_due(struct guard_sessions *sessions, struct session_group *group, int64_t due_ms)
+{
+    group->due_ms = due_ms;
+    if (group->place == 0) {
+        if (sessions->heap_n + 1 >= sessions->heap_capacity) {
+            sessions->heap_capacity = sessions->heap_capacity == 0 ? 64 : sessions->heap_capacity * 2;
+            sessions->heap = mem_realloc(sessions->heap, sessions->heap_capacity * sizeof *sessions->heap);
+        }
+        sift_up(sessions, ++sessions->heap_n, group);
+    } else {
+        sift(sessions, group->place, group);
+    }
+}
+
+void session_group_rest(struct guard_sessions *sessions, struct session_group *group)
+{
+    size_t place = group->place;
+    if (place == 0)
+        return;
+    struct session_group *last = sessions->heap[sessions->heap_n--];
+    group->place = 0;
+    if (last != group)
+        sift(sessions, place, last);
+}
+
+int64_t guard_sessions_due_ms(const struct guard_sessions *sessions)
+{
+    return sessions->heap_n == 0 ? INT64_MAX : sessions->heap[1]->due_ms;
+}
+
+/* ---- Groups */
+
+static struct session_group **place_of(struct guard_sessions *sessions, struct grant_id grant)
+{
+    uint64_t tail; /* random, whoever made the id */
+    memcpy(&tail, grant.bytes + 8, sizeof tail);
+    struct session_group **place = &sessions->buckets[tail % SESSION_BUCKETS];
+    while (*place != NULL && grant_id_compare((*place)->grant, grant) != 0)
+        place = &(*place)->next;
+    return place;
+}
+
+struct session_group *session_group_find(struct guard_sessions *sessions, struct grant_id grant)
+{
+    return *place_of(sessions, grant);
+}
+
+void session_group_enter(struct guard_sessions *sessions, const struct session_grant *grant,
+                         struct lapse_guard_session *session)
+{
+    struct session_group **place = place_of(sessions, grant->id);
+    if (*place == NULL) {
+        *place = mem_calloc(1, sizeof **place);
+        (*place)->grant = grant->id;
+        (*place)->deadline_ms = grant->deadline_ms;
+        TAILQ_INIT(&(*place)->sessions);
+        LIST_INIT(&(*place)->ties);
+    }
+    struct session_group *group = *place;
+    int64_t due_ms = session->warn_ms < group->deadline_ms ? session->warn_ms : group->deadline_ms;
+    session->group = group;
+    group->n_open++;
+    TAILQ_INSERT_TAIL(&group->sessions, session, in_group);
+    if (group->place == 0 || due_ms < group->due_ms)
+        session_group_set_due(sessions, group, due_ms);
+}
+
+void session_group_drop(struct guard_sessions *sessions, struct session_group *group)
+{
+    if (!TAILQ_EMPTY(&group->sessions) || !LIST_EMPTY(&group->ties))
+        return;
+    struct session_group **place = place_of(sessions, group->grant);
+    CHECK(*place == group && group->n_open == 0);
+    session_group_rest(sessions, group);
+    *place = group->next;
+    free(group);
+}
+
+/* ---- Ties */
+
+void session_tie_add(struct lapse_guard_session *session, struct session_group *group)
+{
+    struct session_tie *tie = mem_calloc(1, sizeof *tie);
+    tie->session = session;
+    tie->group = group;
+    LIST_INSERT_HEAD(&group->ties, tie, in_group);
+    SLIST_INSERT_HEAD(&session->ties, tie, in_session);
+}
+
+void session_tie_drop(struct session_tie *tie)
+{
+    SLIST_REMOVE(&tie->session->ties, tie, session_tie, in_session);
+    LIST_REMOVE(tie, in_group);
+    free(tie);
+}
+
+void session_ties_drop(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    struct session_tie *tie;
+    while ((tie = SLIST_FIRST(&session->ties)) != NULL) {
+        struct session_group *group = tie->group;
+        session_tie_drop(tie);
+        session_group_drop(sessions, group);
+    }
+}

@@ -1,0 +1,455 @@
+/* Sessions, their groups, and how they end. See guard_sessions.h. */
+#include "client/lib/guard/guard_sessions.h"
+
+#include <openssl/rand.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "client/lib/guard/limits.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+
+#define FOLLOWERS_MAX 16 /* grants, each after the other, that a warning looks ahead */
+
+void guard_sessions_init(struct guard_sessions *sessions, const struct session_options *options)
+{
+    memset(sessions, 0, sizeof *sessions);
+    sessions->options = *options;
+    TAILQ_INIT(&sessions->calls);
+    TAILQ_INIT(&sessions->ending);
+    STAILQ_INIT(&sessions->reports);
+    STAILQ_INIT(&sessions->reports_in_flight);
+    guard_exposures_init(&sessions->exposures);
+}
+
+static void free_session(struct guard_sessions *sessions, struct lapse_guard_session *session);
+static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session);
+
+void guard_sessions_free(struct guard_sessions *sessions)
+{
+    for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
+        while (sessions->buckets[i] != NULL) {
+            /* One that is in it, or was. */
+            struct lapse_guard_session *session = TAILQ_FIRST(&sessions->buckets[i]->sessions);
+            free_session(sessions, session != NULL ? session : LIST_FIRST(&sessions->buckets[i]->ties)->session);
+        }
+    session_reports_free(sessions);
+    guard_exposures_free(&sessions->exposures);
+    free(sessions->heap);
+}
+
+/* ---- What the application is told */
+
+static void call_for(struct guard_sessions *sessions, struct lapse_guard_session *session, enum session_call call)
+{
+    if (session->calls == 0)
+        TAILQ_INSERT_TAIL(&sessions->calls, session, in_calls);
+    session->calls |= call;
+}
+
+static void forget_calls(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    if (session->calls != 0)
+        TAILQ_REMOVE(&sessions->calls, session, in_calls);
+    session->calls = 0;
+}
+
+/* Takes the next session that the application has to hear of. One that has to end hears nothing else. */
+struct lapse_guard_session *guard_sessions_take_call(struct guard_sessions *sessions, enum session_call *call)
+{
+    struct lapse_guard_session *session;
+    /* An abandoned session has no owner to call. */
+    while ((session = TAILQ_FIRST(&sessions->calls)) != NULL && session->is_abandoned) {
+        mark_unverified(sessions, session);
+        free_session(sessions, session);
+    }
+    if (session == NULL)
+        return NULL;
+    unsigned calls = session->calls;
+    forget_calls(sessions, session);
+    *call = (calls & SESSION_CALL_END) != 0    ? SESSION_CALL_END
+            : (calls & SESSION_CALL_MOVE) != 0 ? SESSION_CALL_MOVE
+                                               : SESSION_CALL_WARN;
+    if (*call == SESSION_CALL_MOVE && (calls & SESSION_CALL_WARN) != 0)
+        call_for(sessions, session, SESSION_CALL_WARN);
+    return session;
+}
+
+/* ---- Warnings */
+
+/* How long before the end; none for whoever comes later than that. */
+static const int64_t warnings_ms[] = {5 * 60 * 1000, 60 * 1000};
+
+/* When the next warning after `time_ms` is due. */
+static int64_t next_warning_ms(const struct guard_sessions *sessions, int64_t end_ms, int64_t time_ms)
+{
+    for (size_t i = 0; i < ARRAY_LEN(warnings_ms) && sessions->options.warned; i++)
+        if (end_ms - warnings_ms[i] > time_ms)
+            return end_ms - warnings_ms[i];
+    return INT64_MAX;
+}
+
+int64_t guard_sessions_last_deadline_ms(const struct guard_sessions *sessions,
+                                        const struct lapse_guard_session *session)
+{
+    struct session_grant grant = {.deadline_ms = session->group->deadline_ms};
+    for (int i = 0; i < FOLLOWERS_MAX && !session->stays; i++)
+        if (!sessions->options.find(sessions->options.arg, &session->query, grant.deadline_ms, &grant))
+            break;
+    return grant.deadline_ms;
+}
+
+static void warn_group(struct guard_sessions *sessions, struct session_group *group, int64_t time_ms)
+{
+    struct lapse_guard_session *session;
+    int64_t due_ms = group->deadline_ms;
+    for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = TAILQ_NEXT(session, in_group)) {
+        if (session->phase == SESSION_OPEN && session->warn_ms <= time_ms) {
+            session->end_ms = guard_sessions_last_deadline_ms(sessions, session);
+            session->warn_ms = next_warning_ms(sessions, session->end_ms, time_ms);
+            if (session->end_ms - time_ms <= warnings_ms[0])
+                call_for(sessions, session, SESSION_CALL_WARN);
+        }
+        if (session->phase == SESSION_OPEN && session->warn_ms < due_ms)
+            due_ms = session->warn_ms;
+    }
+    session_group_set_due(sessions, group, due_ms);
+}
+
+/* ---- Ending */
+
+/* One open session fewer. When a group has none left, nothing waits for its deadline. */
+static void count_out(struct guard_sessions *sessions, struct session_group *group)
+{
+    if (--group->n_open == 0)
+        session_group_rest(sessions, group);
+}
+
+static void end_session(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                        const struct session_end *end, struct grant_id grant, const struct session_time *now)
+{
+    atomic_store(&session->until_ms, 0);
+    if (session->revision == 0) {
+        session->revision = end->revision;
+        session->barrier = end->barrier;
+    }
+    if (session->reason == NULL)
+        session->reason = end->reason;
+    if (!sessions->options.awaited || session->phase != SESSION_OPEN)
+        return;
+    count_out(sessions, session->group);
+    session->detail = mem_strdup(end->detail);
+    session->ended_grant = grant;
+    session->ending_us = now->us;
+    session->ending_ms = now->ms;
+    session->settled = sessions->received;
+    session->phase = SESSION_ENDING;
+    TAILQ_INSERT_TAIL(&sessions->ending, session, in_ending);
+    call_for(sessions, session, SESSION_CALL_END);
+}
+
+/* Puts a session that is not OPEN into the set, or updates its entry. */
+static void mark_unverified(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    if (session->phase == SESSION_ENDING)
+        TAILQ_REMOVE(&sessions->ending, session, in_ending);
+    session->phase = SESSION_UNVERIFIED;
+    if (!sessions->options.reports_exposures)
+        return;
+    struct buf grants;
+    buf_init(&grants, LIMIT_EXPOSURE_REPORT_BYTES);
+    struct wire_writer writer = wire_writer(&grants);
+    const struct session_tie *tie = SLIST_FIRST(&session->ties);
+    exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->group->grant});
+    if (grant_id_compare(session->ended_grant, session->group->grant) != 0)
+        exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){session->ended_grant});
+    for (uint32_t n = 2; tie != NULL && n < LIMIT_EXPOSURE_SESSION_GRANTS; n++, tie = SLIST_NEXT(tie, in_session))
+        exposed_grant_put(&writer, FIELD_UNVERIFIED_SESSION_GRANTS, &(struct exposed_grant){tie->group->grant});
+    const struct grant_query *query = &session->query;
+    /* A query that only identifies its subject has an unchecked resource, which must not invalidate the report. */
+    const bool has_resource = lapse_is_ok(printable_validate(query->resource, LIMIT_PATH, "resource", NULL));
+    struct unverified_session unverified = {
+        .grants = tie == NULL ? buf_slice(&grants) : (struct slice){0}, /* too many count as unknown */
+        .subject = query->subject,
+        .resource = has_resource ? query->resource : (struct slice){0},
+        .presenter = query->spiffe_id,
+        .requester = query->requester,
+        .login_key = query->key.len == LOGIN_KEY_BYTES ? query->key : (struct slice){0},
+        .description = slice_str(session->description),
+        .reason = slice_str(session->failure != NULL ? session->failure : "the session was not terminated in time"),
+        .since_ms = session->ending_ms,
+        .abandoned = session->is_abandoned,
+    };
+    memcpy(unverified.id.bytes, session->id, sizeof session->id);
+    session->unverified = guard_exposures_put(&sessions->exposures, session->unverified, &unverified);
+    buf_free(&grants);
+}
+
+/* Returns true if the reason is new. */
+static bool set_failure(struct lapse_guard_session *session, const char *reason)
+{
+    struct slice text = session_text(reason, LIMIT_RECEIPT_REASON, false);
+    if (text.len == 0)
+        text = slice_str("the session could not be terminated");
+    if (slice_equal(text, slice_str(session->failure)))
+        return false;
+    session->failure = mem_realloc(session->failure, text.len + 1);
+    CHECK(slice_to_cstr(text, session->failure, text.len + 1));
+    return true;
+}
+
+void guard_sessions_fail(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason)
+{
+    if (session->phase != SESSION_OPEN && set_failure(session, reason))
+        mark_unverified(sessions, session);
+}
+
+/* ---- Moving */
+
+static bool move(struct guard_sessions *sessions, struct lapse_guard_session *session, const struct session_end *end,
+                 int64_t time_ms)
+{
+    struct session_group *left = session->group;
+    struct session_grant grant;
+    if (!end->moves || session->stays || session->phase != SESSION_OPEN || atomic_load(&session->until_ms) == 0 ||
+        !sessions->options.find(sessions->options.arg, &session->query, time_ms, &grant))
+        return false;
+    CHECK(grant_id_compare(grant.id, left->grant) != 0);
+    if (end->revision == 0)
+        session_tie_add(session, left);
+    count_out(sessions, left);
+    TAILQ_REMOVE(&left->sessions, session, in_group);
+    if (session->warn_ms == INT64_MAX)
+        session->warn_ms = next_warning_ms(sessions, grant.deadline_ms, time_ms);
+    session_group_enter(sessions, &grant, session);
+    session->began_ms = time_ms;
+    if (sessions->options.moved != NULL)
+        sessions->options.moved(sessions->options.arg, grant.id, time_ms);
+    atomic_store(&session->until_ms, grant.deadline_ms);
+    session_report_begin(sessions, session);
+    call_for(sessions, session, SESSION_CALL_MOVE);
+    return true;
+}
+
+/* Moves the group's sessions to other grants, or ends them. The group may be gone afterwards. */
+static void end_group(struct guard_sessions *sessions, struct session_group *group, const struct session_end *end,
+                      const struct session_time *now)
+{
+    struct lapse_guard_session *session, *next;
+    for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = next) {
+        next = TAILQ_NEXT(session, in_group);
+        if (!move(sessions, session, end, now->ms))
+            end_session(sessions, session, end, group->grant, now);
+    }
+    session_group_rest(sessions, group);
+    session_group_drop(sessions, group);
+}
+
+void guard_sessions_end_grant(struct guard_sessions *sessions, struct grant_id grant, const struct session_end *end,
+                              const struct session_time *now)
+{
+    struct session_group *group = session_group_find(sessions, grant);
+    if (group == NULL)
+        return;
+    /* The event of the grant's end has come: it decides about those that have moved away from it. */
+    struct session_tie *tie;
+    while ((tie = LIST_FIRST(&group->ties)) != NULL) {
+        if (!end->moves)
+            end_session(sessions, tie->session, end, group->grant, now);
+        session_tie_drop(tie);
+    }
+    end_group(sessions, group, end, now);
+}
+
+void guard_sessions_end_those(struct guard_sessions *sessions,
+                              bool (*ends)(void *arg, const struct lapse_guard_session *session), void *arg,
+                              const struct session_end *end, const struct session_time *now)
+{
+    for (uint32_t i = 0; i < SESSION_BUCKETS; i++)
+        for (struct session_group *group = sessions->buckets[i]; group != NULL; group = group->next) {
+            struct lapse_guard_session *session;
+            for (session = TAILQ_FIRST(&group->sessions); session != NULL; session = TAILQ_NEXT(session, in_group))
+                if (ends(arg, session))
+                    end_session(sessions, session, end, group->grant, now);
+        }
+}
+
+void guard_sessions_end_one(struct guard_sessions *sessions, struct lapse_guard_session *session, const char *reason,
+                            const struct session_time *now)
+{
+    end_session(sessions, session, &(struct session_end){.reason = reason, .detail = ""}, session->group->grant, now);
+}
+
+void guard_sessions_end_all(struct guard_sessions *sessions, const struct session_end *end,
+                            const struct session_time *now)
+{
+    while (sessions->heap_n > 0)
+        end_group(sessions, sessions->heap[1], end, now);
+}
+
+void guard_sessions_end_due(struct guard_sessions *sessions, const struct session_time *now)
+{
+    const struct session_end end = {.reason = "EXPIRED", .detail = "", .moves = true};
+    while (sessions->heap_n > 0 && sessions->heap[1]->due_ms <= now->ms) {
+        struct session_group *group = sessions->heap[1];
+        if (group->deadline_ms <= now->ms)
+            end_group(sessions, group, &end, now);
+        else
+            warn_group(sessions, group, now->ms);
+    }
+}
+
+int64_t guard_sessions_look(struct guard_sessions *sessions, int64_t now_us)
+{
+    struct lapse_guard_session *session;
+    while ((session = TAILQ_FIRST(&sessions->ending)) != NULL) {
+        if (now_us < session->ending_us + sessions->options.end_us)
+            return session->ending_us + sessions->options.end_us;
+        mark_unverified(sessions, session);
+    }
+    return INT64_MAX;
+}
+
+uint64_t guard_sessions_settled(const struct guard_sessions *sessions)
+{
+    const struct lapse_guard_session *oldest = TAILQ_FIRST(&sessions->ending);
+    return oldest == NULL ? sessions->received : oldest->settled;
+}
+
+void guard_sessions_reset(struct guard_sessions *sessions)
+{
+    struct lapse_guard_session *session;
+    sessions->received = 0;
+    TAILQ_FOREACH (session, &sessions->ending, in_ending)
+        session->settled = 0;
+    guard_exposures_reset(&sessions->exposures);
+}
+
+/* ---- Beginning and leaving */
+
+static size_t texts_size(const struct session_terms *terms)
+{
+    const struct grant_query *query = terms->query;
+    return strlen(terms->description) + 1 + query->subject.len + query->resource.len + query->action.len +
+           query->spiffe_id.len + query->certificate_sha256.len + query->address.len + query->token_sha256.len +
+           query->key.len + query->requester.len;
+}
+
+static struct slice keep_text(char **at, struct slice text)
+{
+    struct slice kept = slice_of(*at, text.len);
+    if (text.len > 0)
+        memcpy(*at, text.data, text.len);
+    *at += text.len;
+    return kept;
+}
+
+static void keep_texts(struct lapse_guard_session *session, const struct session_terms *terms)
+{
+    const struct grant_query *query = terms->query;
+    char *at = session->strings;
+    session->query = (struct grant_query){.subject = keep_text(&at, query->subject),
+                                          .resource = keep_text(&at, query->resource),
+                                          .action = keep_text(&at, query->action),
+                                          .spiffe_id = keep_text(&at, query->spiffe_id),
+                                          .certificate_sha256 = keep_text(&at, query->certificate_sha256),
+                                          .address = keep_text(&at, query->address),
+                                          .token_sha256 = keep_text(&at, query->token_sha256),
+                                          .key = keep_text(&at, query->key),
+                                          .requester = keep_text(&at, query->requester)};
+    session->description = strcpy(at, terms->description);
+}
+
+struct lapse_guard_session *guard_sessions_begin(struct guard_sessions *sessions, const struct session_grant *grant,
+                                                 const struct session_terms *terms, int64_t time_ms)
+{
+    if (sessions->n >= LIMIT_GUARD_SESSIONS ||
+        (!terms->unrecorded &&
+         (sessions->n_recorded >= LIMIT_SESSIONS_PER_POINT || sessions->n_reports >= LIMIT_SESSIONS_PER_POINT)))
+        return NULL;
+    struct lapse_guard_session *session = mem_calloc(1, sizeof *session + texts_size(terms));
+    CHECK(RAND_bytes(session->id, sizeof session->id) == 1);
+    keep_texts(session, terms);
+    session->data = terms->data;
+    session->stays = terms->stays;
+    session->login_signer = terms->login_signer;
+    session->began_ms = time_ms;
+    session->unrecorded = terms->unrecorded;
+    session->warn_ms = next_warning_ms(sessions, grant->deadline_ms, time_ms);
+    SLIST_INIT(&session->ties);
+    atomic_init(&session->until_ms, grant->deadline_ms);
+    session_group_enter(sessions, grant, session);
+    sessions->n++;
+    sessions->n_recorded += !session->unrecorded;
+    session_report_begin(sessions, session);
+    return session;
+}
+
+static void free_session(struct guard_sessions *sessions, struct lapse_guard_session *session)
+{
+    struct session_group *group = session->group;
+    if (session->phase == SESSION_OPEN)
+        count_out(sessions, group);
+    else if (session->phase == SESSION_ENDING)
+        TAILQ_REMOVE(&sessions->ending, session, in_ending);
+    if (session->unverified != NULL)
+        guard_exposures_remove(&sessions->exposures, session->unverified);
+    forget_calls(sessions, session);
+    session_report_unlink(session);
+    session_ties_drop(sessions, session);
+    TAILQ_REMOVE(&group->sessions, session, in_group);
+    session_group_drop(sessions, group);
+    sessions->n--;
+    free(session->detail);
+    free(session->failure);
+    free(session);
+}
+
+/* Returns true if another abandoned session of the same grant ends whenever this one would. */
+static bool is_represented(struct lapse_guard_session *session)
+{
+    const struct grant_query *own = &session->query;
+    const struct lapse_guard_session *other;
+    uint32_t n = 0;
+    TAILQ_FOREACH (other, &session->group->sessions, in_group) {
+        const struct grant_query *query = &other->query;
+        if (other == session || !other->is_abandoned || !slice_equal(query->key, own->key) ||
+            !slice_equal(query->spiffe_id, own->spiffe_id) || !slice_equal(query->requester, own->requester))
+            continue;
+        /* A session may have no resource, which resource_covers() never matches. */
+        const bool is_covered = slice_equal(query->resource, own->resource) ||
+                                slice_equal(query->resource, slice_str("*")) ||
+                                resource_covers(query->resource, own->resource);
+        if (is_covered && SLIST_EMPTY(&session->ties))
+            return true;
+        n++;
+    }
+    if (n >= LIMIT_GUARD_ABANDONED_PER_GRANT)
+        session->query.resource = slice_str("*");
+    return false;
+}
+
+void guard_sessions_remove(struct guard_sessions *sessions, struct lapse_guard_session *session,
+                           const struct lapse_guard_session_end *end, int64_t time_ms)
+{
+    static const struct lapse_guard_session_end verified;
+    end = end == NULL ? &verified : end;
+    const bool has_failed = end->failure != NULL || end->call_end == LAPSE_CALL_ASKED;
+    if (has_failed)
+        (void)set_failure(session, end->failure != NULL
+                                       ? end->failure
+                                       : "cancellation was requested, but the server did not confirm it");
+    session_report_end(sessions, session, end, slice_str(has_failed ? session->failure : ""), time_ms);
+    sessions->n_recorded -= !session->unrecorded;
+    session->is_abandoned = has_failed && sessions->options.reports_exposures;
+    if (session->is_abandoned && session->phase != SESSION_OPEN) {
+        mark_unverified(sessions, session);
+    } else if (session->is_abandoned && !is_represented(session)) {
+        forget_calls(sessions, session);
+        session->data = NULL;
+        session->stays = session->unrecorded = true;
+        session->warn_ms = INT64_MAX;
+        return;
+    }
+    free_session(sessions, session);
+}

@@ -1,0 +1,591 @@
+/* The guard's stream: one after another, and what they bring.
+ *
+ *   WAITING --link ready--> REGISTERING --registered--> ADMITTED
+ *      ^                        |                           |
+ *      +--- pause --------------+---------------------------+   ended, silent, without promises, or against the rules
+ *      +--- its turn ---------------------------------------+   its node has failed: guard_patience_return_us
+ *      +--- 5 s ----------------+   what waiting won't mend: FAILED
+ *
+ * A new stream of the same instance goes on behind what the cache has; the promise of the old one goes on until it runs
+ * out. A stream that contradicts what was seen before (an older revision, another epoch) is left, and nothing of it is
+ * taken. */
+#include <openssl/rand.h>
+
+#include "base/check.h"
+#include "client/lib/guard/guard_internal.h"
+#include "proto/preview.h"
+
+#define SUBSCRIBE_PATH "/lapse.v1.Enforcement/Subscribe"
+/* A guard always sends its registration first. Only nodes of 0.1 to 0.4, which expect it under another field number,
+ * respond to it with this error. */
+#define PREVIEW_NODE_ERROR "the first message must be the point's registration"
+#define FAILED_PAUSE_MS 5000
+#define MOVE_TRIPS 6         /* to the far node: a move is given half of the lease that is left, and must fit in */
+#define FULL_REFUSALS 8      /* in a row, within some seconds: the node is not just busy for a moment */
+#define PING_AGAIN_US 100000 /* after an answer without a promise, */
+#define PING_AGAIN_PART 12   /* or this part of the lease that is left */
+
+static int64_t lease_us(const struct lapse_guard *guard)
+{
+    return (int64_t)guard->lease_ms * 1000;
+}
+
+void guard_stream_leave(struct lapse_guard *guard, const char *why)
+{
+    struct guard_stream *stream = &guard->stream;
+    if (stream->request == NULL || stream->fault.code != LAPSE_OK)
+        return;
+    (void)lapse_fail(&stream->fault, LAPSE_INTERNAL, "left %s: %s", link_connection_endpoint(stream->connection), why);
+    grpc_request_cancel(stream->request);
+}
+
+/* ---- Registration */
+
+static void take_registered(struct lapse_guard *guard, uint64_t epoch, const struct guard_registered *registered)
+{
+    struct guard_stream *stream = &guard->stream;
+    if (stream->admitted || !guard_history_accept(guard, epoch, registered))
+        return;
+    stream->admitted = true;
+    if (registered->lease_ms != 0)
+        guard->lease_ms = registered->lease_ms;
+    stream->promised_us = guard_now_us(guard);
+    guard->patience = (struct guard_patience){.took_us = stream->promised_us - stream->opened_us};
+    guard->pending.attempts = 0;
+    guard->failed = false;
+    guard_state_connected(&guard->state);
+    link_succeeded(guard->client->link);
+    guard_set_message(guard, "");
+    guard_publish_domains(guard, registered->domains);
+    pthread_mutex_lock(&guard->lock);
+    guard->registrations += !guard->state.complete;
+    session_reports_requeue(&guard->sessions);
+    guard_exposures_conclude(&guard->sessions.exposures, false, 0);
+    guard_uses_new_stream(guard);
+    pthread_mutex_unlock(&guard->lock);
+}
+
+/* ---- Grants */
+
+struct ending {
+    struct lapse_guard *guard;
+    const struct lapse_grant *grant; /* that ended, perhaps with others below it */
+    struct grant_id id;
+    uint64_t revision, barrier;
+    struct session_time now;
+};
+
+/* Ends the sessions of one grant. Grants below an expired one have expired, too: none has a later deadline. */
+static void on_ended(void *arg, struct grant_id id)
+{
+    const struct ending *ending = arg;
+    enum lapse_grant_state state = ending->grant->state;
+    bool itself = grant_id_compare(id, ending->id) == 0, expired = state == LAPSE_STATE_EXPIRED;
+    const struct session_end end = {.reason = itself || expired ? lapse_grant_state_name(state) : "REVOKED",
+                                    .detail = ending->grant->reason,
+                                    .revision = ending->revision,
+                                    .barrier = ending->barrier,
+                                    .moves = expired || (itself && state == LAPSE_STATE_COMPLETED)};
+    guard_sessions_end_grant(&ending->guard->sessions, id, &end, &ending->now);
+    guard_uses_ended(ending->guard, id, itself && ending->grant->state == LAPSE_STATE_EXHAUSTED);
+}
+
+/* An event that can't be taken must not count as received. So the guard denies everything until a snapshot has come. */
+static void refuse_event(struct lapse_guard *guard, const char *why)
+{
+    guard_begin_anew(guard, false);
+    guard_stream_leave(guard, why);
+}
+
+/* A grant that has ended leaves the cache, with all that were derived from it, and their sessions begin to end.
+ * Sessions are looked for also when the cache doesn't have the grant: it may have left with its parent. */
+static void take_grant_event(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    const struct lapse_grant *grant = &event->grant;
+    struct ending ending = {.guard = guard, .grant = grant, .revision = event->revision, .barrier = event->barrier_id};
+    bool taken = lapse_is_ok(grant_id_parse(slice_str(grant->id), &ending.id));
+    pthread_mutex_lock(&guard->lock);
+    ending.now = guard_session_time(guard);
+    taken = taken && guard_cache_put(guard->cache, grant, on_ended, &ending);
+    if (taken && grant->state != LAPSE_STATE_ACTIVE)
+        on_ended(&ending, ending.id);
+    pthread_mutex_unlock(&guard->lock);
+    if (!taken)
+        refuse_event(guard, "an event with a grant that can't be");
+    else if (guard->callbacks.on_grant != NULL)
+        guard->callbacks.on_grant(guard->arg, grant);
+}
+
+/* A node sends these events only if a report of this guard may resolve an exposure. */
+static void take_exposure_event(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    pthread_mutex_lock(&guard->lock);
+    guard_request_evidence(guard, event->type == LAPSE_EVENT_POINT_ENDED);
+    pthread_mutex_unlock(&guard->lock);
+}
+
+static void take_lock_event(struct lapse_guard *guard, const struct lapse_event *event)
+{
+    if (event->type == LAPSE_EVENT_UNLOCKED) {
+        guard_locks_lift(guard->locks, event->lock.name, event->revision);
+    } else if (!guard_locks_put(guard->locks, &event->lock)) {
+        refuse_event(guard, "an event with a lock that can't be");
+        return;
+    }
+    guard_publish_locks(guard, event);
+}
+
+static bool has_id(void *arg, const struct lapse_guard_session *session)
+{
+    const struct lapse_bytes *id = arg;
+    return id->len == sizeof session->id && memcmp(id->data, session->id, sizeof session->id) == 0;
+}
+
+/* The cluster ends one session, and its grant goes on. No revocation waits for this end, so it has no revision. */
+static void take_session_ending(struct lapse_guard *guard, const struct lapse_session *session)
+{
+    const struct session_end end = {.reason = "ENDED", .detail = session->reason};
+    struct lapse_bytes id = session->id;
+    pthread_mutex_lock(&guard->lock);
+    const struct session_time now = guard_session_time(guard);
+    guard_sessions_end_those(&guard->sessions, has_id, &id, &end, &now);
+    pthread_mutex_unlock(&guard->lock);
+}
+
+static void take_hash(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
+{
+    if (message->hash.len == sizeof guard->state.known.hash)
+        guard_state_hash(&guard->state, message->epoch, revision, message->hash.data);
+}
+
+static void take_event(struct lapse_guard *guard, const struct guard_message *message)
+{
+    const struct lapse_event *event = &message->event;
+    bool follows = guard_state_event(&guard->state, message->epoch, event->revision);
+    take_hash(guard, message, event->revision);
+    guard->stream.event_us = guard->stream.heard_us;
+    if (guard->stream.unconfirmed_us == 0)
+        guard->stream.unconfirmed_us = guard_now_us(guard);
+    if (!follows)
+        guard_stream_leave(guard, "an event that doesn't connect to what was seen before");
+    else if (event->type == LAPSE_EVENT_LOCKED || event->type == LAPSE_EVENT_UNLOCKED)
+        take_lock_event(guard, event);
+    else if (event->type == LAPSE_EVENT_SESSION_ENDING)
+        take_session_ending(guard, &event->session);
+    else if (event->type == LAPSE_EVENT_POINT_ENDED || event->type == LAPSE_EVENT_EXPOSURE_OPENED)
+        take_exposure_event(guard, event);
+    else if (*event->grant.id != '\0')
+        take_grant_event(guard, event);
+}
+
+/* ---- Snapshots */
+
+static void drop_staging(struct lapse_guard *guard)
+{
+    guard_drop_told(guard, guard->staging);
+    guard_locks_free(guard->staging_locks);
+    guard->staging = NULL;
+    guard->staging_locks = NULL;
+}
+
+/* False: nobody asked for a snapshot. */
+static bool begin_staging(struct lapse_guard *guard)
+{
+    if (guard->state.complete && !guard->state.resyncing) {
+        guard_stream_leave(guard, "a snapshot that nobody asked for");
+        return false;
+    }
+    if (guard->staging == NULL) {
+        guard->staging = guard_cache_new(guard->reaper, guard->settings.grants_max);
+        guard->staging_locks = guard_locks_new();
+    }
+    return true;
+}
+
+static void take_resync(struct lapse_guard *guard, const char *reason)
+{
+    drop_staging(guard);
+    guard_state_resync(&guard->state);
+    guard_set_message(guard, reason);
+    pthread_mutex_lock(&guard->lock);
+    guard->resyncs++;
+    pthread_mutex_unlock(&guard->lock);
+}
+
+static void take_snapshot_grant(struct lapse_guard *guard, const struct lapse_grant *grant)
+{
+    if (!begin_staging(guard))
+        return;
+    if (!guard_cache_put(guard->staging, grant, NULL, NULL))
+        guard_stream_leave(guard, "a snapshot with a grant that can't be");
+    else if (guard->callbacks.on_grant != NULL)
+        guard->callbacks.on_grant(guard->arg, grant);
+}
+
+static void take_snapshot_lock(struct lapse_guard *guard, const struct lapse_lock *lock)
+{
+    if (begin_staging(guard) && !guard_locks_put(guard->staging_locks, lock))
+        guard_stream_leave(guard, "a snapshot with a lock that can't be");
+}
+
+static void take_snapshot_end(struct lapse_guard *guard, const struct guard_message *message)
+{
+    uint64_t before = guard->state.revision;
+    if (!begin_staging(guard))
+        return;
+    if (!guard_state_snapshot_end(&guard->state, message->epoch, message->snapshot_end.revision)) {
+        guard_stream_leave(guard, "a snapshot that is older than what was seen before");
+        return;
+    }
+    take_hash(guard, message, message->snapshot_end.revision);
+    guard_swap_cache(guard, before + 1);
+    guard_set_message(guard, "");
+    guard->stream.promised_us = guard_now_us(guard);
+}
+
+/* A mark within a snapshot is a sign of life, no more. */
+static void take_progress(struct lapse_guard *guard, const struct guard_message *message, uint64_t revision)
+{
+    if (!guard->state.complete || guard->state.resyncing)
+        return;
+    if (!guard_state_progress(&guard->state, message->epoch, revision))
+        guard_stream_leave(guard, "a mark below what was seen before, or of another epoch");
+    take_hash(guard, message, revision);
+}
+
+/* ---- Promises, and their end */
+
+static void take_pong(struct lapse_guard *guard, const struct guard_message *message)
+{
+    const struct guard_pong *pong = &message->pong;
+    struct guard_stream *stream = &guard->stream;
+    if (pong->revision != 0)
+        take_progress(guard, message, pong->revision);
+    if (stream->fault.code != LAPSE_OK)
+        return;
+    /* Cluster time may go on unseen for so long, while this machine is moved: deadlines come early, and never late. */
+    int64_t unseen_us = pong->time_us == 0 ? 0 : guard->settings.pause_ms * 1000ll;
+    guard_state_pong(&guard->state, pong->sequence, pong->ttl_ms, pong->time_us + unseen_us);
+    stream->return_ms = pong->return_ms;
+    link_set_standby(guard->client->link, pong->standby_window_ms, guard->instance);
+    if (pong->ttl_ms > 0) {
+        if (stream->promised_us < guard->state.heard_us)
+            stream->promised_us = guard->state.heard_us;
+        stream->promise_by_us = stream->late_us = 0;
+    } else {
+        /* All points of a node hear this at once, when it is busiest: those that have time ask seldom. */
+        int64_t now_us = guard_now_us(guard), part_us = (guard->state.valid_until_us - now_us) / PING_AGAIN_PART;
+        stream->ping_due_us = min_i64(stream->ping_due_us, now_us + max_i64(part_us, PING_AGAIN_US));
+    }
+    pthread_mutex_lock(&guard->lock);
+    if (guard->state.time_us != 0) {
+        guard->clock.time_us = guard->state.time_us;
+        guard->clock.at_us = guard->state.time_at_us;
+    }
+    pthread_mutex_unlock(&guard->lock);
+}
+
+static void take_ended(struct lapse_guard *guard, const struct guard_ended *ended)
+{
+    const bool is_locked = ended->cause == GUARD_END_LOCKED, fenced = ended->cause == GUARD_END_FENCED;
+    pthread_mutex_lock(&guard->lock);
+    guard->is_locked = is_locked;
+    pthread_mutex_unlock(&guard->lock);
+    guard_begin_anew(guard, fenced || is_locked);
+    guard_stream_leave(guard, *ended->reason != '\0' ? ended->reason : "the cluster has ended this instance");
+    if (fenced)
+        guard_set_message(guard, "another process has registered under this id: give each its own, and restart");
+}
+
+/* ---- Heads of the audit log */
+
+bool guard_head_read(struct slice bytes, struct guard_head *head)
+{
+    struct lapse_signed_head signed_head;
+    if (bytes.len == 0 || bytes.len > sizeof head->bytes ||
+        !lapse_is_ok(codec_decode(&schema_signed_head, bytes, &signed_head, NULL)))
+        return false;
+    bool valid = signed_head.revision != 0;
+    if (valid) {
+        *head = (struct guard_head){.epoch = signed_head.epoch, .revision = signed_head.revision, .len = bytes.len};
+        memcpy(head->bytes, bytes.data, bytes.len);
+    }
+    codec_release(&schema_signed_head, &signed_head);
+    return valid;
+}
+
+static bool is_newer(const struct guard_head *head, const struct guard_head *than)
+{
+    return head->epoch != than->epoch ? head->epoch > than->epoch : head->revision > than->revision;
+}
+
+static void take_head(struct lapse_guard *guard, struct lapse_bytes bytes)
+{
+    struct guard_head head;
+    if (!guard_head_read(slice_of(bytes.data, bytes.len), &head)) {
+        guard_stream_leave(guard, "a malformed head of the audit log");
+    } else if (is_newer(&head, &guard->head)) {
+        guard->head = head;
+        if (guard->callbacks.on_head != NULL)
+            guard->callbacks.on_head(guard->arg, bytes);
+    }
+}
+
+/* ---- Messages */
+
+static void take_membership(struct lapse_guard *guard, struct lapse_bytes bytes)
+{
+    if (!link_take_membership(guard->stream.connection, slice_of(bytes.data, bytes.len)))
+        guard_stream_leave(guard, "the node is not a member of the cluster");
+}
+
+static void take(struct lapse_guard *guard, const struct guard_message *message)
+{
+    /* The membership follows the registration at once, before a resync may have arrived. */
+    if (message->membership.len == 0)
+        guard->stream.settled = guard->stream.admitted;
+    if (message->has_ended)
+        take_ended(guard, &message->ended);
+    else if (message->has_registered)
+        take_registered(guard, message->epoch, &message->registered);
+    else if (!guard->stream.admitted)
+        guard_stream_leave(guard, "it spoke before it had registered this point");
+    else if (message->has_event)
+        take_event(guard, message);
+    else if (message->has_progress)
+        take_progress(guard, message, message->progress.revision);
+    else if (message->has_resync)
+        take_resync(guard, message->resync.reason);
+    else if (message->has_snapshot_grant)
+        take_snapshot_grant(guard, &message->snapshot_grant);
+    else if (message->has_snapshot_lock)
+        take_snapshot_lock(guard, &message->snapshot_lock);
+    else if (message->has_snapshot_end)
+        take_snapshot_end(guard, message);
+    else if (message->head.len > 0)
+        take_head(guard, message->head);
+    else if (message->membership.len > 0)
+        take_membership(guard, message->membership);
+    else if (message->has_pong)
+        take_pong(guard, message);
+    else if (message->has_write_result && !guard_batches_result(guard, &message->write_result) &&
+             !guard_reports_result(guard, &message->write_result))
+        guard_uses_result(guard, &message->write_result);
+    if (message->has_event || message->has_progress || message->has_snapshot_end)
+        guard->stream.awaited = guard->state.revision;
+}
+
+static void on_message(struct grpc_request *request, struct slice bytes)
+{
+    struct lapse_guard *guard = grpc_request_owner(request);
+    struct guard_message message;
+    struct lapse_error error;
+    if (guard->closing || guard->stream.fault.code != LAPSE_OK)
+        return;
+    guard->stream.heard_us = guard_now_us(guard);
+    if (lapse_is_ok(codec_decode(&schema_guard_message, bytes, &message, &error))) {
+        take(guard, &message);
+        codec_release(&schema_guard_message, &message);
+    } else {
+        guard_stream_leave(guard, error.message);
+    }
+    guard->changed_view = true;
+    guard_wake(guard);
+}
+
+static void on_writable(struct grpc_request *request)
+{
+    struct lapse_guard *guard = grpc_request_owner(request);
+    guard->stream.full = false;
+    guard_wake(guard);
+}
+
+/* ---- Beginning and end of a stream */
+
+static bool is_final(enum lapse_code code)
+{
+    return code == LAPSE_PERMISSION_DENIED || code == LAPSE_INVALID_ARGUMENT || code == LAPSE_UNAUTHENTICATED ||
+           code == LAPSE_UNIMPLEMENTED;
+}
+
+static void wait_long(struct lapse_guard *guard)
+{
+    uint8_t random;
+    CHECK(RAND_bytes(&random, 1) == 1);
+    guard->failed = true;
+    guard->pending.not_before_ms = clock_boot_ms() + FAILED_PAUSE_MS + random * 4;
+    client_wait(guard->client, &guard->pending);
+}
+
+/* Its node has failed, it seems: all of that node's points come to the others now. */
+static void wait_for_turn(struct lapse_guard *guard, uint32_t return_ms)
+{
+    uint8_t random;
+    CHECK(RAND_bytes(&random, 1) == 1);
+    int64_t left_us = guard->state.valid_until_us - guard_now_us(guard);
+    int64_t wait_us = guard_patience_return_us(&guard->patience, lease_us(guard), left_us, return_ms * 1000ll, random);
+    client_wait_idle(guard->client, &guard->pending, wait_us / 1000);
+}
+
+/* What was refused while it registered: the way in is closed, or this instance's history is not the cluster's. */
+static void try_again(struct lapse_guard *guard, bool was_admitted, uint32_t return_ms, enum lapse_code code)
+{
+    guard->is_denied = !was_admitted && code == LAPSE_PERMISSION_DENIED;
+    if (code == LAPSE_DATA_LOSS)
+        guard_history_lost(guard);
+    if (guard->state.fenced)
+        return;
+    if (!was_admitted && code == LAPSE_FAILED_PRECONDITION)
+        guard_begin_anew(guard, false);
+    if (!was_admitted && is_final(code))
+        wait_long(guard);
+    else if (return_ms > 0 && client_is_transient(code))
+        wait_for_turn(guard, return_ms);
+    else
+        client_wait_again(guard->client, &guard->pending);
+}
+
+static void log_why(struct lapse_guard *guard, enum lapse_code code, const char *message)
+{
+    const struct guard_stream *stream = &guard->stream;
+    struct lapse_error why;
+    if (guard->state.fenced)
+        return; /* said already */
+    if (code == LAPSE_INVALID_ARGUMENT && strcmp(message, PREVIEW_NODE_ERROR) == 0)
+        message = "the node runs " PREVIEW_RELEASE ": " PREVIEW_MIGRATION;
+    if (stream->fault.code != LAPSE_OK)
+        (void)lapse_fail(&why, stream->fault.code, "%s", stream->fault.message);
+    else
+        (void)lapse_fail(&why, code, "%s: %s", link_connection_endpoint(stream->connection),
+                         *message == '\0' ? "the node ended the stream" : message);
+    guard_set_message(guard, why.message);
+}
+
+static void on_end(struct grpc_request *request, enum lapse_code code, const char *message, bool sent)
+{
+    struct lapse_guard *guard = grpc_request_owner(request);
+    struct link_connection *connection = guard->stream.connection;
+    bool left = guard->stream.fault.code != LAPSE_OK, was_admitted = guard->stream.admitted;
+    uint32_t return_ms = guard->stream.return_ms;
+    (void)sent;
+    log_why(guard, code, message);
+    guard->stream = (struct guard_stream){0};
+    drop_staging(guard);
+    guard_state_disconnected(&guard->state);
+    pthread_mutex_lock(&guard->lock);
+    guard->reconnects += was_admitted;
+    pthread_mutex_unlock(&guard->lock);
+    /* A node that refuses this guard because of its own state can't serve it; another one may. */
+    bool is_full = code == LAPSE_RESOURCE_EXHAUSTED && guard->pending.attempts % FULL_REFUSALS == FULL_REFUSALS - 1;
+    link_call_ended(connection, (code != LAPSE_UNAVAILABLE && code != LAPSE_DATA_LOSS && !is_full &&
+                                 (was_admitted || code != LAPSE_FAILED_PRECONDITION)) &&
+                                    !left);
+    if (guard->closing)
+        guard_finish(guard);
+    else
+        try_again(guard, was_admitted, return_ms, left ? LAPSE_INTERNAL : code);
+    guard->changed_view = true;
+    if (!guard->closing)
+        guard_wake(guard);
+    client_look(guard->client);
+}
+
+static const struct grpc_request_handler request_handler = {on_message, on_end, on_writable};
+
+static void start(struct pending *pending)
+{
+    struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
+    struct guard_stream *stream = &guard->stream;
+    struct buf registration;
+    buf_init(&registration, LIMIT_MESSAGE_IN);
+    guard_registration(guard, &registration);
+    *stream = (struct guard_stream){.promise_by_us = guard->move_until_us};
+    guard->move_until_us = 0;
+    lapse_result result = link_stream(guard->client->link, SUBSCRIBE_PATH, buf_slice(&registration), &request_handler,
+                                      guard, &stream->request, &stream->connection);
+    buf_free(&registration);
+    if (!lapse_is_ok(result)) {
+        client_wait_again(guard->client, pending);
+        return;
+    }
+    stream->opened_us = stream->heard_us = guard_now_us(guard);
+    pthread_mutex_lock(&guard->lock);
+    CHECK(slice_to_cstr(slice_str(link_connection_endpoint(stream->connection)), guard->endpoint,
+                        sizeof guard->endpoint));
+    pthread_mutex_unlock(&guard->lock);
+    guard_wake(guard);
+}
+
+static void on_failure(struct pending *pending, const struct lapse_error *why)
+{
+    guard_set_message(CONTAINER_OF(pending, struct lapse_guard, pending), why->message);
+}
+
+/* No endpoint takes this certificate. It may be renewed. */
+static void give_up(struct pending *pending, const struct lapse_error *why)
+{
+    struct lapse_guard *guard = CONTAINER_OF(pending, struct lapse_guard, pending);
+    guard_set_message(guard, why->message);
+    guard->changed_view = true;
+    wait_long(guard);
+    guard_wake(guard);
+}
+
+const struct pending_ops guard_pending_ops = {start, give_up, on_failure};
+
+/* ---- Moving to another node */
+
+bool guard_stream_on_move(void *arg, int64_t trip_us, const char *why)
+{
+    struct lapse_guard *guard = arg;
+    int64_t now_us = guard_now_us(guard), left_us = 1000 * guard_state_valid_for_ms(&guard->state, now_us);
+    /* Without a promise there is nothing to lose. */
+    if (guard->closing || guard->state.resyncing || guard->staging != NULL ||
+        (left_us > 0 && left_us < MOVE_TRIPS * trip_us))
+        return false;
+    guard->move_until_us = left_us > 0 ? now_us + left_us / 2 : 0;
+    guard_stream_leave(guard, why);
+    /* A guard that has lost its stream need not wait for its turn, because a move requires no handshake. */
+    if (guard->pending.waiting && guard->pending.is_idle)
+        guard->pending.not_before_ms = 0;
+    return true;
+}
+
+/* ---- Doubt */
+
+static int64_t doubt_at(const struct lapse_guard *guard, const char **why)
+{
+    const struct guard_stream *stream = &guard->stream;
+    /* The other half is for the way back. */
+    if (stream->promise_by_us != 0) {
+        *why = "it did not renew the lease in time after a move";
+        return stream->promise_by_us;
+    }
+    if (!stream->admitted) {
+        *why = "it did not register this point in time";
+        return stream->opened_us + guard_patience_admission_us(&guard->patience, lease_us(guard));
+    }
+    if (!guard->state.complete || guard->state.resyncing) {
+        *why = "its snapshot has stopped";
+        return stream->heard_us + lease_us(guard);
+    }
+    *why = "it makes no promises";
+    int64_t at_us = stream->promised_us + guard_patience_promise_us(&guard->patience, lease_us(guard));
+    /* A crowded node that has just told of a revocation is busy with its points' answers, not useless. */
+    if (stream->event_us > stream->promised_us)
+        at_us += min_i64(stream->return_ms * 1000ll, lease_us(guard) / 6);
+    return at_us + min_i64(stream->late_us, lease_us(guard));
+}
+
+int64_t guard_stream_doubt(struct lapse_guard *guard, int64_t now_us)
+{
+    const char *why;
+    if (guard->stream.request == NULL || guard->stream.fault.code != LAPSE_OK)
+        return INT64_MAX;
+    int64_t at_us = doubt_at(guard, &why);
+    if (now_us < at_us)
+        return at_us;
+    guard->patience.given_up += !guard->stream.admitted;
+    guard_stream_leave(guard, why);
+    return INT64_MAX;
+}

@@ -1,0 +1,51 @@
+#include "client/lib/program/init.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+
+/* As TimeoutStopSec of lapse-proxy.service. */
+#define ORPHANS_MS 30000
+
+void init_stand_in_front(void)
+{
+    sigset_t all, before;
+    if (getpid() != 1)
+        return;
+    CHECK(sigfillset(&all) == 0 && sigprocmask(SIG_SETMASK, &all, &before) == 0);
+    (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, nobody learns an exit code */
+    pid_t command = fork();
+    if (command == 0) {
+        CHECK(sigprocmask(SIG_SETMASK, &before, NULL) == 0);
+        return;
+    }
+    if (command < 0) {
+        fprintf(stderr, "lapse: can't start a process: %s; raise the container's limit\n", strerror(errno));
+        _exit(1);
+    }
+    int code = 0, status;
+    for (int64_t until_ms = INT64_MAX; clock_boot_ms() < until_ms;) {
+        siginfo_t info;
+        int got = sigtimedwait(&all, &info, &(struct timespec){.tv_sec = 1});
+        /* What a terminal sends has reached the command already. */
+        if (got > 0 && got != SIGCHLD && command != 0 && info.si_code != SI_KERNEL)
+            (void)kill(command, got);
+        pid_t ended;
+        while ((ended = waitpid(-1, &status, WNOHANG)) > 0) {
+            if (ended != command)
+                continue;
+            code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+            command = 0;
+            until_ms = clock_boot_ms() + ORPHANS_MS;
+        }
+        if (ended < 0)
+            break;
+    }
+    _exit(code);
+}

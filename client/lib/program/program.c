@@ -1,0 +1,171 @@
+#include "client/lib/program/program.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "client/lib/program/keeper.h"
+
+#define PATH_SIZE 64
+/* What can be killed is gone by then, on a busy machine, too. */
+#define KILL_MS 5000
+
+static sigset_t original_mask;
+static pid_t front_group;
+
+void program_remember_signals(const sigset_t *signals)
+{
+    (void)sigprocmask(SIG_BLOCK, signals, &original_mask);
+    front_group = getpgrp();
+}
+
+/* ---- Beginning */
+
+bool program_exists(const char *name)
+{
+    char path[PATH_MAX];
+    const char *at = getenv("PATH");
+    if (strchr(name, '/') != NULL)
+        return access(name, X_OK) == 0;
+    for (at = at == NULL ? "/bin:/usr/bin" : at; at != NULL;
+         at = strchr(at, ':') == NULL ? NULL : strchr(at, ':') + 1) {
+        int n = snprintf(path, sizeof path, "%.*s/%s", (int)strcspn(at, ":"), at, name);
+        if (n < (int)sizeof path && access(path, X_OK) == 0)
+            return true;
+    }
+    return false;
+}
+
+char **program_environment(const char *const *variables)
+{
+    size_t n = 0, size = 1;
+    for (char **variable = environ; *variable != NULL; variable++)
+        size++;
+    for (const char *const *variable = variables; *variable != NULL; variable++)
+        size++;
+    char **all = mem_calloc(size, sizeof *all);
+    for (const char *const *variable = variables; *variable != NULL; variable++)
+        all[n++] = (char *)(uintptr_t)*variable;
+    const size_t added = n;
+    for (char **variable = environ; *variable != NULL; variable++) {
+        bool replaced = false;
+        for (size_t i = 0; i < added && !replaced; i++) {
+            size_t len = strcspn(all[i], "=") + 1;
+            replaced = strncmp(all[i], *variable, len) == 0;
+        }
+        if (!replaced)
+            all[n++] = *variable;
+    }
+    return all;
+}
+
+static void say(const char *text)
+{
+    (void)!write(STDERR_FILENO, text, strlen(text));
+}
+
+lapse_result program_start(char *const *argv, const char *const *variables, pid_t *pid, struct lapse_error *error)
+{
+    char **environment = program_environment(variables); /* before the fork: another thread may be allocating then */
+    pid_t keeper = getpid(), child = fork();
+    if (child == 0) {
+        /* Between fork and exec: only what is safe there. */
+        (void)setpgid(0, front_group);
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        if (getppid() != keeper)
+            _exit(PROGRAM_NOT_RUN);
+        signal(SIGPIPE, SIG_DFL);
+        signal(SIGTTOU, SIG_DFL);
+        (void)sigprocmask(SIG_SETMASK, &original_mask, NULL);
+        execvpe(argv[0], argv, environment);
+        int cause = errno;
+        say("lapse: can't run ");
+        say(argv[0]);
+        say(": ");
+        say(strerrordesc_np(cause));
+        say("\n");
+        _exit(cause == ENOENT ? PROGRAM_NOT_FOUND : PROGRAM_NOT_RUN);
+    }
+    free(environment);
+    if (child < 0)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "can't start a process: %s", strerror(errno));
+    *pid = child;
+    return lapse_ok();
+}
+
+/* ---- End */
+
+bool program_has_ended(pid_t pid, int *exit_code)
+{
+    int status;
+    bool ended = false;
+    for (pid_t child = waitpid(-1, &status, WNOHANG); child > 0; child = waitpid(-1, &status, WNOHANG))
+        if (child == pid) {
+            *exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+            ended = true;
+        }
+    return ended;
+}
+
+static void signal_below(pid_t pid, int signal);
+
+static void signal_below(pid_t pid, int signal)
+{
+    char path[PATH_SIZE];
+    (void)snprintf(path, sizeof path, "/proc/%d/task", pid);
+    DIR *threads = opendir(path);
+    for (struct dirent *thread = threads == NULL ? NULL : readdir(threads); thread != NULL; thread = readdir(threads)) {
+        if (thread->d_name[0] == '.')
+            continue;
+        (void)snprintf(path, sizeof path, "/proc/%d/task/%.16s/children", pid, thread->d_name);
+        /* The children of one of its threads. */
+        int child;
+        FILE *file = fopen(path, "re");
+        while (file != NULL && fscanf(file, "%d", &child) == 1) {
+            signal_below(child, signal);
+            (void)kill(child, signal);
+        }
+        if (file != NULL)
+            (void)fclose(file);
+    }
+    if (threads != NULL)
+        (void)closedir(threads);
+}
+
+void program_signal_all(int signal)
+{
+    signal_below(getpid(), signal);
+}
+
+/* Whether a child runs; those that have ended are taken away. */
+static bool has_children(void)
+{
+    int ignored;
+    (void)program_has_ended(0, &ignored);
+    return waitpid(-1, NULL, WNOHANG) == 0;
+}
+
+bool program_end_all(int64_t grace_ms)
+{
+    const int64_t until_ms = clock_boot_ms() + grace_ms;
+    if (!has_children())
+        return true;
+    program_signal_all(SIGTERM);
+    program_signal_all(SIGCONT);
+    while (has_children() && clock_boot_ms() < until_ms)
+        (void)keeper_wait(until_ms - clock_boot_ms());
+    /* What is killed leaves its own children to the keeper: until there are none. */
+    while (has_children() && clock_boot_ms() < until_ms + KILL_MS) {
+        program_signal_all(SIGKILL);
+        (void)keeper_wait(10);
+    }
+    return !has_children();
+}

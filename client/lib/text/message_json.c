@@ -1,0 +1,32 @@
+#include "client/lib/text/message_json.h"
+
+#include "base/check.h"
+#include "base/limits.h"
+#include "proto/api/json.h"
+
+/* What came in a message fits in a message. */
+static struct buf encode(const struct codec_message *message, const void *object)
+{
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_MESSAGE_OUT);
+    CHECK(lapse_is_ok(codec_encode(message, object, &bytes)));
+    return bytes;
+}
+
+json_t *message_json(const struct codec_message *message, const void *object)
+{
+    struct buf bytes = encode(message, object);
+    json_t *json = json_value_of_message(message->name, buf_slice(&bytes), NULL);
+    CHECK(json != NULL);
+    buf_free(&bytes);
+    return json;
+}
+
+void message_json_text(const struct codec_message *message, const void *object, bool plain, struct buf *out)
+{
+    struct buf bytes = encode(message, object);
+    lapse_result result = plain ? json_of_message_plain(message->name, buf_slice(&bytes), out)
+                                : json_of_message(message->name, buf_slice(&bytes), out);
+    CHECK(lapse_is_ok(result));
+    buf_free(&bytes);
+}

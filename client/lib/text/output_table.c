@@ -1,0 +1,140 @@
+#include "client/lib/text/output_table.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "base/check.h"
+#include "base/text.h"
+
+void output_text(FILE *out, const char *text)
+{
+    struct slice rest = slice_str(text);
+    while (rest.len > 0) {
+        size_t plain = text_plain_length(rest);
+        char shown[TEXT_SHOWN_SIZE];
+        fwrite(rest.data, 1, plain, out);
+        rest = slice_of(rest.data + plain, rest.len - plain);
+        if (rest.len == 0)
+            break;
+        uint32_t code = text_show(&rest, shown);
+        fputs(code == '\n' ? "\\n" : code == '\t' ? "\\t" : shown, out);
+    }
+}
+
+/* A table may have hundreds of thousands of rows: all text is in one buffer, and the columns' widths are counted on the
+ * way. */
+struct output_table {
+    int n_columns;
+    int *widths; /* of the columns */
+    FILE *stream;
+    char *text; /* the content of `stream`: the cells, each ended by a NUL */
+    size_t text_size;
+    size_t *cells; /* the cells' offsets, first the titles */
+    size_t n_cells, capacity;
+};
+
+static void cell_begin(struct output_table *table)
+{
+    ARRAY_GROW(table->cells, table->n_cells, table->capacity);
+    table->cells[table->n_cells++] = table->text_size;
+}
+
+/* Counts characters: continuation bytes of UTF-8 have no width. */
+static int width_of(const char *text)
+{
+    int width = 0;
+    for (; *text != '\0'; text++)
+        width += ((unsigned char)*text & 0xC0) != 0x80;
+    return width;
+}
+
+static void cell_end(struct output_table *table)
+{
+    size_t last = table->n_cells - 1;
+    int *widest = &table->widths[last % (size_t)table->n_columns];
+    fputc('\0', table->stream);
+    CHECK(fflush(table->stream) == 0);
+    int width = width_of(table->text + table->cells[last]);
+    *widest = width > *widest ? width : *widest;
+}
+
+static void cell_add(struct output_table *table, const char *raw)
+{
+    cell_begin(table);
+    output_text(table->stream, *raw == '\0' ? "-" : raw);
+    cell_end(table);
+}
+
+struct output_table *output_table_new(int n_columns, const char *const *titles)
+{
+    struct output_table *table = mem_calloc(1, sizeof *table);
+    table->n_columns = n_columns;
+    table->widths = mem_calloc((size_t)n_columns, sizeof *table->widths);
+    table->stream = open_memstream(&table->text, &table->text_size);
+    CHECK(table->stream != NULL);
+    for (int i = 0; i < n_columns; i++)
+        cell_add(table, titles[i]);
+    return table;
+}
+
+void output_table_cell(struct output_table *table, const char *format, ...)
+{
+    char *text;
+    va_list args;
+    va_start(args, format);
+    CHECK(vasprintf(&text, format, args) >= 0);
+    va_end(args);
+    cell_add(table, text);
+    free(text);
+}
+
+void output_table_texts(struct output_table *table, ...)
+{
+    va_list texts;
+    va_start(texts, table);
+    for (const char *text; (text = va_arg(texts, const char *)) != NULL;)
+        cell_add(table, text);
+    va_end(texts);
+}
+
+void output_table_words(struct output_table *table, const char *const *words, size_t n, const char *none)
+{
+    if (n == 0) {
+        cell_add(table, none);
+        return;
+    }
+    cell_begin(table);
+    for (size_t i = 0; i < n; i++) {
+        fputs(i == 0 ? "" : ",", table->stream);
+        output_text(table->stream, words[i]);
+    }
+    cell_end(table);
+}
+
+bool output_table_print(const struct output_table *table, FILE *out, const char *none)
+{
+    bool has_rows = table->n_cells > (size_t)table->n_columns;
+    if (has_rows) {
+        for (size_t i = 0; i < table->n_cells; i++) {
+            int column = (int)(i % (size_t)table->n_columns);
+            const char *text = table->text + table->cells[i];
+            fputs(text, out);
+            if (column == table->n_columns - 1)
+                fputc('\n', out);
+            else
+                fprintf(out, "%*s", table->widths[column] - width_of(text) + 2, "");
+        }
+    } else
+        fprintf(out, "%s\n", none);
+    return has_rows;
+}
+
+void output_table_free(struct output_table *table)
+{
+    fclose(table->stream);
+    free(table->text);
+    free(table->cells);
+    free(table->widths);
+    free(table);
+}
