@@ -218,7 +218,9 @@ endforeach
 lapse_exe = executable('lapse', 'cli/main.c', 'cli/curl_loader.c', implicit_include_directories: false,
   dependencies: [cli_dep, dependency('dl')], link_depends: command_executables, install: true)
 
-install_man('../docs/man/lapse.1', '../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5')
+custom_target('manual page', output: 'lapse.1', capture: true, command: [lapse_exe, 'help', '--man'],
+  install: true, install_dir: get_option('mandir') / 'man1')
+install_man('../docs/man/lapse-agent.5', '../docs/man/lapse-audit.5', '../docs/man/lapse-mcp.5', '../docs/man/lapse-policy.5', '../docs/man/lapse-probe.5', '../docs/man/lapse-provisioner.5', '../docs/man/lapse-proxy.5')
 if features['systemd']
   install_data('../dist/lapse-agent.service', '../dist/lapse-archive.service', '../dist/lapse-archive.timer', '../dist/lapse-backup.service', '../dist/lapse-backup.timer', '../dist/lapse-console.service', '../dist/lapse-mcp@.service', '../dist/lapse-mcp-stdio@.service', '../dist/lapse-pam-agent.service', '../dist/lapse-probe.service', '../dist/lapse-provisioner.service', '../dist/lapse-proxy.service', install_dir: 'lib/systemd/system')
 endif

@@ -1,4 +1,4 @@
-/* The manual page, mdoc(7), from the commands' structs. docs/man/lapse.1 is this output; a test compares them. */
+/* Prints lapse(1) in mdoc(7) format, from the commands' structs. The build writes it to build/client/lapse.1. */
 #include "client/cli/cli.h"
 
 #include <ctype.h>

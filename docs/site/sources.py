@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Usage: sources.py SOURCE OUT
+"""Usage: sources.py SOURCE MANUAL OUT
 
 Puts the pages of the site together, for Sphinx: the Markdown files as they are, the manual pages, and the API from the comments of the schemas.
-README.md is the first page, and the lists in docs/README.md are the menu."""
+README.md is the first page, and the lists in docs/README.md are the menu. MANUAL is the generated lapse.1."""
 
 import html
 import os
@@ -49,8 +49,8 @@ def manual_page(path):
 
 
 class Sources:
-    def __init__(self, root, out):
-        self.root, self.out = root, out
+    def __init__(self, root, generated_manual, out):
+        self.root, self.generated_manual, self.out = root, generated_manual, out
         self.markdown_files = [*root.glob("*.md"), *root.glob("docs/**/*.md")]
 
     def write(self, name, text):
@@ -101,7 +101,7 @@ class Sources:
         readme = self.out / "README.md"
         self.write("index.md", readme.read_text() + "\n" + self.menu())
         readme.unlink()
-        manuals = sorted((self.root / "docs/man").iterdir())
+        manuals = sorted([self.generated_manual, *(self.root / "docs/man").iterdir()], key=lambda path: path.name)
         for path in manuals:
             self.write(f"docs/man/{path.name}.md", manual_page(path))
         self.folder("docs/man", "Manual pages", "Also on each machine: `man lapsed.conf`.", [(path.name, manual_name(path)) for path in manuals])
@@ -116,4 +116,4 @@ class Sources:
 
 
 if __name__ == "__main__":
-    Sources(pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2]).resolve()).put_together()
+    Sources(*(pathlib.Path(argument).resolve() for argument in sys.argv[1:])).put_together()

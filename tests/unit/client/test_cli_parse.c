@@ -420,26 +420,6 @@ Test(cli, help_begins_with_ten_commands_and_leaves_none_out)
     free(all);
 }
 
-static void print_man(FILE *out, const void *arg)
-{
-    (void)arg;
-    cli_print_man(out);
-}
-
-Test(cli, the_committed_manual_page_is_up_to_date)
-{
-    char path[512], *text = captured(print_man, NULL), *committed = NULL;
-    size_t size = 0;
-    snprintf(path, sizeof path, "%s/docs/man/lapse.1", getenv("SOURCE_ROOT"));
-    FILE *file = fopen(path, "r");
-    expect_not_null(file, "%s", path);
-    expect_geq(getdelim(&committed, &size, '\0', file), 1);
-    fclose(file);
-    expect_eq(strcmp(committed, text), 0, "run: lapse help --man > docs/man/lapse.1");
-    free(committed);
-    free(text);
-}
-
 static void print_completion(FILE *out, const void *arg)
 {
     expect(cli_print_completion(out, arg));
