@@ -14,9 +14,12 @@ static const struct command {
     int (*run)(int n, char **args);
     const char *help;
 } commands[] = {
-    {"init", lapsed_init, lapsed_init_help},          {"join", lapsed_join, lapsed_join_help},
-    {"verify", lapsed_verify, lapsed_verify_help},    {"inspect", lapsed_inspect, lapsed_inspect_help},
-    {"moved", lapsed_moved, lapsed_moved_help},       {"restore", lapsed_restore, lapsed_restore_help},
+    {"init", lapsed_init, lapsed_init_help},
+    {"join", lapsed_join, lapsed_join_help},
+    {"verify", lapsed_verify, lapsed_verify_help},
+    {"inspect", lapsed_inspect, lapsed_inspect_help},
+    {"confirm-move", lapsed_confirm_move, lapsed_confirm_move_help},
+    {"restore", lapsed_restore, lapsed_restore_help},
     {"recover", lapsed_recover, lapsed_recover_help},
 };
 

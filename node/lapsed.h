@@ -17,13 +17,13 @@ int lapsed_init(int n, char **args);
 int lapsed_join(int n, char **args);
 int lapsed_verify(int n, char **args);
 int lapsed_inspect(int n, char **args);
-int lapsed_moved(int n, char **args);
+int lapsed_confirm_move(int n, char **args);
 int lapsed_restore(int n, char **args);
 int lapsed_recover(int n, char **args);
 /* Without a subcommand: the daemon, and the options that inspect its configuration. */
 int lapsed_run(int n, char **args);
 extern const char lapsed_init_help[], lapsed_join_help[], lapsed_verify_help[], lapsed_inspect_help[],
-    lapsed_moved_help[], lapsed_restore_help[], lapsed_recover_help[], lapsed_run_help[];
+    lapsed_confirm_move_help[], lapsed_restore_help[], lapsed_recover_help[], lapsed_run_help[];
 
 /* Called once the node serves; if it fails, the node is stopped. */
 typedef lapse_result (*lapsed_serving_cb)(void *arg, struct node *node, struct lapse_error *error);

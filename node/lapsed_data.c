@@ -1,4 +1,4 @@
-/* The subcommands that make and check data directories: init, join, verify, moved. */
+/* The subcommands that make and check data directories: init, join, verify, confirm-move. */
 #include "node/lapsed.h"
 
 #include <inttypes.h>
@@ -69,8 +69,8 @@ const char lapsed_verify_help[] = "Usage: lapsed verify --data-dir DIR\n"
                                   "Example:\n"
                                   "  lapsed verify --data-dir /var/lib/lapse\n";
 
-const char lapsed_moved_help[] =
-    "Usage: lapsed moved --data-dir DIR\n"
+const char lapsed_confirm_move_help[] =
+    "Usage: lapsed confirm-move --data-dir DIR\n"
     "\n"
     "A node doesn't start with a copy of its data directory: a copy may be old, and lack votes, revocations and "
     "locks.\n"
@@ -84,7 +84,7 @@ const char lapsed_moved_help[] =
     "  - There is nothing newer anywhere: lapsed recover --help. What was revoked since then must not come back.\n"
     "\n"
     "Example:\n"
-    "  lapsed moved --data-dir /var/lib/lapse\n";
+    "  lapsed confirm-move --data-dir /var/lib/lapse\n";
 
 static lapse_result need_node(const char *node_id, const char *data_dir, uint64_t *id, struct lapse_error *error)
 {
@@ -206,7 +206,7 @@ int lapsed_verify(int n, char **args)
     if (!lapse_is_ok(result))
         return lapsed_fail(&error);
     printf("%s: no fault found%s\n", data_dir,
-           ids.was_copied ? "; but it is a copy, and no node starts with it: see lapsed moved --help" : "");
+           ids.was_copied ? "; but it is a copy, and no node starts with it: see lapsed confirm-move --help" : "");
     return EX_OK;
 }
 
@@ -220,7 +220,7 @@ static lapse_result take_home(struct disk *disk, const char *data_dir, struct la
     return lapse_is_ok(result) ? directory_ids_save(&ids, error) : result;
 }
 
-int lapsed_moved(int n, char **args)
+int lapsed_confirm_move(int n, char **args)
 {
     struct lapse_error error;
     const char *data_dir = NULL;
@@ -231,7 +231,7 @@ int lapsed_moved(int n, char **args)
     if (lapse_is_ok(result))
         result = args_need("--data-dir", data_dir, &error);
     if (!lapse_is_ok(result))
-        return lapsed_misused("moved", &error);
+        return lapsed_misused("confirm-move", &error);
     (void)umask(077);
     result = disk_posix_open(data_dir, &disk, &error);
     if (lapse_is_ok(result))

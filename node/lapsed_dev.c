@@ -263,7 +263,7 @@ static void print_cheat_sheet(const struct dev *dev, const struct node_ports *po
            "In another terminal (or: . %s):\n%.*s\n"
            "Then ask as dev1, approve as oncall, and see (operator and proxy1 have certificates there, too):\n"
            "  GRANT=$(lapse request --resource db/prod/orders --action read --duration 15m \\\n"
-           "      --justification 'restore order 4711' --output id)\n"
+           "      --reason 'restore order 4711' --output id)\n"
            "  lapse approve \"$GRANT\" --cert %.*s/oncall.pem --key %.*s/oncall.key\n"
            "  lapse get \"$GRANT\"\n\n",
            dev->dir, dev->env, (int)exports->len, (const char *)exports->data, len, dir, len, dir);

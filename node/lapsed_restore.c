@@ -38,19 +38,19 @@ const char lapsed_restore_help[] =
     "  lapsed restore --from lapse.backup --node-id 1 --address lapse1.example.org:7401 --data-dir /var/lib/lapse\n";
 
 const char lapsed_recover_help[] =
-    "Usage: lapsed recover --data-dir DIR [--begin] [--address HOST:PORT] [--keep-grants]\n"
+    "Usage: lapsed recover --data-dir DIR [--yes] [--address HOST:PORT] [--keep-grants]\n"
     "                      [--operator SPIFFE-ID]\n"
     "\n"
     "When most nodes of a cluster are lost for good: makes a cluster of the one whose directory this is. Stop it "
     "first,\n"
-    "and see to it that the others never start again. Take the node that has the most: without --begin it says what "
+    "and see to it that the others never start again. Take the node that has the most: without --yes it says what "
     "is\n"
     "there and changes nothing. What the lost nodes had acknowledged without this one may be missing: so all grants "
     "end,\n"
     "and the cluster serves operators only until one of them has looked and says `lapse cluster open`.\n"
     "\n"
     "  --data-dir DIR       the node's data directory\n"
-    "  --begin              do it\n"
+    "  --yes                recover the cluster; without it, nothing is changed\n"
     "  --address HOST:PORT  the node's peer port, if others will reach it elsewhere than before\n"
     "  --keep-grants        grants stay in force, also those whose revocation is missing here\n"
     "  --operator ID        until the cluster is open nobody but this principal is served, who becomes an operator\n"
@@ -132,7 +132,7 @@ static lapse_result begin(struct disk *disk, struct epoch_base *base, const stru
            "2. Start this one. It serves operators only: look at policies, roles and locks, and lock whom you have "
            "locked\n"
            "   since %s.\n"
-           "3. lapse cluster open --old-nodes-are-off --recovery-key FILE\n"
+           "3. lapse cluster open --old-nodes-stopped --recovery-key FILE\n"
            "4. Add others: lapsed join --cluster %s ...\n",
            cluster, base->state.identity.node_id,
            plan->keep_grants ? "Grants stay in force." : "All grants end when it starts.",
@@ -155,7 +155,7 @@ static lapse_result run(const struct plan *plan, struct lapse_error *error)
             printf(
                 "\nNothing was changed. What only the lost nodes have would be gone for good. Look at the other nodes "
                 "that are left,\ntoo, and take the one with the highest position: of the highest term, and in that "
-                "term the highest entry.\nThere, add --begin. All grants end then, unless you add --keep-grants, "
+                "term the highest entry.\nThere, add --yes. All grants end then, unless you add --keep-grants, "
                 "too.\n");
     }
     epoch_base_close(&base);
@@ -169,7 +169,7 @@ int lapsed_recover(int n, char **args)
     struct lapse_error error;
     struct plan plan = {NULL};
     const struct arg_flag flags[] = {{"--data-dir", &plan.data_dir, NULL},       {"--address", &plan.address, NULL},
-                                     {"--operator", &plan.operator_id, NULL},    {"--begin", NULL, &plan.begin},
+                                     {"--operator", &plan.operator_id, NULL},    {"--yes", NULL, &plan.begin},
                                      {"--keep-grants", NULL, &plan.keep_grants}, {NULL, NULL, NULL}};
     lapse_result result = args_parse(n, args, flags, NULL, &error);
     if (lapse_is_ok(result))

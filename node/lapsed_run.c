@@ -12,7 +12,7 @@
 
 const char lapsed_run_help[] =
     "Usage: lapsed [--config FILE] [--SETTING VALUE]...    run a node\n"
-    "       lapsed init | join | verify | moved ...         make, check or move a data directory (lapsed COMMAND "
+    "       lapsed init | join | verify | confirm-move ...  make, check or move a data directory (lapsed COMMAND "
     "--help)\n"
     "       lapsed inspect FILE                            check a backup\n"
     "       lapsed restore ... | recover ...               go on with one node, from a backup or a survivor\n"

@@ -65,7 +65,7 @@ static lapse_result proxy_start(struct databases *databases, struct lapse_error 
         return lapse_fail(error, LAPSE_NOT_FOUND,
                           "database needs the command `lapse`, built beside this program or in PATH");
     snprintf(config, sizeof config, "%s/proxy.conf", databases->dir);
-    char *const args[] = {program, (char *)"proxy", config, NULL};
+    char *const args[] = {program, (char *)"proxy", (char *)"--config", config, NULL};
     cluster_user(databases->system, "proxy1", 0, &as);
     buf_init(&text, CONFIG_MAX);
     CHECK(lapse_is_ok(buf_printf(&text,

@@ -265,15 +265,15 @@ static int wait_for_decision(struct access *access)
 static lapse_result request(struct access *access, struct lapse_error *error)
 {
     const struct cli *cli = access->cli;
-    if (!cli_given(cli, "for") || !cli_given(cli, "justification"))
+    if (!cli_given(cli, "duration") || !cli_given(cli, "reason"))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "you have no access to %s yet; to ask for it: --for DURATION --justification TEXT",
+                          "you have no access to %s yet; to ask for it: --duration DURATION --reason TEXT",
                           access->resource);
     const struct lapse_request_args args = {.resource = access->resource,
                                             .actions = (const char *const *)access->actions,
                                             .n_actions = access->n_actions,
-                                            .duration_ms = cli_number(cli, "for"),
-                                            .justification = cli_text(cli, "justification"),
+                                            .duration_ms = cli_number(cli, "duration"),
+                                            .justification = cli_text(cli, "reason"),
                                             .ticket = cli_text(cli, "ticket"),
                                             .policy = cli_text(cli, "policy"),
                                             .break_glass = cli_given(cli, "break-glass"),

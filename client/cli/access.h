@@ -22,7 +22,7 @@ struct access {
     int64_t until_us; /* end of the access as last known; clock_boot_us */
 };
 
-/* Reads the flags --action, --for, --justification, --ticket, --policy, --break-glass and --yes. `connects`: a proxy must
+/* Reads the flags --action, --duration, --reason, --ticket, --policy, --break-glass and --yes. `connects`: a proxy must
  * serve the resource, --action may be left out where there is only one, and an active grant of the caller that allows it
  * is used, and left active. Returns CLI_OK when access has begun. Call access_end after any result. */
 int access_begin(struct cli *cli, const char *resource, bool connects, struct access *access);

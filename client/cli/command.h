@@ -96,7 +96,7 @@ extern const struct cli_command command_exposures;
 extern const struct cli_command command_exposures_resolve;
 extern const struct cli_command command_points;
 extern const struct cli_command command_sessions;
-extern const struct cli_command command_sessions_end;
+extern const struct cli_command command_sessions_terminate;
 extern const struct cli_command command_get;
 extern const struct cli_command command_list;
 extern const struct cli_command command_token;
@@ -138,7 +138,7 @@ extern const struct cli_command command_issuer_apply;
 extern const struct cli_command command_issuer_list;
 extern const struct cli_command command_issuer_test;
 extern const struct cli_command command_issuer_remove;
-extern const struct cli_command command_issuer_free;
+extern const struct cli_command command_issuer_release_name;
 extern const struct cli_command command_account_list;
 extern const struct cli_command command_account_add;
 extern const struct cli_command command_account_remove;
@@ -193,7 +193,7 @@ extern const struct cli_command command_completion;
 extern const struct cli_command command_help;
 extern const struct cli_command command_version;
 
-/* Runs `lapse cluster roles list --terms`. Returns an exit code. */
+/* Runs `lapse cluster roles list --standing`. Returns an exit code. */
 int cmd_role_terms(struct cli *cli);
 
 #endif

@@ -158,7 +158,7 @@ static void print_bash(FILE *out)
     for (const struct cli_command *const *each = cli_commands; *each != NULL; each++)
         if (begins_group(each, group))
             print_bash_group(out, group);
-    /* The first case that matches counts: "sessions end" must stand before "sessions". */
+    /* The first case that matches counts: "sessions terminate" must stand before "sessions". */
     for (int has_group = 1; has_group >= 0; has_group--)
         for (const struct cli_command *const *each = cli_commands, *command; (command = *each) != NULL; each++)
             if ((strchr(command->name, ' ') != NULL) == has_group)

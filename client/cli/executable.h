@@ -1,6 +1,6 @@
 /* Commands that have their own executables.
  *
- *   lapse proxy FILE --execv, same arguments--> lapse-proxy, in the directory of lapse
+ *   lapse proxy --config FILE --execv, same arguments--> lapse-proxy, in the directory of lapse
  *
  * Loading the libraries of databases and HTTP servers takes longer than a revocation. So `lapse` links none of them, and each
  * executable links only those that it uses. `lapse` keeps the flags and the help of these commands. An executable in

@@ -89,7 +89,7 @@ static lapse_result add_row(void *arg, const void *item, int64_t now_ms, struct 
     const int64_t minutes = longest_ms / 60000;
     APPEND(listing->command, "lapse connect %s --action %s", offer->resource, offer->action);
     if (can_ask)
-        APPEND(listing->command, " --for %d%s --justification \"WHY\"%s",
+        APPEND(listing->command, " --duration %d%s --reason \"WHY\"%s",
                (int)(minutes == 0   ? longest_ms / 1000
                      : minutes < 15 ? minutes
                                     : 15),

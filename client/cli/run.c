@@ -31,8 +31,7 @@ static bool look_after_access(struct run *run)
         char end[DURATION_END_SIZE];
         duration_format_end((run->access->until_us - clock_boot_us()) / 1000, end);
         access_interrupt();
-        fprintf(stderr,
-                "lapse: access ends within a minute, at %s; for more time: lapse extend %s --justification WHY\n", end,
+        fprintf(stderr, "lapse: access ends within a minute, at %s; for more time: lapse extend %s --reason WHY\n", end,
                 run->access->grant_id);
     }
     run->warned = soon;

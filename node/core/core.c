@@ -445,7 +445,7 @@ static lapse_result open_log(struct core *core, struct log_state *state, struct 
         log_info("log recovered", LOG_STR("note", state->note));
     if (strcmp(state->identity.cluster, CLUSTER_ID_UNFINISHED) == 0)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "%s: a restore was interrupted here. Go on with: lapsed recover --begin --data-dir %s",
+                          "%s: a restore was interrupted here. Go on with: lapsed recover --yes --data-dir %s",
                           core->config.data_dir, core->config.data_dir);
     if (state->identity.node_id != core->config.node_id)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,

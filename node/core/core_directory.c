@@ -20,10 +20,10 @@ lapse_result core_directory_open(struct core *core, struct lapse_error *error)
     if (ids->was_damaged)
         log_warn("a file was damaged and is written anew from its spare: look at the disk", LOG_STR("file", "homes"));
     if (ids->was_copied)
-        return lapse_fail(
-            error, LAPSE_FAILED_PRECONDITION,
-            "this data directory is a copy, or was put back from one: it may lack votes, revocations and "
-            "locks. Replace this node by a new one (lapsed join). If there is no newer data, see lapsed moved --help");
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "this data directory is a copy, or was put back from one: it may lack votes, revocations and "
+                          "locks. Replace this node by a new one (lapsed join). If there is no newer data, see lapsed "
+                          "confirm-move --help");
     return lapse_ok();
 }
 

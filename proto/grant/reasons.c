@@ -8,7 +8,7 @@
 #include "base/text.h"
 
 /* clang-format off */
-#define REQUEST "lapse request --resource RESOURCE --action ACTION --duration 15m --justification WHY"
+#define REQUEST "lapse request --resource RESOURCE --action ACTION --duration 15m --reason WHY"
 #define ASK_AGAIN "Ask again: " REQUEST
 #define ASK_WHY "What was refused, and why: lapse why RESOURCE ACTION"
 #define TRY_AGAIN "Try again in a few seconds."

@@ -119,11 +119,12 @@ lapse_result login_meets(const struct login *login, int64_t within_ms, struct sl
     if (login == NULL)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "only for who has logged in: lapse login");
     if (by.len > 0 && !is_one_of(by, login->authenticated_by))
-        return lapse_fail(error, LAPSE_FAILED_PRECONDITION, "log in by %.*s first: lapse login --again --by \"%.*s\"",
-                          (int)by.len, (const char *)by.data, (int)by.len, (const char *)by.data);
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "log in by %.*s first: lapse login --reauthenticate --auth-method \"%.*s\"", (int)by.len,
+                          (const char *)by.data, (int)by.len, (const char *)by.data);
     if (within_ms > 0 && now_ms - login->authenticated_ms > within_ms)
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
-                          "it was more than %lld minutes ago that you proved who you are: lapse login --again",
+                          "it was more than %lld minutes ago that you proved who you are: lapse login --reauthenticate",
                           (long long)(within_ms / 60000));
     return lapse_ok();
 }

@@ -134,7 +134,7 @@ static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
     return lapse_fail(
         apply_error(apply), LAPSE_FAILED_PRECONDITION,
         "cluster time is %lld s ahead: while it runs slower, grants in force last longer, by up to as much. "
-        "Say whether they are kept or end: --keep-grants or --end-grants",
+        "Say whether they are kept or end: --keep-grants or --revoke-grants",
         (long long)(ahead_ms / 1000));
 }
 

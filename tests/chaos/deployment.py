@@ -165,5 +165,5 @@ role.read = {database}_read
         self.tool_server = peers.Server(self.dir)
         settings = f"[access]\nrequests = no\n[point]\nstate-directory = {self.dir / 'mcp-tools-state'}\n"
         self.mcp = Gateway(self.cluster, "tools", self.tool_server.command("old"), more=settings, lease_ms=self.lease_ms)
-        program = Process("mcp-tools", self.dir, LAPSE, "mcp", self.mcp.file, *self.mcp.command)
+        program = Process("mcp-tools", self.dir, LAPSE, "mcp", "--config", self.mcp.file, *self.mcp.command)
         return Member("mcp-tools", "gateway", place, program, signal.SIGINT)

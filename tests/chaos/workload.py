@@ -49,7 +49,7 @@ class Visit:
         access = ACCESS_BY_KIND[point.kind](self.run.deployment, point, self.user)
         with self.timeline.span("command", "grant", [point], f"{self.user} for {seconds} s") as entry:
             access.grant = self.lapse("dev1", "request", "--subject", self.subject, "--resource", access.resource, "--action", access.action,
-                                      "--duration", f"{seconds}s", "--justification", "chaos test", "--output", "id").stdout.strip()
+                                      "--duration", f"{seconds}s", "--reason", "chaos test", "--output", "id").stdout.strip()
             self.lapse("oncall", "approve", access.grant)
             entry.detail += f": {access.grant}"
             self.run.acknowledged += [("EVENT_REQUESTED", access.grant), ("EVENT_APPROVED", access.grant)]

@@ -246,7 +246,7 @@ class Node:
         """Its data directory is an earlier copy, and says that it was moved: nobody on this machine can know it, as with a machine's snapshot."""
         shutil.rmtree(self.dir)
         shutil.copytree(copy, self.dir)
-        run(LAPSED, "moved", "--data-dir", self.dir)
+        run(LAPSED, "confirm-move", "--data-dir", self.dir)
 
     def kill(self, sig=signal.SIGKILL):
         """Ends the process and returns its exit code."""

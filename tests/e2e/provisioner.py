@@ -23,7 +23,7 @@ authorities = {authorities}
 id = {name}
 lease-ms = {lease_ms}
 {databases}""")
-        super().__init__(name, cluster.dir, harness.LAPSE, "provisioner", self.path)
+        super().__init__(name, cluster.dir, harness.LAPSE, "provisioner", "--config", self.path)
 
     def wait_settled(self, times=1):
         """It has compared the servers with the cluster, once for each time it was started."""
@@ -32,5 +32,5 @@ lease-ms = {lease_ms}
 
     def check(self, standing=False):
         """What `--check` says, and its exit code. `standing`: with the lines about standing access."""
-        done = harness.run(harness.LAPSE, "provisioner", "--check", self.path, check=False)
+        done = harness.run(harness.LAPSE, "provisioner", "--check", "--config", self.path, check=False)
         return "".join(line for line in done.stdout.splitlines(True) if standing or ": standing access: " not in line) + done.stderr, done.returncode

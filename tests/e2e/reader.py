@@ -134,7 +134,7 @@ class Reader:
 
     def grant(self, user, resource, more="", action="connect"):
         """An active one of theirs."""
-        grant = self.shell(user, f"lapse request --resource {resource} --action {action} --duration 15m --justification 'order 4711 hangs' --output id {more}").strip()
+        grant = self.shell(user, f"lapse request --resource {resource} --action {action} --duration 15m --reason 'order 4711 hangs' --output id {more}").strip()
         if self.state(grant) == "PENDING":
             self.shell("oncall", f"lapse approve {grant}")
         return grant

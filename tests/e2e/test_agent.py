@@ -213,7 +213,7 @@ action.* = write
         status, _, body = self.through(port, f"/{resource}")
         self.assertEqual(status, 403, "there is no grant yet")
         self.assertEqual(body, f"there is no active grant for it (NO_GRANT). Ask for one: lapse request --resource web/{resource} --action read "
-                               "--duration 15m --justification WHY\n")
+                               "--duration 15m --reason WHY\n")
         grant = self.grant(f"web/{resource}")
         status, _, body = self.through(port, f"/{resource}?page=2")
         self.assertEqual(status, 200, body)
@@ -291,7 +291,7 @@ action.* = write
             process.start()
             self.addCleanup(process.stop)
         eventually("no grant, and it says so", lambda: self.through(port, "/reports/q3")[1].get("X-Lapse-Reason") == "NO_GRANT")
-        grant = self.cluster.said("dev1", "request", "--resource", "web/reports/q3", "--action", "read", "--duration", "15m", "--justification", "the numbers of q3",
+        grant = self.cluster.said("dev1", "request", "--resource", "web/reports/q3", "--action", "read", "--duration", "15m", "--reason", "the numbers of q3",
                                   "--output", "id").strip()
         self.cluster.said("oncall", "approve", grant)
         eventually("the person gets in", lambda: self.through(port, "/reports/q3")[0] == 200)

@@ -166,7 +166,7 @@ class BadSetups(unittest.TestCase):
         with Cluster() as cluster:
             twin_dir = cluster.dir / "twin"
             shutil.copytree(cluster.nodes[0].dir, twin_dir)
-            run(LAPSED, "moved", "--data-dir", twin_dir)
+            run(LAPSED, "confirm-move", "--data-dir", twin_dir)
             flags = [f for f in cluster.nodes[0].flags() if not f.startswith(("--data-dir", "--listen"))]
             twin = subprocess.Popen([str(LAPSED), *flags, f"--data-dir={twin_dir}", "--listen-client=127.0.0.1:0",
                                      "--listen-peer=127.0.0.1:0", "--listen-http=off"],

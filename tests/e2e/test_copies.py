@@ -39,11 +39,11 @@ class Copies(unittest.TestCase):
         aside, node.dir = node.dir, aside
         self.assertEqual(node.start().wait_exit(), REFUSED)
         self.assertIn("is a copy", node.log())
-        self.assertIn("lapsed moved", node.log())
+        self.assertIn("lapsed confirm-move", node.log())
         self.assertIn("it is a copy", run(LAPSED, "verify", "--data-dir", node.dir).stdout)
-        run(LAPSED, "moved", "--data-dir", node.dir)
+        run(LAPSED, "confirm-move", "--data-dir", node.dir)
         self.comes_back(node)
-        again = run(LAPSED, "moved", "--data-dir", aside, check=False)
+        again = run(LAPSED, "confirm-move", "--data-dir", aside, check=False)
         self.assertEqual((again.returncode, "is not a copy" in again.stderr), (REFUSED, True))
 
     def test_an_old_state_that_looks_like_its_own_is_turned_away_by_the_others(self):
@@ -59,7 +59,7 @@ class Copies(unittest.TestCase):
         newest = node.dir.with_suffix(".newest")
         shutil.move(node.dir, newest)
         shutil.copytree(old, node.dir)
-        run(LAPSED, "moved", "--data-dir", node.dir)
+        run(LAPSED, "confirm-move", "--data-dir", node.dir)
         self.assertEqual(node.start().wait_exit(), REFUSED)
         self.assertIn("knows a newer state of this data directory", node.log())
         for other in self.cluster.alive():

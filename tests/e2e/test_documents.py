@@ -100,7 +100,7 @@ class DocumentsTest(unittest.TestCase):
 
         reader.does("lapse policy example")
         reader.does("lapse policy apply")
-        reader.shell("dev1", "lapse request --resource db/prod/orders --action read --duration 15m --justification 'without a ticket'", code=5)
+        reader.shell("dev1", "lapse request --resource db/prod/orders --action read --duration 15m --reason 'without a ticket'", code=5)
         reader.shell("operator", "lapse cluster roles set user:oncall approver requester")
         reader.does("lapse request --break-glass", "oncall")
         self.permitted(point, "user:oncall", "db/prod/orders", "read")
@@ -170,7 +170,7 @@ class DocumentsTest(unittest.TestCase):
 
         reader.does("lapse offboard user:dev2")
         self.denied(point, "user:dev2", "db/prod/stock")
-        reader.shell("dev2", "lapse request --resource db/prod/stock --action connect --duration 15m --justification 'is back'", code=2)
+        reader.shell("dev2", "lapse request --resource db/prod/stock --action connect --duration 15m --reason 'is back'", code=2)
 
         # Each ends what it names; what another grant allows stays, so each is for something of its own.
         def ends(resource, more, subject="user:dev1"):
@@ -211,7 +211,7 @@ class DocumentsTest(unittest.TestCase):
     def test_policies(self):
         reader = Reader(self, "docs/policies.md")
         reader.shell("dev1", "git init -q . && git -c user.name=dev1 -c user.email=dev1@corp.example commit -q --allow-empty -m policies")
-        request = "lapse request --resource db/prod/orders --action read --duration 15m --justification 'a slow query' --output id"
+        request = "lapse request --resource db/prod/orders --action read --duration 15m --reason 'a slow query' --output id"
         self.assertIn("lapse policy show starter", reader.shell("dev1", request.replace("15m", "4h"), code=5))
         for command in ("lapse policy show starter", "sed", "lapse policy apply"):
             reader.does(command)
@@ -407,10 +407,10 @@ class DocumentsTest(unittest.TestCase):
         reader.does("lapse drop", "dev1")
         reader.shell("dev1", "lapse locks", code=2)
         reader.does("lapse cluster roles set")
-        self.assertRegex(reader.does("lapse cluster roles list --terms"), r"user:lead1 +approver +user:oncall .*in (89|90)d")
+        self.assertRegex(reader.does("lapse cluster roles list --standing"), r"user:lead1 +approver +user:oncall .*in (89|90)d")
         reader.does("lapse cluster roles certify")
         reader.does("lapse campaign start")
-        self.assertRegex(reader.shell("auditor", "lapse cluster roles list --terms"), "user:lead1 .* campaign roles-2027 waits")
+        self.assertRegex(reader.shell("auditor", "lapse cluster roles list --standing"), "user:lead1 .* campaign roles-2027 waits")
         reader.is_through()
 
     def test_every_document_with_commands_has_a_story(self):

@@ -101,7 +101,7 @@ class Exposures(unittest.TestCase):
             point.acknowledge()
             eventually("the barrier has failed", lambda: "FAILED" in self.lapse("barrier", grant.id, code=5).stdout)
             for command in (revoke, [*revoke, "--progress"], ["revoke", "--resource", "stuck/*"],
-                            ["lock", "resource", "stuck/*", "--reason", "test", "--for", "1s"], ["barrier", grant.id]):
+                            ["lock", "resource", "stuck/*", "--reason", "test", "--duration", "1s"], ["barrier", grant.id]):
                 shown = self.lapse(*command, code=5).stdout
                 self.assertRegex(shown, r"(?s)revocation \d+  FAILED.* SESSION +stuck +stuck/db +user:dev1 .*the process does not exit")
                 self.assertNotIn("enforced", shown)
@@ -201,7 +201,7 @@ class Exposures(unittest.TestCase):
 
         apply_policy("absent/*", 0)
         self.addCleanup(self.lapse, "policy", "remove", "narrowed", "--last")
-        grant = self.lapse("request", "--resource", "absent/db", "--action", "read", "--duration", "10m", "--justification", "test", "--yes",
+        grant = self.lapse("request", "--resource", "absent/db", "--action", "read", "--duration", "10m", "--reason", "test", "--yes",
                            "--output", "id", user="dev2").stdout.strip()
         self.lapse("approve", grant, user="oncall")
         exposure = self.abandon("absent")

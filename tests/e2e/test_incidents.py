@@ -83,7 +83,7 @@ class Incidents(unittest.TestCase):
         reader.revoked("oncall")
 
     def stolen_node(self, reader, point):
-        reader.shell("dev1", "lapse request --resource db/prod/orders --action connect --duration 15m --justification x --output id >asked")
+        reader.shell("dev1", "lapse request --resource db/prod/orders --action connect --duration 15m --reason x --output id >asked")
         reader.shell("oncall-new", "lapse approve $(cat asked)")
         eventually("access", lambda: point.permits(*ORDERS))
         reader.does("lapse pki revoke")
@@ -119,14 +119,14 @@ class Incidents(unittest.TestCase):
                 node.kill()
             node = cluster.nodes[0]
             cluster.nodes = [node]
-            begin = next(documents.commands(documents.block(PAGE, "--begin"))).replace("/var/lib/lapse", str(node.dir))
+            begin = next(documents.commands(documents.block(PAGE, "lapsed recover --data-dir /var/lib/lapse --yes"))).replace("/var/lib/lapse", str(node.dir))
             run(LAPSED, *begin.partition(" lapsed ")[2].split())
             self.assertIn(spiffe_id("operator"), begin)
             node.start()
             cluster.wait_ready()
             self.assertIn("serves", cluster.said("oncall", "cluster", "roles", "list", code=5))
             cluster.lapse("operator", "offboard", "user:oncall", "--reason", "certificate stolen", "--until", "committed")
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off")
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped")
             self.assertIn("has no role", cluster.said("oncall", "cluster", "roles", "list", code=2))
             self.assertIn("user:operator", cluster.said("operator", "cluster", "roles", "list"))
 

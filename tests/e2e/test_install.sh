@@ -59,7 +59,7 @@ as() {
     LAPSE_CERTIFICATE=$work/dev/pki/$user.pem LAPSE_KEY=$work/dev/pki/$user.key "$@"
 }
 lapse=$(find "$work" -path '*/bin/lapse')
-grant=$(as dev1 "$lapse" request --resource db/prod/orders --action read --duration 1h --justification "order 4711 hangs" --output id)
+grant=$(as dev1 "$lapse" request --resource db/prod/orders --action read --duration 1h --reason "order 4711 hangs" --output id)
 as oncall "$lapse" approve "$grant" >"$work/out"
 as proxy1 "$work/watch" 'db/prod/*' 0 >"$work/out"
 grep -q "$grant is ACTIVE" "$work/out"

@@ -85,14 +85,14 @@ rules:
 YAML
     as operator lapse policy apply "$work/emergency.yaml" >/dev/null || { echo "FAIL: can't apply"; exit 1; }
     GRANT=$(as dev1 lapse request --break-glass --resource db/prod/orders --action read --duration 1h \
-        --justification "nobody to ask" --output id) || { echo "FAIL: can't request"; exit 1; }
+        --reason "nobody to ask" --output id) || { echo "FAIL: can't request"; exit 1; }
     export GRANT
 }
 
 new_grant() { # STATE [FLAGS...]: sets GRANT to a fresh one in that state
     local state=$1
     shift
-    GRANT=$(as dev1 lapse request --resource db/prod/orders --action read,connect --duration 1h --justification test \
+    GRANT=$(as dev1 lapse request --resource db/prod/orders --action read,connect --duration 1h --reason test \
         --ticket INC-1 --output id "$@") || { echo "FAIL: can't request"; exit 1; }
     [[ $state == PENDING ]] || as oncall lapse approve "$GRANT" >/dev/null || { echo "FAIL: can't approve"; exit 1; }
     [[ $state != REVOKED ]] || as operator lapse revoke "$GRANT" >/dev/null || { echo "FAIL: can't revoke"; exit 1; }
@@ -100,11 +100,11 @@ new_grant() { # STATE [FLAGS...]: sets GRANT to a fresh one in that state
 }
 
 a_grant_goes_its_way() {
-    expect 0 "request" as dev1 lapse request --resource db/prod/orders --action read --duration 15m --justification "why not" --ticket T-1
+    expect 0 "request" as dev1 lapse request --resource db/prod/orders --action read --duration 15m --reason "why not" --ticket T-1
     says PENDING
     says "why not"
     new_grant PENDING
-    expect 0 "approve" as oncall lapse approve "$GRANT" --comment fine
+    expect 0 "approve" as oncall lapse approve "$GRANT" --reason fine
     says ACTIVE
     says "in 1h"
     expect 0 "get" as dev1 lapse get "$GRANT"
@@ -133,15 +133,15 @@ exit_codes_tell_what_happened() {
 
 the_same_request_id_is_one_request() {
     local first second
-    first=$(as dev1 lapse request --resource a/b --action read --duration 1m --justification x --request-id once --output id)
-    second=$(as dev1 lapse request --resource a/b --action read --duration 1m --justification x --request-id once --output id)
+    first=$(as dev1 lapse request --resource a/b --action read --duration 1m --reason x --request-id once --output id)
+    second=$(as dev1 lapse request --resource a/b --action read --duration 1m --reason x --request-id once --output id)
     expect 0 "both are one" test -n "$first" -a "$first" = "$second"
 }
 
 waiting_ends_with_the_decision() {
     local verdict code
     for verdict in approve:0 deny:2; do
-        as dev1 lapse request --resource wait/me --action read --duration 1m --justification x --ticket "W-$verdict" --wait --output json \
+        as dev1 lapse request --resource wait/me --action read --duration 1m --reason x --ticket "W-$verdict" --wait --output json \
             >"$work/waited" 2>/dev/null &
         local waiter=$!
         until GRANT=$(as operator lapse list --ticket "W-$verdict" --state PENDING --output id) && [[ -n $GRANT && $GRANT != *" "* ]]; do
@@ -182,8 +182,8 @@ assert kinds == ["EVENT_APPROVED", "EVENT_ACTIVATED", "EVENT_REVOKED"], kinds
 revisions = [int(line["event"]["revision"]) for line in lines if "event" in line]
 assert revisions == sorted(set(revisions))
 PY
-    expect 0 "resume from the beginning" as proxy1 lapse watch --from 1/1 --count 1 --output json
-    expect 0 "snapshot" as proxy1 lapse watch --snapshot --count 0
+    expect 0 "resume from the beginning" as proxy1 lapse watch --from 1/1 --limit 1 --output json
+    expect 0 "snapshot" as proxy1 lapse watch --snapshot --limit 0
     says "as of"
     as proxy1 exec lapse watch --progress >"$work/progress" 2>&1 &
     watcher=$!
@@ -238,7 +238,7 @@ every_example_works() {
     local user state code text
     # Whom and what they name, beside what each of them leaves for the next.
     expect 0 "dev2 is there" as operator lapse cluster roles set user:dev2 requester
-    expect 0 "db/staging is there" as dev1 lapse request --resource db/staging/orders --action read --duration 1h --justification test
+    expect 0 "db/staging is there" as dev1 lapse request --resource db/staging/orders --action read --duration 1h --reason test
     cp "$issuers"/* . # /usr/share/doc/lapse/examples/issuers
     while IFS=$'\t' read -r user state code text; do
         unset GRANT

@@ -503,7 +503,7 @@ Defaults:sys pam_service=lapse-test-account
         ends = self.sudo_session("ends")
         def new():
             return set(self.cluster.lapse("operator", "sessions", "--output", "id").stdout.split()) - set(others)
-        self.cluster.lapse("operator", "sessions", "end", eventually("the session is reported", new).pop(), "--reason", "a restart at noon")
+        self.cluster.lapse("operator", "sessions", "terminate", eventually("the session is reported", new).pop(), "--reason", "a restart at noon")
         self.assertEqual(ends.alive(), [], "its end was reported, and processes of it live")
         self.assertEqual(len(stays.alive()), 4)
         self.assertIn("a restart at noon", self.agent.log())

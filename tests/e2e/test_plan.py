@@ -55,7 +55,7 @@ class Plan(unittest.TestCase):
         self.plan("a.org", "a.org", refused="named twice")
         self.plan("192.0.2.1", refused="--domain")
         (self.work / "both.pem").write_text("-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\n")
-        self.plan("a.org", "--authority", self.work / "both.pem", refused="no private key")
+        self.plan("a.org", "--external-ca", self.work / "both.pem", refused="no private key")
         self.assertIn("Nothing makes backups yet", self.plan(*HOSTS))
         before = self.files()
         self.plan("other.example.org", refused="use --add or --replace")

@@ -64,9 +64,9 @@ class PreviewReleases(unittest.TestCase):
         self.assert_rejected(*self.node.flags())
         self.assert_rejected("--check-config", *self.node.flags())
         self.assert_rejected("verify", "--data-dir", data)
-        self.assert_rejected("moved", "--data-dir", data)
+        self.assert_rejected("confirm-move", "--data-dir", data)
         self.assert_rejected("recover", "--data-dir", data)
-        self.assert_rejected("recover", "--begin", "--data-dir", data)
+        self.assert_rejected("recover", "--yes", "--data-dir", data)
 
     def test_a_backup_is_rejected(self):
         backup, target = self.old / "lapse.backup", self.cluster.dir / "restored"

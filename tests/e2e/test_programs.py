@@ -133,7 +133,7 @@ class Programs(ProgramsCase):
         grant, client = self.let_in()
         session, = eventually("it alone is listed", lambda: len(ids := self.cluster.said("operator", "sessions", "--output", "id").split()) == 1 and ids)
         self.assertIn("tcp_proxy: 127.0.0.1:", self.cluster.said("operator", "sessions"))
-        self.cluster.lapse("operator", "sessions", "end", session, "--reason", "a restart at noon")
+        self.cluster.lapse("operator", "sessions", "terminate", session, "--reason", "a restart at noon")
         self.assertFalse(self.echoes(client))
         self.assertIn("ENFORCED", self.revoke(grant))
 

@@ -33,7 +33,7 @@ class Restore(unittest.TestCase):
         self.assertIn("nothing was changed", cluster.said("operator", "cluster", "open", code=5))
         self.assertIn("serves only operators", cluster.lapse("operator", "cluster", "check", "--endpoints", node.endpoint, code=1).stdout)
         self.refused(cluster, node, "proxy1", "Check", subject=principal("dev1"), resource="db/prod/orders", action="read")
-        cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", *since)
+        cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", *since)
         self.check(cluster, node, False)
         cluster.request_active(node)
         self.check(cluster, node, True)
@@ -98,7 +98,7 @@ class Restore(unittest.TestCase):
                     shutil.rmtree(node.dir)
             said = run(LAPSED, "recover", "--data-dir", survivor.dir).stdout
             self.assertIn("Nothing was changed", said)
-            run(LAPSED, "recover", "--data-dir", survivor.dir, "--begin", "--operator", spiffe_id("operator"))
+            run(LAPSED, "recover", "--data-dir", survivor.dir, "--yes", "--operator", spiffe_id("operator"))
             self.alone(cluster, survivor.start())
             cluster.wait_ready()
             self.look_and_open(cluster, survivor, grant)

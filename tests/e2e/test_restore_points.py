@@ -39,7 +39,7 @@ class RestorePoints(unittest.TestCase):
         """With one node, which went on alone: as after the loss of the others."""
         node, = cluster.nodes
         node.kill()
-        run(LAPSED, "recover", "--data-dir", node.dir, "--begin")
+        run(LAPSED, "recover", "--data-dir", node.dir, "--yes")
         node.start()
         cluster.wait_ready()
 
@@ -51,11 +51,11 @@ class RestorePoints(unittest.TestCase):
             cluster.request_active(resource="db/old")
             eventually("the agent permits", lambda: self.permits("db/old"))
             self.restore(cluster)
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", "--unsigned")
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--unsigned")
             cluster.request_active(resource="db/new")
             eventually("the agent says what is missing", lambda: "lapse cluster open --recovery-key" in fetch(self.port, "/readyz")[2])
             self.assertFalse(self.permits("db/old") or self.permits("db/new"))
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", "--recovery-key", cluster.pki.dir / "recovery.key")
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key")
             eventually("the agent follows", lambda: self.permits("db/new"))
             self.assertFalse(self.permits("db/old"), "it ended with the restore")
 
@@ -67,7 +67,7 @@ class RestorePoints(unittest.TestCase):
             eventually("the agent is registered", lambda: cluster.call("operator", "Enforcement", "ListPoints").points)
             agent.stop(signal.SIGKILL)
             self.restore(cluster)
-            cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", "--recovery-key", cluster.pki.dir / "recovery.key")
+            cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--recovery-key", cluster.pki.dir / "recovery.key")
 
             def exposures():
                 return {(e.kind, e.point, e.widened) for e in cluster.call("operator", "Enforcement", "ListExposures").exposures}

@@ -36,7 +36,7 @@ class Run(unittest.TestCase):
     def start(self, script, duration="10m", **how):
         """`lapse run` of a shell script, and the grant that it has asked for."""
         self.resource = f"db/{self.id().rsplit('.')[-1]}"
-        run = subprocess.Popen([LAPSE, "run", "--resource", self.resource, "--action", "write", "--for", duration, "--justification", "release 4.2",
+        run = subprocess.Popen([LAPSE, "run", "--resource", self.resource, "--action", "write", "--duration", duration, "--reason", "release 4.2",
                                 "--", "sh", "-c", script], cwd=self.dir, env=self.cluster.environment("dev1"), stdin=subprocess.DEVNULL,
                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **how)
         self.addCleanup(run.stdout.close)
@@ -79,7 +79,7 @@ class Run(unittest.TestCase):
         self.assertEqual(self.grant(grant).state, 6, "completed when it returns")
 
     def test_nobody_is_asked_about_a_program_that_is_not_there(self):
-        done = self.cluster.lapse("dev1", "run", "--resource", "db/typo", "--action", "write", "--for", "1m", "--justification", "x", "--", "./migrat", code=127)
+        done = self.cluster.lapse("dev1", "run", "--resource", "db/typo", "--action", "write", "--duration", "1m", "--reason", "x", "--", "./migrat", code=127)
         self.assertIn("./migrat", done.stderr)
         self.assertFalse(self.cluster.grants("operator", "List", filter={"resource": "db/typo"}).grants)
 

@@ -67,7 +67,7 @@ class Sessions(unittest.TestCase):
         session, number = self.begin(self.first, grant)
         other, second = self.begin(self.first, grant)
         self.first.ask("hold")
-        ending = self.background.submit(cli, self.cluster, "operator", "sessions", "end", session, "--reason", "a restart at noon")
+        ending = self.background.submit(cli, self.cluster, "operator", "sessions", "terminate", session, "--reason", "a restart at noon")
         told = self.first.wait_for("end_session", number=number)
         self.assertEqual((told["reason"], told["detail"], told["grant"]), ("ENDED", "a restart at noon", grant.id))
         self.assertIn(session, self.lapse("operator", "sessions"))
@@ -80,22 +80,22 @@ class Sessions(unittest.TestCase):
         self.assertIn(other, listed)
         self.assertEqual(self.first.heard("end_session", number=second), [])
         self.assertTrue(self.first.check(grant)["permit"])
-        again = cli(self.cluster, "operator", "sessions", "end", session)
+        again = cli(self.cluster, "operator", "sessions", "terminate", session)
         self.assertEqual(again.returncode, 3, again.stderr)
         self.assertIn("no such session is open", again.stderr)
         self.assertIn("ends a session at edge-1", cli(self.cluster, "operator", "evidence", grant.id).stdout)
-        self.lapse("dev1", "sessions", "end", other)
+        self.lapse("dev1", "sessions", "terminate", other)
         self.first.wait_for("end_session", number=second)
 
     def test_nobody_ends_others_sessions_and_silence_is_no_success(self):
         grant = self.cluster.request_active(resource="db/prod/silence")
         session, number = self.begin(self.second, grant)
-        refused = cli(self.cluster, "dev2", "sessions", "end", session)
+        refused = cli(self.cluster, "dev2", "sessions", "terminate", session)
         self.assertEqual(refused.returncode, 2, refused.stderr)
         self.second.ask("hold")
 
         def answer():
-            late = cli(self.cluster, "operator", "sessions", "end", session, "--timeout", "3s")
+            late = cli(self.cluster, "operator", "sessions", "terminate", session, "--timeout", "3s")
             self.assertEqual(late.returncode, 4, late.stderr)
             return "no answer within" not in late.stderr and late.stderr
         self.assertIn("PENDING: edge-2", eventually("the node answers before the command's own deadline", answer))
@@ -109,7 +109,7 @@ class Sessions(unittest.TestCase):
         for probe in probes:
             session, number = self.begin(probe, grant)
             probe.ask("hold")
-            calls.append(self.background.submit(cli, self.cluster, "operator", "sessions", "end", session, "--timeout", "60s"))
+            calls.append(self.background.submit(cli, self.cluster, "operator", "sessions", "terminate", session, "--timeout", "60s"))
             probe.wait_for("end_session", number=number)
             probe.kill()
             probe.start().wait_deciding()  # which ends the one before

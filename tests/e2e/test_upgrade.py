@@ -134,7 +134,7 @@ class Upgrade(unittest.TestCase):
         cluster = self.cluster
         self.assertIn("point old-1", cluster.lapse("operator", "cluster", "upgrade", code=5).stdout)
         self.assertEqual(self.levels(), [self.level] * 3)
-        cluster.lapse("operator", "cluster", "upgrade", "--leave-behind", "old-1")
+        cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1")
         eventually("all are at the next level", lambda: self.levels() == [self.level + 1] * 3)
         eventually("it denies", lambda: not probe.check(grant)["permit"])
 
@@ -156,7 +156,7 @@ class Upgrade(unittest.TestCase):
             self.start(node, "dev2")
         for node in others:
             eventually("it is ready", node.is_ready)
-        said = self.cluster.lapse("operator", "cluster", "upgrade", "--leave-behind", "old-1", code=5).stdout
+        said = self.cluster.lapse("operator", "cluster", "upgrade", "--skip-point", "old-1", code=5).stdout
         self.assertRegex(said, f"node {down.id} .*not heard of yet")
         self.start(down, "dev2")
         self.cluster.wait_ready()

@@ -190,7 +190,7 @@ class Watch(unittest.TestCase):
         with Api(cluster, "proxy1").events("Grants/Watch", scope=scope, snapshot=True) as events:
             snapshot = itertools.takewhile(lambda data: "snapshot_end" not in data, (data for _, data in events))
             self.assertIn("subject:user:dev3", [data.get("snapshot_lock", {}).get("name") for data in snapshot])
-        command = "watch", "--resource", "shop/*", "--snapshot", "--count", "0"
+        command = "watch", "--resource", "shop/*", "--snapshot", "--limit", "0"
         self.assertRegex(cluster.said("proxy1", *command), "is LOCKED +subject:user:dev3  laptop stolen")
         self.assertEqual(json.loads(cluster.said("proxy1", *command, "--output", "json").splitlines()[0])["snapshot_lock"]["target"], "user:dev3")
 

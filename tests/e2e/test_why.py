@@ -21,7 +21,7 @@ class Why(unittest.TestCase):
         return self.cluster.lapse(user, "why", *args, code=code)
 
     def request(self, user, resource, node, code):
-        self.cluster.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "15m", "--justification", "a slow query",
+        self.cluster.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "15m", "--reason", "a slow query",
                            "--endpoints", node.endpoint, code=code)
 
     def refusals(self, *args):

@@ -37,7 +37,7 @@ class Words(unittest.TestCase):
         return done.stdout if code == 0 else done.stdout + done.stderr
 
     def ask(self, resource, *flags, code=0, why="slow query", action="read"):
-        return self.lapse("dev1", "request", "--resource", resource, "--action", action, "--justification", why, "--output", "id",
+        return self.lapse("dev1", "request", "--resource", resource, "--action", action, "--reason", why, "--output", "id",
                           *(flags or ("--duration", "10m")), code=code).strip()
 
     def active(self, resource, **kwargs):
@@ -106,7 +106,7 @@ class Words(unittest.TestCase):
 
     def test_a_request_that_nobody_could_approve_is_refused_with_the_way_out(self):
         said = self.lapse("dev1", "request", "--subject", principal("oncall"), "--resource", "db/x", "--action", "read", "--duration", "10m",
-                          "--justification", "for them", code=5)
+                          "--reason", "for them", code=5)
         self.assertIn("nobody could approve this", said)
 
     def test_times_are_printed_with_their_zone_and_taken_back(self):
@@ -129,7 +129,7 @@ class Words(unittest.TestCase):
         grant = json.loads(self.lapse("dev1", "get", self.ask("db/relative", "--deadline", "+2h", "--not-before", "+1m"), "--output", "json"))["grant"]
         self.assertEqual(grant["deadline_ms"] - grant["requested_ms"], 7_200_000)
         self.assertEqual(grant["not_before_ms"] - grant["requested_ms"], 60_000)
-        self.lapse("operator", "lock", "resource", "db/locked", "--yes", "--reason", "restoring", "--for", "30m")
+        self.lapse("operator", "lock", "resource", "db/locked", "--yes", "--reason", "restoring", "--duration", "30m")
         lock = json.loads(self.lapse("operator", "locks", "--output", "json"))
         self.assertEqual(int(lock["until_ms"]) - int(lock["locked_ms"]), 1_800_000)
         self.lapse("operator", "unlock", "resource:db/locked")
@@ -151,7 +151,7 @@ class Words(unittest.TestCase):
         self.assertIn("\u202eredro", json.loads(said)["grant"]["justification"], "the same text for programs")
 
     def test_a_change_without_an_answer_is_repeated_as_the_message_says_and_made_once(self):
-        request = ["request", "--resource", "help/twice", "--action", "read", "--duration", "10m", "--justification", "a slow query"]
+        request = ["request", "--resource", "help/twice", "--action", "read", "--duration", "10m", "--reason", "a slow query"]
         self.cluster.nodes[0].pause()
         try:
             said = self.lapse("dev1", *request, "--timeout", "200ms", code=4)

@@ -93,7 +93,7 @@ class RunningCommand(Client):
     def prepare(self, fault):
         resource = f"requests/{fault.number}"
         pending = {"resource": resource, "states": ["PENDING"]}
-        self.process = self.start_lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "1h", "--justification", "test", "--wait")
+        self.process = self.start_lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "1h", "--reason", "test", "--wait")
         self.grant = eventually("the request is pending", lambda: fault.call("oncall", "List", filter=pending).grants)[0].id
 
     def is_using(self, fault):

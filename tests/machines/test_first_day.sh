@@ -222,7 +222,7 @@ END
   say "the company's authority"
   on_machine admin <<'END'
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=company -keyout company.key -out company-ca.pem 2>/dev/null
-lapse cluster plan --out prod lapse1.example.org --packages . --authority company-ca.pem
+lapse cluster plan --out prod lapse1.example.org --packages . --external-ca company-ca.pem
 printf 'User deploy\n' >>.ssh/config
 END
   refused 'pki/node1.csr' <<<'./run.sh'

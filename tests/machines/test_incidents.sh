@@ -19,7 +19,7 @@ may() { admin <<<"lapse check user:dev1 db/prod/orders read" >/dev/null; }
 # A new grant for dev1; what it says when that is refused.
 ask() {
   admin <<'END' 2>&1
-grant=$(lapse request --resource db/prod/orders --action read --duration 1h --justification "order 4711" --output id --profile dev1)
+grant=$(lapse request --resource db/prod/orders --action read --duration 1h --reason "order 4711" --output id --profile dev1)
 lapse approve "$grant" --output id
 END
 }

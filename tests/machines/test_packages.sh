@@ -140,7 +140,7 @@ say "psql only with a grant, and no longer"
 on_machine web1 <<'END'
 connect() { lapse connect db/prod/orders --action read --profile dev1 -- -c "SELECT $1"; }
 ! connect 1 || exit 1
-grant=$(lapse request --resource db/prod/orders --action read --duration 15m --justification "order 4711 hangs" --output id --profile dev1)
+grant=$(lapse request --resource db/prod/orders --action read --duration 15m --reason "order 4711 hangs" --output id --profile dev1)
 lapse approve "$grant" --profile operator
 connect "pg_sleep(600)" &
 sessions() { runuser -u postgres -- psql -Atc "SELECT count(*) FROM pg_stat_activity WHERE usename = 'orders_read'"; }
@@ -159,7 +159,7 @@ runuser -u dev1 -- ssh-keygen -q -t ed25519 -N '' -f /home/dev1/.ssh/id_ed25519
 install -m 600 -o dev1 /home/dev1/.ssh/id_ed25519.pub /home/dev1/.ssh/authorized_keys
 by_ssh() { runuser -u dev1 -- ssh -o StrictHostKeyChecking=no localhost "$@"; }
 ! by_ssh true || exit 1
-grant=$(lapse request --resource host/web1 --action ssh,sudo --duration 15m --justification "disk full" --output id --profile dev1)
+grant=$(lapse request --resource host/web1 --action ssh,sudo --duration 15m --reason "disk full" --output id --profile dev1)
 lapse approve "$grant" --profile operator
 as_root_by_sudo sleep 600 &
 by_ssh sleep 600 &
@@ -188,7 +188,7 @@ call() {
     -H 'Content-Type: application/json' -H 'MCP-Protocol-Version: 2026-07-28' -H 'Mcp-Method: tools/call' -H 'Mcp-Name: wait' \
     -d '{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"wait","_meta":{"io.modelcontextprotocol/protocolVersion":"2026-07-28"}}}'
 }
-grant=$(lapse request --resource mcp/tickets/wait --action call --bind-network 127.0.0.1/32 --duration 15m --justification "sort tickets" --output id --profile dev1)
+grant=$(lapse request --resource mcp/tickets/wait --action call --bind-network 127.0.0.1/32 --duration 15m --reason "sort tickets" --output id --profile dev1)
 lapse approve "$grant" --profile operator
 token=$(lapse token "$grant" --profile dev1)
 for _ in {1..50}; do call "$token" >answer && break; sleep 0.2; done &

@@ -49,7 +49,7 @@ while_revoking() {
 rm -f enough
 n=0
 until [ -e enough ]; do
-  grant=$(lapse request --resource db/prod/orders --action write --duration 15m --justification "order 4711" --output id --profile dev1)
+  grant=$(lapse request --resource db/prod/orders --action write --duration 15m --reason "order 4711" --output id --profile dev1)
   lapse approve "$grant" --profile oncall >/dev/null
   lapse revoke "$grant" --reason "done" --profile oncall >/dev/null
   n=$((n + 1))

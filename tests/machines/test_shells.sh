@@ -36,7 +36,7 @@ chmod +x /usr/local/bin/in-session
 cat >functions <<'SH'
 by_ssh() { runuser -u dev1 -- ssh -o StrictHostKeyChecking=no localhost "$@"; }
 ask() {
-  grant=$(lapse request --resource host/web1 --action ssh,sudo --duration 15m --justification "disk full" --output id --profile dev1)
+  grant=$(lapse request --resource host/web1 --action ssh,sudo --duration 15m --reason "disk full" --output id --profile dev1)
   lapse approve "$grant" --profile operator >approved
 }
 revoke() { lapse revoke "$grant" --reason "made room" --profile operator; }

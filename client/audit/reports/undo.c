@@ -99,7 +99,7 @@ static void restore_roles(FILE *out, const json_t *before, const json_t *now)
     if (audit_member(before, "ends_ms") != NULL) {
         put_flag(out, "owner", audit_text(before, "owner"));
         if (audit_member(before, "kept_until_ms") == NULL) /* or its end has passed, and can't be named */
-            put_flag(out, "until", value_format_moment(audit_number(before, "ends_ms"), true, until));
+            put_flag(out, "expires", value_format_moment(audit_number(before, "ends_ms"), true, until));
     }
     fputs(before != NULL ? " --yes" : " --remove", out);
 }

@@ -232,7 +232,7 @@ static void print_outcome(const struct archiving *archiving)
 
 static int cmd_audit_archive(struct cli *cli)
 {
-    struct archiving archiving = {.cli = cli, .directory = cli_text(cli, "to"), .fd = -1};
+    struct archiving archiving = {.cli = cli, .directory = cli_text(cli, "out"), .fd = -1};
     struct lapse_error error;
     if (cli_number(cli, "records") == 0)
         return cli_usage_error(cli, "--records must be at least 1");
@@ -261,12 +261,12 @@ static int cmd_audit_archive(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag audit_archive_flags[] = {
-    {.name = "to", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the archive's own directory; made if it doesn't exist"},
+    {.name = "out", .value = "DIR", .kind = CLI_DIRECTORY, .required = true, .help = "the archive's own directory; made if it doesn't exist"},
     {.name = "before", .value = "TIME", .kind = CLI_TIME_PAST, .help = "write only files whose records are all older than this; otherwise every full file"},
     {.name = "records", .value = "N", .kind = CLI_NUMBER, .fallback = "65536", .help = "how many records each file has; use fewer for a quiet cluster"},
     KEYS_FLAG, END};
 EXAMPLES(audit_archive_examples) = {
-    {"each night: records older than a day", "lapse audit archive --before -1d --to audit-archive", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {"each night: records older than a day", "lapse audit archive --before -1d --out audit-archive", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_audit_archive = {
     "audit archive", "", 0, 0, "keep records for years, in compressed files that can each be verified alone",
     "Writes the records that aren't in the archive yet, in files of --records each, as `lapse audit export` has them, compressed with gzip. A file gets its name only after it was written, read back and verified; an interrupted run continues where it stopped. The existing files are verified each time.\n\n`lapse audit verify` and --export read such a directory like an export; with --archive, `lapse evidence` and `lapse report` read the cluster's records behind it.",

@@ -42,7 +42,7 @@ static int cmd_break_glass_close(struct cli *cli)
     struct lapse_close_review_args args = {.request_id = cli_text(cli, "request-id"),
                                            .grant_id = cli->operands[0],
                                            .verdict = misused ? LAPSE_REVIEW_MISUSED : LAPSE_REVIEW_JUSTIFIED,
-                                           .comment = cli_text(cli, "comment")};
+                                           .comment = cli_text(cli, "reason")};
     struct lapse_change change;
     struct lapse_error error;
     lapse_result result = lapse_close_review(cli->client, &args, cli->timeout_ms, &change, &error);
@@ -65,11 +65,11 @@ const struct cli_command command_break_glass_list = {
 
 static const struct cli_flag break_glass_close_flags[] = {
     {.name = "verdict", .value = "VERDICT", .kind = CLI_CHOICE, .choices = "justified misused", .required = true, .help = "justified or misused"},
-    {.name = "comment", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "what you have found, for the record"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "what you have found, for the record"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(break_glass_close_examples) = {
-    {"the access was justified", "lapse break-glass close $GRANT --verdict justified --comment \"restored 14 orders, INC-4711\"", ONCALL, "REVIEW", 0},
-    {"the access was misused", "lapse break-glass close $GRANT --verdict misused --comment \"there was no incident\"", ONCALL, "REVIEW", 0}, NO_EXAMPLES};
+    {"the access was justified", "lapse break-glass close $GRANT --verdict justified --reason \"restored 14 orders, INC-4711\"", ONCALL, "REVIEW", 0},
+    {"the access was misused", "lapse break-glass close $GRANT --verdict misused --reason \"there was no incident\"", ONCALL, "REVIEW", 0}, NO_EXAMPLES};
 const struct cli_command command_break_glass_close = {
     "break-glass close", GRANT_ID, 1, 1, "close a break-glass grant's review, with a verdict", "Only an approver whom the rule names as reviewer may do this, and never one who requested, had or approved the grant.",
     break_glass_close_flags, break_glass_close_examples, cmd_break_glass_close, true};

@@ -11,7 +11,7 @@
 #include "client/audit/reports/html_page.h"
 
 #define ITEMS "Eligibility that ends unless it is certified"
-#define ROLES "Standing roles that it waits for: `lapse cluster roles list --terms`."
+#define ROLES "Standing roles that it waits for: `lapse cluster roles list --standing`."
 
 static void title_of(const json_t *document, char *title, size_t size)
 {

@@ -61,7 +61,7 @@ static void request_fill(struct cli *cli, const struct request_lists *lists, str
                                         .resource = cli_text(cli, "resource"),
                                         .actions = (const char *const *)lists->actions,
                                         .n_actions = lists->n_actions,
-                                        .justification = cli_text(cli, "justification"),
+                                        .justification = cli_text(cli, "reason"),
                                         .duration_ms = cli_number(cli, "duration"),
                                         .deadline_ms = cli_number(cli, "deadline"),
                                         .not_before_ms = cli_number(cli, "not-before"),
@@ -166,7 +166,7 @@ static int cmd_extend(struct cli *cli)
 {
     struct lapse_request_args args = {.request_id = cli_text(cli, "request-id"),
                                       .extends = cli->operands[0],
-                                      .justification = cli_text(cli, "justification"),
+                                      .justification = cli_text(cli, "reason"),
                                       .duration_ms = cli_number(cli, "duration"),
                                       .deadline_ms = cli_number(cli, "deadline")};
     texts_fill(cli, &args);
@@ -180,7 +180,7 @@ static int cmd_extend(struct cli *cli)
 /* Runs `lapse approve` and `lapse deny`. */
 static int cmd_decide(struct cli *cli)
 {
-    const struct lapse_decision_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "comment")};
+    const struct lapse_decision_args args = {cli_text(cli, "request-id"), cli->operands[0], cli_text(cli, "reason")};
     struct lapse_mutation done;
     struct lapse_error error;
     lapse_result result = cli->command == &command_approve
@@ -240,7 +240,7 @@ static int cmd_use(struct cli *cli)
 static const struct cli_flag request_flags[] = {
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .required = true, .help = "the resource, for example db/prod/orders, or a subtree: db/prod/*"},
     {.name = "action", .value = "ACTION,...", .kind = CLI_LIST, .required = true, .help = "the actions, for example read,write"},
-    {.name = "justification", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why"},
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "who gets the access; otherwise you"},
     {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long, from the grant's beginning; this or --deadline is needed"},
     {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "until when"},
@@ -263,21 +263,21 @@ static const struct cli_flag request_flags[] = {
     END};
 EXAMPLES(request_examples) = {
     {"read one database for an hour, for a ticket",
-     "lapse request --resource db/prod/orders --action read --duration 1h --ticket INC-1 --justification \"slow query\"", DEV, NULL, 0},
+     "lapse request --resource db/prod/orders --action read --duration 1h --ticket INC-1 --reason \"slow query\"", DEV, NULL, 0},
     {"only the id, for a script",
-     "GRANT=$(lapse request --resource host/web1 --action sudo --duration 15m --justification restart --output id)", DEV, NULL, 0},
+     "GRANT=$(lapse request --resource host/web1 --action sudo --duration 15m --reason restart --output id)", DEV, NULL, 0},
     {"for a workload, bound to its identity, at most three uses",
-     "lapse request --subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy --resource k8s/prod/* --action deploy --max-uses 3 --deadline +2h --justification \"release 4.2\"", DEV, NULL, 0},
+     "lapse request --subject spiffe://dev.lapse/ci/deploy --bind-spiffe-id spiffe://dev.lapse/ci/deploy --resource k8s/prod/* --action deploy --max-uses 3 --deadline +2h --reason \"release 4.2\"", DEV, NULL, 0},
     {"under one policy and no other",
-     "lapse request --resource db/prod/orders --action read --duration 30m --policy emergency --justification \"slow query\"", DEV, "REVIEW", 0},
+     "lapse request --resource db/prod/orders --action read --duration 30m --policy emergency --reason \"slow query\"", DEV, "REVIEW", 0},
     {"in an emergency, where a policy has a break-glass rule: access at once, reviewed afterwards",
-     "lapse request --break-glass --resource db/prod/orders --action read,write --duration 30m --justification \"orders are lost, nobody to ask\"", DEV, "REVIEW", 0}, NO_EXAMPLES};
+     "lapse request --break-glass --resource db/prod/orders --action read,write --duration 30m --reason \"orders are lost, nobody to ask\"", DEV, "REVIEW", 0}, NO_EXAMPLES};
 const struct cli_command command_request = {
     "request", "", 0, 0, "ask for a grant", "You are its requester. An approver who is neither you nor the subject decides.\n\nWith --wait the exit code is 0 once the grant is active (or approved for later), 2 when it was denied, and 5 when it ended otherwise.",
     request_flags, request_examples, cmd_request, true};
 
 static const struct cli_flag extend_flags[] = {
-    {.name = "justification", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why more time is needed"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why more time is needed"},
     {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how much longer, from the grant's deadline; otherwise the grant's own duration"},
     {.name = "deadline", .value = "TIME", .kind = CLI_TIME, .help = "until when, instead of --duration"},
     TEXT_FLAGS,
@@ -285,22 +285,22 @@ static const struct cli_flag extend_flags[] = {
     {.name = "wait", .kind = CLI_SWITCH, .help = "wait until the grant is active or the request has ended"},
     END};
 EXAMPLES(extend_examples) = {
-    {"half an hour more", "lapse extend $GRANT --duration 30m --justification \"the index is half built\"", DEV, "ACTIVE", 0}, NO_EXAMPLES};
+    {"half an hour more", "lapse extend $GRANT --duration 30m --reason \"the index is half built\"", DEV, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_extend = {
     "extend", GRANT_ID, 1, 1, "ask for more time",
     "Requests a new grant with the subject, resource, actions, binding and labels of your active one. It needs approval like any request, begins at once, and ends that much later than the old one. Texts that you leave out, such as the ticket, are copied. A policy's longest duration applies to both grants together; its limit on simultaneous grants and its cool-down ignore the grant being extended. Revoking or completing either grant ends both.\n\nYou can't extend a grant that has ended, has a limited number of uses, was derived from another grant, or is break-glass. A bearer token stays with the old grant: `lapse token` makes one for the new grant. The exit codes are those of request.",
     extend_flags, extend_examples, cmd_extend, true};
 
 static const struct cli_flag decision_flags[] = {
-    {.name = "comment", .value = "TEXT", .kind = CLI_TEXT, .help = "for the record"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "for the record"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(approve_examples) = {
-    {"say yes", "lapse approve $GRANT --comment \"agreed in the incident call\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
+    {"say yes", "lapse approve $GRANT --reason \"agreed in the incident call\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
 const struct cli_command command_approve = {
     "approve", GRANT_ID, 1, 1, "approve a pending grant", "Needs the role approver. Nobody approves their own request.", decision_flags, approve_examples, cmd_decide, true};
 
 EXAMPLES(deny_examples) = {
-    {"say no", "lapse deny $GRANT --comment \"use the replica\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
+    {"say no", "lapse deny $GRANT --reason \"use the replica\"", ONCALL, "PENDING", 0}, NO_EXAMPLES};
 const struct cli_command command_deny = {
     "deny", GRANT_ID, 1, 1, "deny a pending grant", "Needs the role approver.", decision_flags, deny_examples, cmd_decide, true};
 

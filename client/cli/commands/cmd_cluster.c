@@ -262,7 +262,7 @@ static int cmd_roles_list(struct cli *cli)
 {
     struct lapse_role_list list;
     struct lapse_error error;
-    if (cli_given(cli, "terms"))
+    if (cli_given(cli, "standing"))
         return cmd_role_terms(cli);
     if (!lapse_is_ok(lapse_list_roles(cli->client, NULL, cli->timeout_ms, &list, &error)))
         return cli_fail(&error);
@@ -295,7 +295,8 @@ static bool is_role(const char *name)
 
 static bool names_term(const struct cli *cli)
 {
-    return cli_given(cli, "owner") || cli_given(cli, "until") || cli_given(cli, "for") || cli_given(cli, "reason");
+    return cli_given(cli, "owner") || cli_given(cli, "expires") || cli_given(cli, "duration") ||
+           cli_given(cli, "reason");
 }
 
 /* `ends_ms`: where no flag names an end. */
@@ -305,9 +306,9 @@ static lapse_result send_term(struct cli *cli, const struct lapse_set_roles_args
     const struct lapse_set_role_term_args args = {.request_id = roles->request_id,
                                                   .binding = roles->binding,
                                                   .owner = cli_text(cli, "owner"),
-                                                  .ends_ms = cli_given(cli, "until") ? cli_number(cli, "until")
-                                                             : cli_given(cli, "for") ? -cli_number(cli, "for")
-                                                                                     : ends_ms,
+                                                  .ends_ms = cli_given(cli, "expires")    ? cli_number(cli, "expires")
+                                                             : cli_given(cli, "duration") ? -cli_number(cli, "duration")
+                                                                                          : ends_ms,
                                                   .reason = cli_text(cli, "reason")};
     struct lapse_change change;
     if (args.owner != NULL)
@@ -325,10 +326,11 @@ static int send_roles(struct cli *cli, const struct lapse_set_roles_args *args)
     const bool certifies = cli->command == &command_cluster_roles_certify;
     struct lapse_roles_change change;
     struct lapse_error error;
-    if (cli_given(cli, "until") && cli_given(cli, "for"))
-        return cli_usage_error(cli, "name the end with --until or --for, not with both");
-    if (cli_given(cli, "for") && cli_number(cli, "for") == 0)
-        return cli_usage_error(cli, "--for must be longer than 0; to end roles now, set the others or use --remove");
+    if (cli_given(cli, "expires") && cli_given(cli, "duration"))
+        return cli_usage_error(cli, "name the end with --expires or --duration, not with both");
+    if (cli_given(cli, "duration") && cli_number(cli, "duration") == 0)
+        return cli_usage_error(cli,
+                               "--duration must be longer than 0; to end roles now, set the others or use --remove");
     lapse_result result = certifies || names_term(cli)
                               ? send_term(cli, args, certifies ? -LIMIT_ROLE_TERM_MS_DEFAULT : 0, &change, &error)
                               : lapse_set_roles(cli->client, args, cli->timeout_ms, &change, &error);
@@ -369,7 +371,8 @@ static int cmd_roles_set(struct cli *cli)
                                    "\"%s\" is not a role: requester, approver, operator, auditor, enforcer, prober",
                                    cli->operands[i]);
     if (cli_given(cli, "remove") && names_term(cli))
-        return cli_usage_error(cli, "--remove ends the roles now: leave out --owner, --until, --for and --reason");
+        return cli_usage_error(cli,
+                               "--remove ends the roles now: leave out --owner, --expires, --duration and --reason");
     if (cli_given(cli, "scope") && !names_enforcer(cli))
         return cli_usage_error(cli, "--scope is for an enforcer: what it may guard");
     int code = cli_given(cli, "remove") ? CLI_OK : nobody_check_member(cli, cli->operands[0]);
@@ -414,7 +417,7 @@ static int cmd_set_time(struct cli *cli)
     struct lapse_set_time_args args = {.request_id = cli_text(cli, "request-id"),
                                        .time_ms = now_ms(),
                                        .keep_grants = cli_given(cli, "keep-grants"),
-                                       .end_grants = cli_given(cli, "end-grants")};
+                                       .end_grants = cli_given(cli, "revoke-grants")};
     struct lapse_roles_change change;
     struct lapse_error error;
     if (strcmp(cli->operands[0], "now") != 0 &&
@@ -424,7 +427,7 @@ static int cmd_set_time(struct cli *cli)
         return cli_usage_error(cli,
                                "that is more than a day from this machine's clock: correct the clock, then use now");
     if (args.keep_grants && args.end_grants)
-        return cli_usage_error(cli, "give either --keep-grants or --end-grants");
+        return cli_usage_error(cli, "give either --keep-grants or --revoke-grants");
     if (!lapse_is_ok(lapse_set_time(cli->client, &args, cli->timeout_ms, &change, &error)))
         return cli_fail(&error);
     if (cli_output(cli) != CLI_JSON)
@@ -622,20 +625,20 @@ const struct cli_command command_cluster_domains_remove = {
     "From then on its people are different people, without the roles and grants of user:NAME. That includes operators. Needs the role operator, and a certificate of another domain.", request_id_flags, domains_remove_examples, cmd_set_domain, true};
 
 static const struct cli_flag roles_list_flags[] = {
-    {.name = "terms", .kind = CLI_SWITCH, .help = "only the standing approvers, operators and auditors, with owner and end"}, END};
+    {.name = "standing", .kind = CLI_SWITCH, .help = "only the standing approvers, operators and auditors, with owner and end"}, END};
 EXAMPLES(roles_list_examples) = {
     {"everybody's roles", "lapse cluster roles list", OPERATOR, NULL, 0},
-    {"who has standing power, and until when", "lapse cluster roles list --terms", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"who has standing power, and until when", "lapse cluster roles list --standing", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_list = {
     "cluster roles list", "", 0, 0, "list everybody's roles",
-    "With --terms, ENDS is the binding's own end, or that of a campaign which waits for its certification. Who has a role for a few hours: lapse list --resource 'lapse/roles/*'. Needs the role operator or auditor.",
+    "With --standing, ENDS is the binding's own end, or that of a campaign which waits for its certification. Who has a role for a few hours: lapse list --resource 'lapse/roles/*'. Needs the role operator or auditor.",
     roles_list_flags, roles_list_examples, cmd_roles_list, true, .reads = true};
 
 #define ROLES "requester approver operator auditor enforcer prober"
 #define TERM_FLAGS \
     {.name = "owner", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "who answers for the roles approver, operator and auditor; otherwise as before, or you"}, \
-    {.name = "until", .value = "TIME", .kind = CLI_TIME, .help = "when these roles end, at most 366 days away"}, \
-    {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "the same as a duration, for example 90d"}, \
+    {.name = "expires", .value = "TIME", .kind = CLI_TIME, .help = "when these roles end, at most 366 days away"}, \
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "the same as a duration, for example 90d"}, \
     REASON_FLAG
 static const struct cli_flag roles_set_flags[] = {
     {.name = "remove", .kind = CLI_SWITCH, .help = "take all roles away"},
@@ -644,16 +647,16 @@ static const struct cli_flag roles_set_flags[] = {
     YES_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_set_examples) = {
     {"a proxy that may guard one part of the resources", "lapse cluster roles set spiffe://dev.lapse/proxy/edge1 enforcer --scope 'web/*'", OPERATOR, NULL, 0},
-    {"an auditor for the yearly audit", "lapse cluster roles set user:audit1 auditor --owner user:oncall --for 60d --yes", OPERATOR, NULL, 0},
+    {"an auditor for the yearly audit", "lapse cluster roles set user:audit1 auditor --owner user:oncall --duration 60d --yes", OPERATOR, NULL, 0},
     {"a team of approvers, by prefix, before any of them has logged in", "lapse cluster roles set 'user:lead-*' approver --yes", OPERATOR, NULL, 0},
     {"the team is dissolved", "lapse cluster roles set 'user:lead-*' --remove", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_set = {
     "cluster roles set", "MEMBER [ROLE...]", 1, 7, "set all roles of a principal",
-    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles list --terms). A user who loses the role requester loses their grants just after this command, unless they are held (lapse lifecycle show). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
+    "MEMBER is a principal, or a prefix of principals that ends in an asterisk. The principal needn't exist yet; a prefix that matches nobody yet needs --yes. People who use single sign-on must log in once before they can get more than the role requester. Roles: " ROLES ". The roles approver, operator and auditor end after 365 days, unless you name another end; setting them again without one keeps the end that they have (lapse cluster roles list --standing). A user who loses the role requester loses their grants just after this command, unless they are held (lapse lifecycle show). Needs the role operator; a temporary one gives and takes only the role requester.", roles_set_flags, roles_set_examples, cmd_roles_set, true};
 
 static const struct cli_flag roles_certify_flags[] = {TERM_FLAGS, REQUEST_ID_FLAG, END};
 EXAMPLES(roles_certify_examples) = {
-    {"for another half a year", "lapse cluster roles certify user:oncall --for 180d --reason \"still on call\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"for another half a year", "lapse cluster roles certify user:oncall --duration 180d --reason \"still on call\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_cluster_roles_certify = {
     "cluster roles certify", "MEMBER", 1, 1, "certify that an approver, operator or auditor still needs the role",
     "Gives the binding a new end, in 365 days unless you name one, and answers the campaigns under way. You can't certify your own. Needs the standing role operator.", roles_certify_flags, roles_certify_examples, cmd_roles_certify, true};
@@ -667,7 +670,7 @@ const struct cli_command command_cluster_register_certificate = {
 
 static const struct cli_flag set_time_flags[] = {
     {.name = "keep-grants", .kind = CLI_SWITCH, .help = "when cluster time is ahead: keep the grants in force; they last longer, by at most the difference"},
-    {.name = "end-grants", .kind = CLI_SWITCH, .help = "when cluster time is ahead: revoke the grants in force"},
+    {.name = "revoke-grants", .kind = CLI_SWITCH, .help = "when cluster time is ahead: revoke the grants in force"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(set_time_examples) = {
     {"after a start with wrong clocks, once this machine's is right", "lapse cluster set-time now", OPERATOR, NULL, -1}, NO_EXAMPLES};

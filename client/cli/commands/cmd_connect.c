@@ -207,16 +207,16 @@ static int cmd_connect(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag connect_flags[] = {
     {.name = "action", .value = "ACTION", .kind = CLI_TEXT, .help = "the action, for example read; needed if you may ask for several"},
-    {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "how long; needed if you have no access yet"},
-    {.name = "justification", .value = "TEXT", .kind = CLI_TEXT, .help = "why; needed if you have no access yet"},
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long; needed if you have no access yet"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why; needed if you have no access yet"},
     ACCESS_FLAGS,
     YES_FLAG,
     {.name = "listen", .value = "PORT", .kind = CLI_NUMBER, .help = "for clients other than psql: listen on this local port (0: any free one) and print a password"},
     END};
 EXAMPLES(connect_examples) = {
     {"what you may open, for how long, and who approves", "lapse connect", DEV, NULL, 0},
-    {"psql, for a quarter of an hour", "lapse connect db/prod/orders --action read --for 15m --justification \"order 4711 hangs\"", DEV, NULL, -1},
-    {"one query", "lapse connect db/prod/orders --action read --for 5m --justification \"order 4711 hangs\" -- -c \"SELECT * FROM orders WHERE id = 4711\"", DEV, NULL, -1},
+    {"psql, for a quarter of an hour", "lapse connect db/prod/orders --action read --duration 15m --reason \"order 4711 hangs\"", DEV, NULL, -1},
+    {"one query", "lapse connect db/prod/orders --action read --duration 5m --reason \"order 4711 hangs\" -- -c \"SELECT * FROM orders WHERE id = 4711\"", DEV, NULL, -1},
     {"for DBeaver, DataGrip and the like", "lapse connect db/prod/orders --action read --listen 5432", DEV, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_connect = {
     "connect", "[RESOURCE] [-- ARGUMENT-OF-PSQL...]", 0, 1, "open a database for as long as you have access, or list those that you may",

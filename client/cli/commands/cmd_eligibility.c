@@ -44,7 +44,7 @@ static int cmd_eligibility_certify(struct cli *cli)
     struct lapse_certify_args args = {.request_id = cli_text(cli, "request-id"),
                                       .name = cli->operands[0],
                                       .expires_ms = cli_number(cli, "expires"),
-                                      .comment = cli_text(cli, "comment")};
+                                      .comment = cli_text(cli, "reason")};
     struct lapse_change change;
     struct lapse_error error;
     lapse_result result = lapse_certify(cli->client, &args, cli->timeout_ms, &change, &error);
@@ -102,7 +102,7 @@ static int cmd_campaign_start(struct cli *cli)
     (void)output_change(cli, cli->operands[0], "has begun", &change);
     if (takes_roles)
         fputs("Note: approvers, operators and auditors in its scope lose these roles unless they are certified: see "
-              "`lapse cluster roles list --terms`.\n",
+              "`lapse cluster roles list --standing`.\n",
               stderr);
     return check_scope(cli);
 }
@@ -194,10 +194,10 @@ const struct cli_command command_eligibility_list = {
 
 static const struct cli_flag eligibility_certify_flags[] = {
     {.name = "expires", .value = "TIME", .kind = CLI_TIME, .required = true, .help = "its new end, at most a year away"},
-    {.name = "comment", .value = "TEXT", .kind = CLI_TEXT, .help = "why it is still needed; replaces its reason"},
+    {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .help = "why it is still needed; replaces its reason"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(eligibility_certify_examples) = {
-    {"it is still needed for another quarter", "lapse eligibility certify deployers --expires +90d --comment \"still releasing\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"it is still needed for another quarter", "lapse eligibility certify deployers --expires +90d --reason \"still releasing\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_eligibility_certify = {
     "eligibility certify", "NAME", 1, 1, "certify that eligibility is still needed, and extend it", "You can't certify your own. Needs the role operator.", eligibility_certify_flags, eligibility_certify_examples, cmd_eligibility_certify, true};
 

@@ -55,7 +55,7 @@ static int cmd_issuer_apply(struct cli *cli)
     return lapse_is_ok(result) ? output_change(cli, name, "is applied", &done) : cli_fail(&error);
 }
 
-/* ---- remove, free */
+/* ---- remove, release-name */
 
 static lapse_result remove_account(void *cli_, const void *item, int64_t now_ms, struct lapse_error *error)
 {
@@ -70,7 +70,7 @@ static lapse_result remove_account(void *cli_, const void *item, int64_t now_ms,
     return result;
 }
 
-/* Runs `lapse issuer free`, too. */
+/* Runs `lapse issuer release-name`, too. */
 static int cmd_issuer_remove(struct cli *cli)
 {
     const struct lapse_remove_args args = {
@@ -80,7 +80,7 @@ static int cmd_issuer_remove(struct cli *cli)
         .page_size = LIMIT_PAGE, .page_token = cli->page_token, .prefix = prefix};
     struct lapse_change done;
     struct lapse_error error;
-    const bool frees = cli->command == &command_issuer_free;
+    const bool frees = cli->command == &command_issuer_release_name;
     (void)snprintf(prefix, sizeof prefix, "%.*s ", LIMIT_POLICY, cli->operands[0]);
     lapse_result result = frees || !cli_given(cli, "accounts")
                               ? lapse_ok()
@@ -198,9 +198,9 @@ const struct cli_command command_issuer_remove = {
     "issuer remove", "NAME", 1, 1, "remove an issuer: nobody can log in through it any more", "Refused while workloads are logged in through it, or people have accounts there: move the accounts to another issuer first (account move), or remove them, too (--accounts). Needs the role operator.", issuer_remove_flags, issuer_remove_examples, cmd_issuer_remove, true};
 
 EXAMPLES(issuer_free_examples) = {
-    {"the mail address was given to the next dev1", "lapse issuer free user:dev1 --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
-const struct cli_command command_issuer_free = {
-    "issuer free", "PRINCIPAL", 1, 1, "free a person's name for the next person who logs in with it",
+    {"the mail address was given to the next dev1", "lapse issuer release-name user:dev1 --reason \"another person\"", OPERATOR, NULL, 3}, NO_EXAMPLES};
+const struct cli_command command_issuer_release_name = {
+    "issuer release-name", "PRINCIPAL", 1, 1, "release a person's name for the next person who logs in with it",
     "Removes all accounts of the person who had it. Companies reuse names and mail addresses, so a new person with an old name is refused until you run this. First take away everything that the name has here (run offboard, then unlock): while a role, a rule or a grant of the last hour names it, the new person needs `account add`. Needs the role operator.",
     reason_flags, issuer_free_examples, cmd_issuer_remove, true};
 /* clang-format on */

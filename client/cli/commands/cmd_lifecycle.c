@@ -113,7 +113,7 @@ static int cmd_confirm(struct cli *cli)
     struct lapse_confirm_hold_args args = {.request_id = cli_text(cli, "request-id"),
                                            .name = cli->operands[0],
                                            .reason = cli_text(cli, "reason"),
-                                           .people = (uint32_t)cli_number(cli, "people"),
+                                           .people = (uint32_t)cli_number(cli, "expect-people"),
                                            .wait = cli_wait(cli)};
     struct lapse_change done;
     struct lapse_error error;
@@ -166,10 +166,10 @@ const struct cli_command command_lifecycle_set = {
     "What you leave out stays as it is. Holds that are open stay open. Needs the role operator.", set_flags, set_examples, cmd_set, true};
 
 static const struct cli_flag confirm_flags[] = {
-    {.name = "people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "how many you have seen in it; refused if there are more by now"},
+    {.name = "expect-people", .value = "NUMBER", .kind = CLI_NUMBER, .help = "how many you have seen in it; refused if there are more by now"},
     REASON_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(confirm_examples) = {
-    {"the team was really dissolved; here there is no such hold", "lapse lifecycle confirm group:dba --people 12 --reason \"team dissolved\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
+    {"the team was really dissolved; here there is no such hold", "lapse lifecycle confirm group:dba --expect-people 12 --reason \"team dissolved\"", OPERATOR, NULL, CLI_NOT_FOUND}, NO_EXAMPLES};
 const struct cli_command command_lifecycle_confirm = {
     "lifecycle confirm", "HOLD", 1, 1, "carry out a change that was held",
     "What has been put right meanwhile is left alone. Needs the role operator. The exit codes are those of revoke.", confirm_flags, confirm_examples, cmd_confirm, true};

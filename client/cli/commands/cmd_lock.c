@@ -29,7 +29,7 @@ static int cmd_lock(struct cli *cli)
         .lock = {.kind = kind,
                  .target = target,
                  .reason = cli_text(cli, "reason"),
-                 .until_ms = -cli_number(cli, "for")},
+                 .until_ms = -cli_number(cli, "duration")},
         /* A locked point denies by itself once its lease has run out: it confirms nothing. */
         .wait = kind == LAPSE_LOCK_POINT ? LAPSE_WAIT_COMMITTED : cli_wait(cli)};
     struct lapse_change done;
@@ -89,12 +89,12 @@ static int cmd_locks(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag lock_flags[] = {
     {.name = "reason", .value = "TEXT", .kind = CLI_TEXT, .required = true, .help = "why; shown to whoever is refused"},
-    {.name = "for", .value = "DURATION", .kind = CLI_DURATION, .help = "how long it lasts; otherwise until it is lifted"},
+    {.name = "duration", .value = "DURATION", .kind = CLI_DURATION, .help = "how long it lasts; otherwise until it is lifted"},
     YES_FLAG, UNTIL_FLAG, WAIT_FLAG, REQUEST_ID_FLAG, END};
 EXAMPLES(lock_examples) = {
     {"at once and everywhere, while you investigate", "lapse lock subject user:dev2 --reason \"laptop stolen\"", OPERATOR, NULL, 0},
-    {"for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --for 1h --until committed", OPERATOR, NULL, 0},
-    {"deny everything below db/staging for now", "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --for 30m", OPERATOR, NULL, 0},
+    {"for an hour, without waiting for the enforcement points", "lapse lock subject spiffe://dev.lapse/ci/deploy --reason \"odd deployments\" --duration 1h --until committed", OPERATOR, NULL, 0},
+    {"deny everything below db/staging for now", "lapse lock resource 'db/staging/*' --reason \"restoring a backup\" --duration 30m", OPERATOR, NULL, 0},
     {"an enforcement point whose key was stolen, even while it is offline", "lapse lock point edge-eu-9 --reason \"key lost\" --yes", OPERATOR, NULL, 0}, NO_EXAMPLES};
 const struct cli_command command_lock = {
     "lock", "subject|resource|point NAME", 2, 2, "shut out a subject, a resource or a point, until you lift the lock",

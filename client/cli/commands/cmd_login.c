@@ -133,8 +133,8 @@ static const struct cli_flag login_flags[] = {
     {.name = "token-file", .value = "FILE", .kind = CLI_TEXT, .help = "for workloads: the identity token from a CI system or Kubernetes; - reads it from standard input"},
     {.name = "device", .kind = CLI_SWITCH, .help = "without a browser here: enter a code on another machine"},
     {.name = "port", .value = "PORT", .kind = CLI_NUMBER, .help = "the local port to which the browser returns; otherwise 7404, or any free one if that is taken"},
-    {.name = "again", .kind = CLI_SWITCH, .help = "prove who you are again, even if the browser is still logged in"},
-    {.name = "by", .value = "WAY", .kind = CLI_TEXT, .help = "the authentication method to use, as the provider names it; a refusal says which one a rule requires"},
+    {.name = "reauthenticate", .kind = CLI_SWITCH, .help = "prove who you are again, even if the browser is still logged in"},
+    {.name = "auth-method", .value = "METHOD", .kind = CLI_TEXT, .help = "the authentication method to use, as the provider names it; a refusal says which one a rule requires"},
     {.name = "trust", .value = "FILE", .kind = CLI_FILE, .help = "authorities to trust for ADDRESS, PEM; otherwise the system's"},
     {.name = "with-certificate", .kind = CLI_SWITCH, .help = "link your account to the name in your present certificate (--cert and --key, or the profile's)"},
     END};

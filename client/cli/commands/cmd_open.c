@@ -41,10 +41,10 @@ static lapse_result check(const struct cli *cli, const struct lapse_cluster_stat
             error, LAPSE_FAILED_PRECONDITION,
             "enforcement points follow only what the recovery key has signed: give --recovery-key FILE, or "
             "--unsigned and restart each of them without its state");
-    if (!cli_given(cli, "old-nodes-are-off"))
+    if (!cli_given(cli, "old-nodes-stopped"))
         return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
                           "nothing was changed: check `lapse list`, `lapse locks` and `lapse cluster roles list`, make "
-                          "sure that no node of the old cluster can start, then add --old-nodes-are-off");
+                          "sure that no node of the old cluster can start, then add --old-nodes-stopped");
     return lapse_ok();
 }
 
@@ -110,7 +110,7 @@ static int cmd_open(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag open_flags[] = {
-    {.name = "old-nodes-are-off", .kind = CLI_SWITCH, .help = "go ahead: no node of the old cluster runs or can start again"},
+    {.name = "old-nodes-stopped", .kind = CLI_SWITCH, .help = "go ahead: no node of the old cluster runs or can start again"},
     {.name = "recovery-key", .value = "FILE", .kind = CLI_FILE, .help = "the private recovery key, so that enforcement points accept the restored cluster by themselves"},
     {.name = "export", .value = "FILE,...", .kind = CLI_LIST, .help = "audit exports that are newer than the backup: revocations, removals and locks since then are repeated"},
     KEYS_FLAG, PASSPHRASE_FLAG,
@@ -118,7 +118,7 @@ static const struct cli_flag open_flags[] = {
     REQUEST_ID_FLAG, END};
 EXAMPLES(open_examples) = {
     {"show what would be in force, without changing anything", "lapse cluster open", OPERATOR, NULL, -1},
-    {"serve everybody again", "lapse cluster open --recovery-key recovery/recovery.key --old-nodes-are-off", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"serve everybody again", "lapse cluster open --recovery-key recovery/recovery.key --old-nodes-stopped", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_open = {
     "cluster open", "", 0, 0, "serve everybody again, after a restore",
     "A cluster made by `lapsed restore` or `lapsed recover` serves only operators at first, so that they can check it. Enforcement points accept it once the recovery key has signed its new epoch. Needs the role operator.",

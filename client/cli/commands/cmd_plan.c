@@ -50,7 +50,7 @@ static lapse_result begin(const struct cli *cli, struct plan *plan, struct lapse
     plan->first = plan->nodes;
     random_bytes(token, sizeof token);
     slice_to_hex(slice_of(token, sizeof token), plan->token);
-    (void)snprintf(plan->authority, sizeof plan->authority, cli_given(cli, "authority") ? "company" : "own");
+    (void)snprintf(plan->authority, sizeof plan->authority, cli_given(cli, "external-ca") ? "company" : "own");
     (void)snprintf(plan->metrics_from, sizeof plan->metrics_from, PRIVATE_NETWORKS);
 
     const char *host = plan->nodes.at[0].host, *dot = strchr(host, '.');
@@ -73,7 +73,7 @@ static lapse_result change(const struct cli *cli, struct plan *plan, struct laps
     const char *dir = cli_text(cli, "out"), *name = cli_text(cli, "name"), *domain = cli_text(cli, "domain");
     lapse_result result = lapse_ok();
     if ((name != NULL && strcmp(name, plan->name) != 0) || (domain != NULL && strcmp(domain, plan->domain) != 0) ||
-        (cli_given(cli, "authority") && strcmp(plan->authority, "company") != 0))
+        (cli_given(cli, "external-ca") && strcmp(plan->authority, "company") != 0))
         return lapse_fail(
             error, LAPSE_INVALID_ARGUMENT,
             "the name, domain and authority of a plan can't change: leave them out, or choose another directory");
@@ -125,7 +125,7 @@ static lapse_result read_authority(const char *file, struct buf *pem, struct lap
         (pem->len == 0 || memmem(pem->data, pem->len, certificate, strlen(certificate)) == NULL ||
          memmem(pem->data, pem->len, key, strlen(key)) != NULL))
         return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
-                          "--authority: %s must have the authority's certificate (PEM), and no private key", file);
+                          "--external-ca: %s must have the authority's certificate (PEM), and no private key", file);
     return result;
 }
 
@@ -133,7 +133,7 @@ static lapse_result write_all(const struct cli *cli, const struct plan *plan, st
 {
     char path[PATH_MAX];
     struct buf pem = {0};
-    const char *dir = cli_text(cli, "out"), *authority = cli_text(cli, "authority");
+    const char *dir = cli_text(cli, "out"), *authority = cli_text(cli, "external-ca");
     lapse_result result = authority == NULL ? lapse_ok() : read_authority(authority, &pem, error);
     if (lapse_is_ok(result) && mkdir(dir, 0700) != 0 && errno != EEXIST)
         result = lapse_fail(error, LAPSE_INVALID_ARGUMENT, "cannot create the directory %s: %s", dir, strerror(errno));
@@ -202,7 +202,7 @@ static const struct cli_flag plan_flags[] = {
     {.name = "packages", .value = "DIR", .kind = CLI_DIRECTORY, .help = "send the machines the packages from here; otherwise they use their own apt sources"},
     {.name = "add", .kind = CLI_SWITCH, .help = "add the hosts to the plan, as new nodes"},
     {.name = "replace", .value = "OLD-HOST", .kind = CLI_TEXT, .help = "remove the node on this host, revoke its certificates, and add a node on HOST, which may be the same"},
-    {.name = "authority", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of the company's authority, PEM: run.sh then stops until it has signed the requests"},
+    {.name = "external-ca", .value = "FILE", .kind = CLI_FILE, .help = "the certificate of the company's authority, PEM: run.sh then stops until it has signed the requests"},
     {.name = "name", .value = "NAME", .kind = CLI_TEXT, .help = "the cluster's name; otherwise the directory's"},
     {.name = "domain", .value = "DOMAIN", .kind = CLI_TEXT, .help = "the SPIFFE trust domain; otherwise the first host's domain"},
     {.name = "metrics-from", .value = "NETWORK,...", .kind = CLI_TEXT, .help = "who may read a new proxy's metrics; otherwise the private networks"},

@@ -160,11 +160,11 @@ static void analyze(const struct gathered *all, struct review *review)
 {
     const struct cli *cli = all->cli;
     const struct review_limits limits = {.dormant_ms = cli_number(cli, "dormant"),
-                                         .ends_ms = cli_number(cli, "ends-within"),
-                                         .long_ms = cli_number(cli, "long"),
-                                         .gap_ms = cli_number(cli, "gap"),
-                                         .in_a_row = (uint32_t)cli_number(cli, "in-a-row"),
-                                         .standing_share = (uint32_t)cli_number(cli, "standing")};
+                                         .ends_ms = cli_number(cli, "expires-within"),
+                                         .long_ms = cli_number(cli, "longer-than"),
+                                         .gap_ms = cli_number(cli, "renewal-gap"),
+                                         .in_a_row = (uint32_t)cli_number(cli, "min-renewals"),
+                                         .standing_share = (uint32_t)cli_number(cli, "standing-percent")};
     struct review_span *spans = mem_alloc((all->n_spans + 1) * sizeof *spans);
     for (size_t i = 0; i < all->n_spans; i++)
         spans[i] = all->spans[i].span;
@@ -233,10 +233,10 @@ static int cmd_review(struct cli *cli)
     struct review review;
     if (cli_output(cli) == CLI_ID)
         return cli_usage_error(cli, "findings have no ids; --output table or json");
-    if (cli_number(cli, "standing") > 100)
-        return cli_usage_error(cli, "--standing is a percentage: at most 100");
-    if (cli_number(cli, "in-a-row") < 2)
-        return cli_usage_error(cli, "--in-a-row: at least 2");
+    if (cli_number(cli, "standing-percent") > 100)
+        return cli_usage_error(cli, "--standing-percent is a percentage: at most 100");
+    if (cli_number(cli, "min-renewals") < 2)
+        return cli_usage_error(cli, "--min-renewals: at least 2");
     lapse_result result = gather(&all, &error);
     struct output_table *table = output_table_new(5, titles);
     if (lapse_is_ok(result))
@@ -263,11 +263,11 @@ static int cmd_review(struct cli *cli)
 static const struct cli_flag review_flags[] = {
     {.name = "since", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "the period to look at, up to now"},
     {.name = "dormant", .value = "DURATION", .kind = CLI_DURATION, .fallback = "30d", .help = "eligibility that was unused for this long is dormant"},
-    {.name = "ends-within", .value = "DURATION", .kind = CLI_DURATION, .fallback = "14d", .help = "list eligibility that ends within this time"},
-    {.name = "long", .value = "DURATION", .kind = CLI_DURATION, .fallback = "12h", .help = "list grants longer than this"},
-    {.name = "gap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "10m", .help = "a grant renews another one for the same access if it begins within this time of the other's end"},
-    {.name = "in-a-row", .value = "N", .kind = CLI_NUMBER, .fallback = "3", .help = "list series of at least this many renewals"},
-    {.name = "standing", .value = "PERCENT", .kind = CLI_NUMBER, .fallback = "50", .help = "access held for more than this share of the period counts as standing access in disguise"},
+    {.name = "expires-within", .value = "DURATION", .kind = CLI_DURATION, .fallback = "14d", .help = "list eligibility that ends within this time"},
+    {.name = "longer-than", .value = "DURATION", .kind = CLI_DURATION, .fallback = "12h", .help = "list grants longer than this"},
+    {.name = "renewal-gap", .value = "DURATION", .kind = CLI_DURATION, .fallback = "10m", .help = "a grant renews another one for the same access if it begins within this time of the other's end"},
+    {.name = "min-renewals", .value = "N", .kind = CLI_NUMBER, .fallback = "3", .help = "list series of at least this many renewals"},
+    {.name = "standing-percent", .value = "PERCENT", .kind = CLI_NUMBER, .fallback = "50", .help = "access held for more than this share of the period counts as standing access in disguise"},
     END};
 EXAMPLES(review_examples) = {
     {"before a recertification", "lapse review --since 90d", OPERATOR, NULL, 0},

@@ -1,4 +1,4 @@
-/* lapse cluster roles list --terms: who answers for the standing roles approver, operator and auditor, and when they end. */
+/* lapse cluster roles list --standing: who answers for the standing roles approver, operator and auditor, and when they end. */
 #include <string.h>
 
 #include "base/check.h"

@@ -30,10 +30,11 @@ static int cmd_sessions(struct cli *cli)
         .point = cli_text(cli, "point"),
         .page_size = LIMIT_PAGE,
         .page_token = cli->page_token};
-    if (cli_given(cli, "ended-by")) {
-        const struct lapse_get_barrier_args barrier = cli_barrier_named(cli_text(cli, "ended-by"));
+    if (cli_given(cli, "terminated-by")) {
+        const struct lapse_get_barrier_args barrier = cli_barrier_named(cli_text(cli, "terminated-by"));
         if (args.filter.subject != NULL || args.filter.resource != NULL || args.point != NULL)
-            return cli_usage_error(cli, "--ended-by lists all calls of one revocation: give no other filter with it");
+            return cli_usage_error(cli,
+                                   "--terminated-by lists all calls of one revocation: give no other filter with it");
         return cli_print_ended_calls(cli, &barrier, true);
     }
     return cli_list_print(cli, &cli_sessions, &args, &(struct cli_table){7, titles, add_session, none, &args.filter});
@@ -70,21 +71,21 @@ static const struct cli_flag sessions_flags[] = {
     {.name = "subject", .value = "PRINCIPAL", .kind = CLI_TEXT, .help = "only those of this subject"},
     {.name = "resource", .value = "RESOURCE", .kind = CLI_TEXT, .help = "only at this resource, or everything below it when it ends in /*"},
     {.name = "point", .value = "POINT-ID", .kind = CLI_TEXT, .help = "only at this enforcement point"},
-    {.name = "ended-by", .value = "GRANT-ID|REVISION", .kind = CLI_TEXT, .help = "instead: the calls to MCP servers that this revocation or lock has cut short"},
+    {.name = "terminated-by", .value = "GRANT-ID|REVISION", .kind = CLI_TEXT, .help = "instead: the calls to MCP servers that this revocation or lock has cut short"},
     END};
 EXAMPLES(sessions_examples) = {
     {"who is connected now, and where", "lapse sessions", OPERATOR, NULL, 0},
-    {"what became of the calls that were under way when a grant was revoked", "lapse sessions --ended-by $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
+    {"what became of the calls that were under way when a grant was revoked", "lapse sessions --terminated-by $GRANT", OPERATOR, "REVOKED", 0}, NO_EXAMPLES};
 const struct cli_command command_sessions = {
     "sessions", "", 0, 0, "list who is connected now, where, and under which grant",
-    "Lists the open sessions that enforcement points have reported. The sessions of an absent point are not listed although they may still be open: see `lapse exposures`. You see your own; operators, auditors and approvers see all.\n\nWith --ended-by it says of each call whether it has ended or was only asked to stop, and how long after the revocation. Name the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
+    "Lists the open sessions that enforcement points have reported. The sessions of an absent point are not listed although they may still be open: see `lapse exposures`. You see your own; operators, auditors and approvers see all.\n\nWith --terminated-by it says of each call whether it has ended or was only asked to stop, and how long after the revocation. Name the revocation as for `lapse barrier`. The exit code is that of `lapse barrier`.",
     sessions_flags, sessions_examples, cmd_sessions, true, .reads = true};
 
 EXAMPLES(sessions_end_examples) = {
-    {"end all sessions at a database, one after the other", "lapse sessions --resource db/prod/orders --output id | xargs -r -n 1 lapse sessions end --reason \"a restart at noon\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
+    {"end all sessions at a database, one after the other", "lapse sessions --resource db/prod/orders --output id | xargs -r -n 1 lapse sessions terminate --reason \"a restart at noon\"", OPERATOR, NULL, 0}, NO_EXAMPLES};
 static const struct cli_flag reason_flags[] = {REASON_FLAG, REQUEST_ID_FLAG, END};
-const struct cli_command command_sessions_end = {
-    "sessions end", "SESSION", 1, 1, "end one session, but not its grant",
+const struct cli_command command_sessions_terminate = {
+    "sessions terminate", "SESSION", 1, 1, "end one session, but not its grant",
     "SESSION is as `lapse sessions` shows it. The command returns when the enforcement point has ended the session. The person is told the reason, and may connect again while the grant lasts: to end access, revoke the grant. Needs the role operator, except for your own sessions.\n\nThe exit code is 4 when the point has not ended the session within --timeout: it may be cut off or unable to end it. It is 7 when the point is absent and the session may still be open, or when the cancellation of a tool call was only requested.",
     reason_flags, sessions_end_examples, cmd_sessions_end, true};
 /* clang-format on */

@@ -54,7 +54,7 @@ static int set(struct cli *cli, const char *token)
     result = lapse_set_token(cli->client, &args, cli->timeout_ms, &done, &error);
     if (!lapse_is_ok(result))
         return cli_fail(&error);
-    int code = cli_given(cli, "file") ? CLI_OK : print(cli, &done, token);
+    int code = cli_given(cli, "out") ? CLI_OK : print(cli, &done, token);
     lapse_mutation_free(&done);
     return code;
 }
@@ -62,7 +62,7 @@ static int set(struct cli *cli, const char *token)
 static int cmd_token(struct cli *cli)
 {
     char token[LAPSE_TOKEN_SIZE];
-    const char *path = cli_text(cli, "file");
+    const char *path = cli_text(cli, "out");
     lapse_token_make(token);
     /* Write the file first: the token can't be read from the cluster again. */
     int code = path == NULL ? CLI_OK : write_file(path, token);
@@ -80,10 +80,10 @@ static int cmd_token(struct cli *cli)
 
 /* clang-format off */
 static const struct cli_flag token_flags[] = {
-    {.name = "file", .value = "FILE", .kind = CLI_FILE, .help = "write it to this new file, which only you can read, and print nothing"},
+    {.name = "out", .value = "FILE", .kind = CLI_FILE, .help = "write it to this new file, which only you can read, and print nothing"},
     END};
 EXAMPLES(token_examples) = {
-    {"for a program that can only show a secret", "lapse token $GRANT --file grant.token", DEV, "ACTIVE", 0},
+    {"for a program that can only show a secret", "lapse token $GRANT --out grant.token", DEV, "ACTIVE", 0},
     {"for the environment of one program", "TOKEN=$(lapse token $GRANT)", DEV, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_token = {
     "token", GRANT_ID, 1, 1, "make the bearer token of your active grant",

@@ -26,7 +26,7 @@ static void print_old(FILE *out, const struct lapse_upgrade *upgrade)
     output_table_print(table, out, "");
     output_table_free(table);
     fprintf(out, "\nUpgrade and start them. A node that is gone: lapse cluster remove-node.%s\n",
-            upgrade->n_points == 0 ? "" : " A point that is gone: --leave-behind ID.");
+            upgrade->n_points == 0 ? "" : " A point that is gone: --skip-point ID.");
 }
 
 static void print_level(FILE *out, const struct lapse_upgrade *upgrade)
@@ -52,7 +52,7 @@ static int cmd_upgrade(struct cli *cli)
     struct lapse_upgrade_args args = {.request_id = cli_text(cli, "request-id"), .dry_run = cli_given(cli, "dry-run")};
     struct lapse_upgrade upgrade;
     struct lapse_error error;
-    args.n_leave_behind = cli_list(cli, "leave-behind", &left_behind);
+    args.n_leave_behind = cli_list(cli, "skip-point", &left_behind);
     args.leave_behind = (const char *const *)left_behind;
     lapse_result result = lapse_upgrade(cli->client, &args, cli->timeout_ms, &upgrade, &error);
     cli_list_free(left_behind, args.n_leave_behind);
@@ -76,11 +76,11 @@ static int cmd_upgrade(struct cli *cli)
 /* clang-format off */
 static const struct cli_flag upgrade_flags[] = {
     {.name = "dry-run", .kind = CLI_SWITCH, .help = "only list who doesn't support the new level"},
-    {.name = "leave-behind", .value = "POINT", .kind = CLI_LIST, .help = "go ahead although this enforcement point may be too old: it denies everything until it is upgraded; may be repeated"},
+    {.name = "skip-point", .value = "POINT", .kind = CLI_LIST, .help = "go ahead although this enforcement point may be too old: it denies everything until it is upgraded; may be repeated"},
     REQUEST_ID_FLAG, END};
 EXAMPLES(upgrade_examples) = {
     {"does everything support the new level?", "lapse cluster upgrade --dry-run", OPERATOR, NULL, 0},
-    {"go ahead without a proxy that is gone for good", "lapse cluster upgrade --leave-behind edge-1", OPERATOR, NULL, -1}, NO_EXAMPLES};
+    {"go ahead without a proxy that is gone for good", "lapse cluster upgrade --skip-point edge-1", OPERATOR, NULL, -1}, NO_EXAMPLES};
 const struct cli_command command_cluster_upgrade = {
     "cluster upgrade", "", 0, 0, "turn on a new release's features, once all nodes and enforcement points run it",
     "Raises the cluster's feature level. Until then everything works as in the previous release, and any node can go back to it; afterwards none can. If a node or enforcement point doesn't support the new level yet, it is listed, the level stays, and the exit code is 5. Needs the role operator.",

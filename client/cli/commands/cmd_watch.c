@@ -1,4 +1,4 @@
-/* lapse watch: prints events, until --count, the grant's end, a signal, or an error.
+/* lapse watch: prints events, until --limit, the grant's end, a signal, or an error.
  *
  * Callbacks print on the client's thread. The main thread waits for a signal: WAKE from done(), or one from outside,
  * which is the normal end of a watch (exit code 0). */
@@ -21,7 +21,7 @@
 struct watching {
     struct cli *cli;
     bool counted;
-    int64_t left;         /* events left to print, with --count */
+    int64_t left;         /* events left to print, with --limit */
     const char *until_id; /* or NULL */
     pthread_t main;
     pthread_mutex_t lock;
@@ -338,8 +338,8 @@ static int watch_run(struct watching *w, const struct lapse_watch_options *optio
 static int cmd_watch(struct cli *cli)
 {
     struct watching w = {.cli = cli,
-                         .counted = cli_given(cli, "count"),
-                         .left = cli_number(cli, "count"),
+                         .counted = cli_given(cli, "limit"),
+                         .left = cli_number(cli, "limit"),
                          .until_id = cli_text(cli, "until-ended"),
                          .lock = PTHREAD_MUTEX_INITIALIZER};
     struct lapse_watch_options options = {.snapshot = cli_given(cli, "snapshot")};
@@ -349,7 +349,7 @@ static int cmd_watch(struct cli *cli)
     if (cli_given(cli, "from") && options.snapshot)
         return cli_usage_error(cli, "--from and --snapshot exclude each other");
     if (w.counted && w.left == 0 && !options.snapshot)
-        return cli_usage_error(cli, "--count 0 makes sense only with --snapshot");
+        return cli_usage_error(cli, "--limit 0 makes sense only with --snapshot");
     cli_filter_take(cli, &filter);
     options.scope = filter.filter;
     return watch_run(&w, &options);
@@ -362,15 +362,15 @@ static const struct cli_flag watch_flags[] = {
     FILTER_FLAGS,
     {.name = "snapshot", .kind = CLI_SWITCH, .help = "begin with the current grants and locks in scope"},
     {.name = "from", .value = "EPOCH/REVISION", .kind = CLI_TEXT, .help = "resume after this point, the last one seen"},
-    {.name = "count", .value = "N", .kind = CLI_NUMBER, .help = "exit after this many events"},
+    {.name = "limit", .value = "N", .kind = CLI_NUMBER, .help = "exit after this many events"},
     {.name = "until-ended", .value = GRANT_ID, .kind = CLI_TEXT, .help = "exit after the event that ends this grant"},
     {.name = "progress", .kind = CLI_SWITCH, .help = "show heartbeats, too"},
     END};
 EXAMPLES(watch_examples) = {
     {"the present grants only",
-     "lapse watch --snapshot --resource 'db/prod/*' --count 0", PROXY, NULL, 0},
-    {"resume where a program stopped, with output in JSON", "lapse watch --from 1/1 --count 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
+     "lapse watch --snapshot --resource 'db/prod/*' --limit 0", PROXY, NULL, 0},
+    {"resume where a program stopped, with output in JSON", "lapse watch --from 1/1 --limit 1 --output json", PROXY, "ACTIVE", 0}, NO_EXAMPLES};
 const struct cli_command command_watch = {
-    "watch", "", 0, 0, "print events as they happen", "Reconnects by itself and misses no event. If the cluster can't resume where the watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\nThe command reports on standard error and resumes at another node when its node has no quorum or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\nWith --snapshot, --count 0 ends after the snapshot.",
+    "watch", "", 0, 0, "print events as they happen", "Reconnects by itself and misses no event. If the cluster can't resume where the watch stopped, the command prints \"resync\" and then all grants and locks in scope again.\n\nThe command reports on standard error and resumes at another node when its node has no quorum or lags by more than 2 s, does not respond to a ping within 4 s, or sends no message for 15 s.\n\n--resource selects every grant and lock that overlaps the resource. Locks on subjects and logins are in every scope. Only enforcers, approvers, operators and auditors receive locks.\n\nWith --snapshot, --limit 0 ends after the snapshot.",
     watch_flags, watch_examples, cmd_watch, true};
 /* clang-format on */

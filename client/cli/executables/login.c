@@ -196,8 +196,8 @@ static lapse_result log_in(struct cli *cli, struct lapse_error *error)
                                           .token = token,
                                           .port = (uint16_t)cli_number(cli, "port"),
                                           .device = cli_given(cli, "device"),
-                                          .again = cli_given(cli, "again"),
-                                          .by = cli_text(cli, "by"),
+                                          .again = cli_given(cli, "reauthenticate"),
+                                          .by = cli_text(cli, "auth-method"),
                                           .directory = directory,
                                           .announce = cli_given(cli, "with-certificate") ? announce : NULL,
                                           .arg = cli};

@@ -21,10 +21,8 @@ static int cmd_mcp(struct cli *cli)
                                {"cert", "cluster", "certificate", NULL},
                                {"key", "cluster", "key", NULL},
                                {"ca", "cluster", "authorities", NULL}};
-    const struct mcp_source source = {.file = cli->n_operands > 0 ? cli->operands[0] : NULL,
-                                      .flags = flags,
-                                      .n_flags = ARRAY_LEN(flags),
-                                      .command = cli->program};
+    const struct mcp_source source = {
+        .file = cli_text(cli, "config"), .flags = flags, .n_flags = ARRAY_LEN(flags), .command = cli->program};
     struct lapse_error error;
     struct buf secret = {0};
     if (cli_given(cli, "example")) {

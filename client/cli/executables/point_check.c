@@ -20,7 +20,7 @@ bool check_has_file(const struct cli *cli, const char *example, int *code)
         *code = CLI_OK;
         return false;
     }
-    if (cli->n_operands == 0)
-        *code = cli_usage_error(cli, "FILE is needed; --example prints one");
-    return cli->n_operands > 0;
+    if (!cli_given(cli, "config"))
+        *code = cli_usage_error(cli, "--config FILE is needed; --example prints one");
+    return cli_given(cli, "config");
 }

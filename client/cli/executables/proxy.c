@@ -14,7 +14,7 @@ static int cmd_proxy(struct cli *cli)
     if (!check_has_file(cli, proxy_config_example, &code))
         return code;
     struct proxy_config *config = mem_calloc(1, sizeof *config);
-    lapse_result result = proxy_config_load(cli->operands[0], config, &error);
+    lapse_result result = proxy_config_load(cli_text(cli, "config"), config, &error);
     if (lapse_is_ok(result))
         result = point_config_check(&config->point, &error);
     if (lapse_is_ok(result) && cli_given(cli, "check-config"))
@@ -22,7 +22,7 @@ static int cmd_proxy(struct cli *cli)
     else if (lapse_is_ok(result) && cli_given(cli, "check"))
         code = check_finish(cli, proxy_check(config, check_print_fault, cli), CHECK_SERVERS_OK);
     else if (lapse_is_ok(result))
-        result = proxy_run(cli->operands[0], config, cli_given(cli, "accept-new-history"), &error);
+        result = proxy_run(cli_text(cli, "config"), config, cli_given(cli, "accept-new-history"), &error);
     free(config);
     return lapse_is_ok(result) ? code : cli_fail(&error);
 }

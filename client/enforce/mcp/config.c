@@ -150,7 +150,7 @@ lapse_result mcp_config_read_secret(const struct mcp_config *config, struct buf 
                                : lapse_fail(error, LAPSE_FAILED_PRECONDITION, "server.secret-file: %s", inner.message);
 }
 
-const char mcp_config_example[] = "# lapse mcp FILE; see lapse-mcp(5).\n"
+const char mcp_config_example[] = "# lapse mcp --config FILE; see lapse-mcp(5).\n"
                                   "\n"
                                   "[cluster]\n"
                                   "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"

@@ -134,7 +134,7 @@ class Connect(unittest.TestCase):
         cls.enterClassContext(Point(cls.cluster, "orders", scope=["db/prod/*"], address=cls.proxy.address))
 
     def start(self, *args, asks=True, stdin=subprocess.DEVNULL, resource=RESOURCE):
-        why = ["--for", "10m", "--justification", "order 4711 hangs"] if asks else []
+        why = ["--duration", "10m", "--reason", "order 4711 hangs"] if asks else []
         process = subprocess.Popen([LAPSE, "connect", resource, "--action", "read", *why, *args], env=self.cluster.environment("dev1"),
                                    stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, start_new_session=True)
         for cleanup in process.stderr.close, process.stdout.close, process.wait, process.kill:
@@ -191,7 +191,7 @@ class Connect(unittest.TestCase):
         path.write_text(f"[cluster]\nendpoints = {self.cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}\n"
                         f"[point]\nid = real\n[proxy]\nlisten = 127.0.0.1:{port}\naddress = postgresql://127.0.0.1:{port}\n"
                         f"[database orders]\nresource = db/real\nserver = unix:{self.server.socket}\ndatabase = postgres\nrole.read = read\n")
-        proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", path).start()
+        proxy = Process("proxy", self.cluster.dir, LAPSE, "proxy", "--config", path).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         points = lambda: self.cluster.call("operator", "Enforcement", "ListPoints").points  # noqa: E731
         eventually("the proxy is there", lambda: "real" in [point.id for point in points()])
@@ -311,7 +311,7 @@ class Connect(unittest.TestCase):
         self.assertIn("To open one: lapse connect web/shop ", self.cluster.said("dev1", "connect"))
 
     def test_who_has_no_access_hears_how_to_ask_and_where_no_proxy_is_that_there_is_none(self):
-        self.assertIn("--justification", self.start(asks=False).communicate()[1])
+        self.assertIn("--reason", self.start(asks=False).communicate()[1])
         self.cluster.request_active(resource="host/web1", actions=["read"])
         process = self.start(asks=False, resource="host/web1")
         self.assertIn("lapse proxy", process.communicate()[1])

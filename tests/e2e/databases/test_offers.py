@@ -44,7 +44,7 @@ class Offers(unittest.TestCase):
         cluster.lapse("operator", "cluster", "roles", "set", f"spiffe://{DOMAIN}/workload/proxy1", "enforcer", "--scope", "db/*")
         cls.port = free_ports(1)[0]
         cls.configure()
-        cls.proxy = Process("proxy", cluster.dir, LAPSE, "proxy", cluster.dir / "proxy.conf").start()
+        cls.proxy = Process("proxy", cluster.dir, LAPSE, "proxy", "--config", cluster.dir / "proxy.conf").start()
         cls.addClassCleanup(cls.proxy.stop, signal.SIGINT)
         eventually("the proxy has told", cls.offers)
 
@@ -95,15 +95,15 @@ class Offers(unittest.TestCase):
         self.assertEqual(json.loads(self.cluster.said("dev1", "connect", "--output", "json").splitlines()[0])["resource"], ORDERS)
 
     def test_nobody_is_asked_for_what_does_not_exist(self):
-        why = "--justification 'order 4711 hangs'"
+        why = "--reason 'order 4711 hangs'"
         for command, code, says in (
-                (f"connect db/prod/order --action read --for 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
-                (f"connect orders --for 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
-                (f"connect {ORDERS} --action connect --for 5m {why}", NOT_FOUND, "has no action connect; you may ask for: read, write"),
-                (f"connect {ORDERS} --for 5m {why}", USAGE, "say which --action: read or write"),
+                (f"connect db/prod/order --action read --duration 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
+                (f"connect orders --duration 5m {why}", NOT_FOUND, f"did you mean {ORDERS}?"),
+                (f"connect {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect; you may ask for: read, write"),
+                (f"connect {ORDERS} --duration 5m {why}", USAGE, "say which --action: read or write"),
                 ("connect --action read", USAGE, "say which RESOURCE"),
                 (f"request --resource {ORDERS} --action connect --duration 5m {why}", NOT_FOUND, "has no action connect"),
-                (f"run --resource db/prod/order --action read --for 5m {why} -- true", NOT_FOUND, f"did you mean {ORDERS}?")):
+                (f"run --resource db/prod/order --action read --duration 5m {why} -- true", NOT_FOUND, f"did you mean {ORDERS}?")):
             with self.subTest(command):
                 self.assertIn(says, self.cluster.said("dev1", *shlex.split(command), code=code))
         self.assertEqual(list(self.pending()), [])
@@ -112,7 +112,7 @@ class Offers(unittest.TestCase):
             self.cluster.grants("dev1", "Cancel", grant_id=grant)
 
     def test_the_only_action_need_not_be_named(self):
-        with Terminal(LAPSE, "connect", "db/secret/merger", "--for", "1m", "--justification", "to see", "--ticket", "INC-1", env=self.cluster.environment("dev2")) as terminal:
+        with Terminal(LAPSE, "connect", "db/secret/merger", "--duration", "1m", "--reason", "to see", "--ticket", "INC-1", env=self.cluster.environment("dev2")) as terminal:
             terminal.shows("lapse approve")
             grant, = self.pending()
             self.assertEqual(grant.actions, ["read"])

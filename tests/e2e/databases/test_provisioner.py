@@ -167,7 +167,7 @@ role.write = orders_write
         self.grant()
         with self.server.session("dev1", "orders") as session:
             number, = [base64.b64decode(json.loads(line)["id"]).hex() for line in self.cluster.said("operator", "sessions", "--point", "orders", "--output", "json").splitlines()]
-            self.cluster.lapse("operator", "sessions", "end", number, "--reason", "it blocks the others")
+            self.cluster.lapse("operator", "sessions", "terminate", number, "--reason", "it blocks the others")
             self.assertEqual(self.server.backends("dev1"), [])
             session.wait_ended()
         self.assertTrue(self.gets_in("dev1"))

@@ -41,7 +41,7 @@ class Proxy(Process):
         self.port, self.metrics_port = port or free_ports(1)[0], free_ports(1)[0]
         self.cluster, self.server, self.dir = test.cluster, test.server, test.cluster.dir
         self.statements = self.dir / f"{name}.jsonl"
-        super().__init__(name, self.dir, LAPSE, "proxy", self.write(name, settings))
+        super().__init__(name, self.dir, LAPSE, "proxy", "--config", self.write(name, settings))
 
     def write(self, name, settings):
         certificate, key, authorities = self.cluster.pki.files("proxy1")
@@ -295,7 +295,7 @@ class ProxyTest(ProxyCase):
         eventually("the smaller one", lambda: self.proxy.psql("dev1", "select current_user").stdout == "orders_read\n")
 
     def check(self):
-        return subprocess.run([LAPSE, "proxy", "--check", self.proxy.args[-1]], capture_output=True, text=True)
+        return subprocess.run([LAPSE, "proxy", "--check", "--config", self.proxy.args[-1]], capture_output=True, text=True)
 
     def test_what_somebody_gave_the_shared_role_does_not_reach_the_next_one(self):
         self.grant()

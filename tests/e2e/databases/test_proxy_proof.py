@@ -48,7 +48,7 @@ class ProofTest(ProxyCase):
         return proxy
 
     def check(self, proxy):
-        done = subprocess.run([LAPSE, "proxy", "--check", proxy.args[-1]], capture_output=True, text=True)
+        done = subprocess.run([LAPSE, "proxy", "--check", "--config", proxy.args[-1]], capture_output=True, text=True)
         return done.returncode, done.stdout
 
     def program(self, name, conf, *command):

@@ -274,14 +274,14 @@ role.read = orders_read\nrole.write = orders_write\naccount.dev1 = user:dev1\n{d
         file.write_text(f"""[cluster]\nendpoints = {cluster.nodes[0].endpoint}\ncertificate = {certificate}\nkey = {key}\nauthorities = {authorities}
 [point]\nid = proxy\n[metrics]\nlisten = 127.0.0.1:{self.metrics_port}\n[proxy]\nlisten = 127.0.0.1:{free_ports(1)[0]}
 [database orders]\nresource = {self.resource}\nserver = unix:{self.server.socket}\nrole.read = orders_read\n{documents.block("docs/lifecycle.md", "expected-superusers")}""")
-        self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", file))
+        self.start(Process("proxy", cluster.dir, harness.LAPSE, "proxy", "--config", file))
         eventually("it decides", lambda: "deciding" in self.point.log())
         self.lists([])
         self.sql(PLANTED + "CREATE ROLE quit LOGIN")
         cluster.call("operator", "Locks", "Offboard", subject="user:quit", reason="has left")
         self.lists(FOUND | {"left quit is the account of user:quit, who is offboarded"})
         eventually("the metric has them", lambda: 'kind="left",expected="no"} 1' in self.metrics())
-        self.assertIn("standing access: left: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", file, check=False).stdout)
+        self.assertIn("standing access: left: quit: is the account of", harness.run(harness.LAPSE, "proxy", "--check", "--config", file, check=False).stdout)
 
 
 @unittest.skipUnless(is_installed(), "MariaDB is not installed: install the package mariadb-server")

@@ -22,7 +22,7 @@ from reader import Reader  # noqa: E402
 TUTORIAL, SECTION, PAGE = "docs/tutorial.md", "### PostgreSQL", "docs/databases.md"
 # What is different from the tutorial's machine: no packages, no systemd, and the cluster of scripts/dev-cluster.
 HERE = {"apt-get install --yes ./lapse-agent_*.deb postgresql": "useradd --system lapse-proxy", "example.org": "dev.lapse",
-        "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy /etc/lapse/proxy.conf"}
+        "systemctl enable --now lapse-proxy": "runuser -u lapse-proxy -- lapse proxy --config /etc/lapse/proxy.conf"}
 SETTINGS = pathlib.Path("/etc/postgresql/15/main")  # as the page has it
 PRIVATE = """
 set -e

@@ -24,7 +24,7 @@ class Agents(unittest.TestCase):
 
     def request(self, user, resource, *flags, code=0):
         return self.cluster.said(user, "request", "--resource", resource, "--action", "read", "--duration", "10m", "--max-uses", "50",
-                                 "--justification", "review of change 4711", "--output", "id", *flags, code=code).strip()
+                                 "--reason", "review of change 4711", "--output", "id", *flags, code=code).strip()
 
     def grant(self, grant):
         return json.loads(self.cluster.said("auditor", "get", grant, "--output", "json"))["grant"]

@@ -68,7 +68,7 @@ class Approvals(unittest.TestCase):
 
     def request(self, user="dev1", resource="db/prod/orders", code=0, *flags):
         return self.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "10m",
-                          "--justification", "look at order 4711", "--output", "id", *flags, code=code).strip()
+                          "--reason", "look at order 4711", "--output", "id", *flags, code=code).strip()
 
     def grant(self, grant):
         return json.loads(self.lapse("auditor", "get", grant, "--output", "json"))["grant"]
@@ -76,12 +76,12 @@ class Approvals(unittest.TestCase):
     def test_a_grant_is_active_once_every_step_has_its_approvers_in_order(self):
         grant = self.request()
         self.assertIn("step 1 of 2 comes first", self.lapse("dba1", "approve", grant, code=5))
-        self.lapse("oncall", "approve", grant, "--comment", "fine with me")
+        self.lapse("oncall", "approve", grant, "--reason", "fine with me")
         said = self.lapse("dba1", "approve", grant, code=5)
         self.assertIn("takes 1 more of user:lead* user:oncall", said)
-        self.lapse("lead1", "approve", grant, "--comment", "agreed")
+        self.lapse("lead1", "approve", grant, "--reason", "agreed")
         self.assertEqual(self.grant(grant)["state"], "PENDING")
-        self.lapse("dba1", "approve", grant, "--comment", "replica is down, so be it")
+        self.lapse("dba1", "approve", grant, "--reason", "replica is down, so be it")
         got = self.grant(grant)
         self.assertEqual((got["state"], got["policy"], got["rule"]), ("ACTIVE", "production", "in-steps"))
         self.assertEqual([(a["approver"], a["comment"]) for a in got["approvals"]],
@@ -126,7 +126,7 @@ class Approvals(unittest.TestCase):
         self.lapse("oncall", "approve", withdrawn)
         self.lapse("dev1", "drop", withdrawn, "--reason", "found another way")
         self.lapse("oncall", "approve", denied)
-        self.lapse("oncall", "deny", denied, "--comment", "on second thought")
+        self.lapse("oncall", "deny", denied, "--reason", "on second thought")
         for grant, state in ((withdrawn, "CANCELLED"), (denied, "DENIED")):
             self.assertEqual(self.grant(grant)["state"], state)
             self.assertIn(state, self.lapse("lead1", "approve", grant, code=5))
@@ -151,8 +151,8 @@ class Approvals(unittest.TestCase):
 
     def test_the_approvals_survive_the_death_of_all_nodes(self):
         grant = self.request()
-        self.lapse("oncall", "approve", grant, "--comment", "first")
-        self.lapse("lead1", "approve", grant, "--comment", "second")
+        self.lapse("oncall", "approve", grant, "--reason", "first")
+        self.lapse("lead1", "approve", grant, "--reason", "second")
         for node in self.cluster.nodes:
             node.kill()
         for node in self.cluster.nodes:

@@ -56,14 +56,14 @@ class BreakGlass(unittest.TestCase):
         return self.cluster.said(user, *args, **how)
 
     def request(self, user, *flags, resource="db/prod/orders", why="the orders are lost", code=0):
-        return self.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "10m", "--justification", why,
+        return self.lapse(user, "request", "--resource", resource, "--action", "read", "--duration", "10m", "--reason", why,
                           "--output", "id", *flags, code=code).strip()
 
     def glass(self, user="dev1", *flags, **kwargs):
         return self.request(user, "--break-glass", *flags, **kwargs)
 
     def close(self, user, grant, verdict="justified", comment="restored 14 orders", **kwargs):
-        return self.lapse(user, "break-glass", "close", grant, "--verdict", verdict, "--comment", comment, **kwargs)
+        return self.lapse(user, "break-glass", "close", grant, "--verdict", verdict, "--reason", comment, **kwargs)
 
     def reviews(self, *flags):
         return {r["name"]: r for r in map(json.loads, self.lapse("auditor", "break-glass", "list", "--output", "json", *flags).splitlines())}
@@ -84,7 +84,7 @@ class BreakGlass(unittest.TestCase):
         self.assertIn("justification", self.glass(why="help", code=5))
         self.assertIn("break-glass is for now", self.glass("dev1", "--not-before", "+10m", code=1))
         said = self.lapse("dev1", "request", "--break-glass", "--resource", "db/prod/orders", "--action", "read", "--duration", "2h",
-                          "--justification", "the orders are lost", code=5)
+                          "--reason", "the orders are lost", code=5)
         self.assertIn("30", said)
         self.glass(resource="host/web1", code=2)
 
@@ -122,7 +122,7 @@ class BreakGlass(unittest.TestCase):
 
     def test_wrong_use_is_told(self):
         grant = self.glass()
-        self.assertIn("verdict", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "perhaps", "--comment", "x", code=64))
+        self.assertIn("verdict", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "perhaps", "--reason", "x", code=64))
         self.assertIn("comment", self.lapse("lead1", "break-glass", "close", grant, "--verdict", "justified", code=64))
         self.assertIn("id", self.close("lead1", "nonsense", code=1))
         self.close("lead1", grant)

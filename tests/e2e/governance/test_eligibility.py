@@ -47,7 +47,7 @@ class Eligibility(unittest.TestCase):
         return {o["name"]: o for o in map(json.loads, self.lapse("auditor", what, "list", "--output", "json").splitlines())}
 
     def request(self, resource="db/prod/orders", code=0):
-        return self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "10m", "--justification", "look at order 4711",
+        return self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", "10m", "--reason", "look at order 4711",
                           "--output", "id", code=code)
 
     def test_what_is_put_is_listed_on_every_node_and_can_be_removed(self):
@@ -89,7 +89,7 @@ class Eligibility(unittest.TestCase):
         self.assertIn("nobody certifies their own", said)
         self.assertIn("nobody prolongs their own", self.put("orders", member=principal("dev2") + "*", by="dev2", expires="+60d", code=2))
         self.assertIn("nobody makes themselves eligible", self.put("mine", member="dev2", by="dev2", code=2))
-        self.lapse("operator", "eligibility", "certify", "orders", "--expires", "+60d", "--comment", "still on call")
+        self.lapse("operator", "eligibility", "certify", "orders", "--expires", "+60d", "--reason", "still on call")
         after = self.listed()["orders"]
         self.assertGreater(int(after["expires_ms"]), int(before))
         self.assertEqual((after["certified_by"], after["reason"]), (principal("operator"), "still on call"))

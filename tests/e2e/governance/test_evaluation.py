@@ -112,7 +112,7 @@ class WithAgent(unittest.TestCase):
         self.wait_ready()
         grant = self.cluster.request_active(duration_ms=600_000)
         path = self.cluster.dir / "token"
-        done = cli(self.cluster, "dev1", "token", grant.id, "--file", path)
+        done = cli(self.cluster, "dev1", "token", grant.id, "--out", path)
         self.assertEqual(done.returncode, 0, done.stderr)
         token = path.read_text().strip()
         ask = lambda text=token: fetch(self.port, "/auth", {"X-Original-URI": "/api/x", "X-Original-Method": "GET", "Authorization": f"Bearer {text}"})

@@ -57,9 +57,9 @@ class Locks(unittest.TestCase):
         grant = self.cluster.request_active()
         watch = self.cluster.watch("dev1")
         next(watch)
-        waiting = self.lapse("dev1", "request", "--resource", "db/waits", "--action", "read", "--duration", "1h", "--justification", "now", "--output", "id").stdout.strip()
+        waiting = self.lapse("dev1", "request", "--resource", "db/waits", "--action", "read", "--duration", "1h", "--reason", "now", "--output", "id").stdout.strip()
         self.lapse("operator", "lock", "subject", DEV1, "--reason", "laptop stolen")
-        asked = self.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--justification", "now", code=None)
+        asked = self.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "now", code=None)
         self.assertEqual(asked.returncode, DENIED, asked.stderr)
         self.assertIn("locked", asked.stderr)
         self.assertEqual(self.lapse("dev1", "list", code=None).returncode, DENIED)
@@ -68,7 +68,7 @@ class Locks(unittest.TestCase):
                 pass
         # Somebody else for it: refused with the reason.
         for_it = self.lapse("dev2", "request", "--subject", DEV1, "--resource", "db/x", "--action", "read", "--duration", "1h",
-                            "--justification", "for them", code=None)
+                            "--reason", "for them", code=None)
         self.assertEqual(for_it.returncode, CONFLICT, for_it.stderr)
         self.assertIn("laptop stolen", for_it.stderr)
         self.assertIn("COMPLETED", self.lapse("dev1", "drop", grant.id, "--reason", "stopped").stdout)
@@ -81,7 +81,7 @@ class Locks(unittest.TestCase):
         self.lapse("operator", "lock", "resource", "db/prod/*", "--reason", "restoring a backup")
         self.assertEqual(self.verdicts(resource="db/prod/orders"), {"LOCKED"})
         self.assertEqual(self.verdicts(resource="db/test/orders"), {"ALLOWS"})
-        asked = self.lapse("dev1", "request", "--resource", "db/*", "--action", "read", "--duration", "1h", "--justification", "all", code=None)
+        asked = self.lapse("dev1", "request", "--resource", "db/*", "--action", "read", "--duration", "1h", "--reason", "all", code=None)
         self.assertEqual(asked.returncode, CONFLICT, asked.stderr)
         self.assertIn("restoring a backup", asked.stderr)
         self.unlock("resource:db/prod/*")
@@ -90,7 +90,7 @@ class Locks(unittest.TestCase):
         watch = self.cluster.watch("auditor")
         next(watch)
         self.cluster.request_active()
-        self.lapse("operator", "lock", "subject", DEV1, "--reason", "for a moment", "--for", "2s")
+        self.lapse("operator", "lock", "subject", DEV1, "--reason", "for a moment", "--duration", "2s")
         eventually("the lock is over", lambda: self.locks() == [])
         self.assertEqual(self.verdicts(), {"ALLOWS"})
         types, event_types = [], messages("grant").EventType
@@ -162,7 +162,7 @@ class Locks(unittest.TestCase):
             (("lock", "subject", "not one", "--reason", "x"), ERROR, "has a space"),
             (("lock", "resource", "a/../b", "--reason", "x"), ERROR, "resource"),
             (("lock", "subject", DEV1), USAGE, "--reason"),
-            (("lock", "subject", DEV1, "--reason", "x", "--for", "1000d"), ERROR, "366 days"),
+            (("lock", "subject", DEV1, "--reason", "x", "--duration", "1000d"), ERROR, "366 days"),
             (("lock", "point", "edge-1", "--reason", "x", "--until", "enforced"), USAGE, "--until"),
             (("unlock", "subject:user:nobody"), NOT_FOUND, "no lock of that name"),
             (("lock", "everything"), USAGE, "lock"),

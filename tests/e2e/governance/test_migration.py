@@ -72,7 +72,7 @@ class Migration(unittest.TestCase):
             cluster.lapse("operator", "export", cluster.dir / "again")
             self.assertEqual(read_files(cluster.dir / "again"), read_files(access))
 
-            request = "request", "--resource", "web/wiki", "--action", "read", "--duration", "5m", "--justification", "after the migration"
+            request = "request", "--resource", "web/wiki", "--action", "read", "--duration", "5m", "--reason", "after the migration"
             self.assertIn("PENDING", cluster.said("dev1", *request))
             self.assertIn("user:dev2 is locked", cluster.said("dev2", *request, code=2))
 

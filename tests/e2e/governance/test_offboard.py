@@ -56,7 +56,7 @@ class Offboard(unittest.TestCase):
         self.assertEqual((last["barrier"]["points"], last["barrier"]["enforced"], last["barrier"]["grants"]), (1, 1, "3"))
         self.assertTrue(self.state(others.id).endswith("PENDING"))
         self.assertTrue(self.state(own.id).endswith("REVOKED"))
-        asked = cluster.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--justification", "back", code=None)
+        asked = cluster.lapse("dev1", "request", "--resource", "db/x", "--action", "read", "--duration", "1h", "--reason", "back", code=None)
         self.assertEqual(asked.returncode, DENIED, asked.stderr)
         roles = cluster.lapse("operator", "cluster", "roles", "list").stdout
         self.assertNotIn(DEV1, roles)
@@ -104,7 +104,7 @@ class Offboard(unittest.TestCase):
             self.assertEqual(done.returncode, code, f"{args}: {done.stderr}")
             self.assertIn(words, done.stderr)
         self.cluster.lapse("operator", "offboard", DEV1, "--reason", "left")
-        done = self.cluster.lapse("operator", "lock", "subject", DEV1, "--reason", "x", "--for", "1h", code=None)
+        done = self.cluster.lapse("operator", "lock", "subject", DEV1, "--reason", "x", "--duration", "1h", code=None)
         self.assertEqual(done.returncode, CONFLICT, "a lock with an end does not take the place of one without")
 
 

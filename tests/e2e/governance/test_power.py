@@ -33,7 +33,7 @@ class Power(unittest.TestCase):
         return self.cluster.grants("oncall", "Approve", grant_id=asked.grant.id).grant
 
     def terms(self):
-        return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "list", "--terms", "--output", "json").splitlines())}
+        return {term["member"]: term for term in map(json.loads, self.cluster.said("auditor", "cluster", "roles", "list", "--standing", "--output", "json").splitlines())}
 
     def test_a_revocation_ends_the_backup_the_audit_stream_and_the_sight_of_a_temporary_operator(self):
         cluster = self.cluster
@@ -101,7 +101,7 @@ class Power(unittest.TestCase):
 
     def test_a_standing_role_lapses_at_its_end_with_a_record(self):
         cluster = self.cluster
-        cluster.said("operator", "cluster", "roles", "set", principal("stranger"), "auditor", "requester", "--owner", "OnCall", "--for", "1s")
+        cluster.said("operator", "cluster", "roles", "set", principal("stranger"), "auditor", "requester", "--owner", "OnCall", "--duration", "1s")
         eventually("it lapses", lambda: "user:stranger" not in self.terms())
         with refused(self, DENIED, "only operators and auditors"):
             cluster.call("stranger", "Cluster", "ListRoles")
@@ -115,11 +115,11 @@ class Power(unittest.TestCase):
         cluster = self.cluster
         self.assertEqual({"user:operator", "user:oncall", "user:auditor"} - set(self.terms()), set())
         started = cluster.lapse("operator", "campaign", "start", "q1", "--due", "+14d", "--resource", "lapse/roles/approver")
-        self.assertIn("cluster roles list --terms", started.stderr)
-        self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--terms"), r"user:oncall .* campaign q1 waits")
+        self.assertIn("cluster roles list --standing", started.stderr)
+        self.assertRegex(cluster.said("auditor", "cluster", "roles", "list", "--standing"), r"user:oncall .* campaign q1 waits")
         eventually("the metric warns", lambda: self.node.metric("lapse_role_terms_ending") == 1)
-        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--for", "90d", "--owner", "user:dev1")
-        self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--terms"))
+        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--duration", "90d", "--owner", "user:dev1")
+        self.assertNotIn("campaign q1", cluster.said("auditor", "cluster", "roles", "list", "--standing"))
         eventually("the warning is over", lambda: self.node.metric("lapse_role_terms_ending") == 0)
         self.assertRegex(cluster.lapse("auditor", "report", code=None).stdout, r"power over Lapse: user:oncall \(approver\), owner user:dev1, until \d{4}")
         self.assertRegex(cluster.lapse("auditor", "report", "--format", "html", code=None).stdout, r"user:oncall</td><td[^>]*>approver</td><td[^>]*>user:dev1")
@@ -134,10 +134,10 @@ class Power(unittest.TestCase):
         def said(*args, code):
             return self.cluster.said("operator", "cluster", "roles", *args, code=code)
         self.assertIn("their own", said("certify", "user:operator", code=2))
-        self.assertIn("last operator", said("set", "user:operator", "operator", "--for", "1d", code=5))
-        self.assertIn("--until or --for", said("certify", "user:oncall", "--for", "1d", "--until", "+1d", code=64))
-        self.assertIn("--remove", said("set", "user:oncall", "--remove", "--for", "1d", code=64))
-        self.assertIn("only the roles", said("set", "user:dev1", "requester", "--for", "1d", code=5))
+        self.assertIn("last operator", said("set", "user:operator", "operator", "--duration", "1d", code=5))
+        self.assertIn("--expires or --duration", said("certify", "user:oncall", "--duration", "1d", "--expires", "+1d", code=64))
+        self.assertIn("--remove", said("set", "user:oncall", "--remove", "--duration", "1d", code=64))
+        self.assertIn("only the roles", said("set", "user:dev1", "requester", "--duration", "1d", code=5))
         self.assertIn(f"spiffe://{DOMAIN}/workload/proxy1", said("set", "workload:proxy1", "enforcer", code=6))
 
 

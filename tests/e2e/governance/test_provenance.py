@@ -80,7 +80,7 @@ class Provenance(unittest.TestCase):
         mine = cluster.request_active()
         cluster.grants("dev2", "Request", subject=DEV2, resource="db/prod/orders", actions=["read"], justification="look", duration_ms=60_000)
         epoch = cluster.grants("oncall", "List").epoch
-        told = cluster.lapse("oncall", "watch", "--person", "user:dev1", "--from", f"{epoch}/{before}", "--count", "3", "--output", "id").stdout
+        told = cluster.lapse("oncall", "watch", "--person", "user:dev1", "--from", f"{epoch}/{before}", "--limit", "3", "--output", "id").stdout
         self.assertEqual(told.split(), [mine.id] * 3)
 
     def test_wrong_uses_have_clear_answers(self):

@@ -34,7 +34,7 @@ class Review(unittest.TestCase):
 
     def active(self, resource, duration="10m", *flags):
         grant = self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", duration,
-                           "--justification", "look at order 4711", "--output", "id", *flags).strip()
+                           "--reason", "look at order 4711", "--output", "id", *flags).strip()
         self.lapse("oncall", "approve", grant)
         return grant
 
@@ -54,7 +54,7 @@ class Review(unittest.TestCase):
             self.lapse("dev1", "drop", self.active("db/renewed/x", "10m", "--ticket", "T-1"))
         found = eventually("all have come into the audit log", lambda: self.found("RENEWED", what="db/renewed/x"))
         self.assertEqual((found[0]["who"], found[0]["number"]), (principal("dev1"), 3))
-        self.assertEqual(self.found("RENEWED", "--in-a-row", "4", what="db/renewed/x"), [])
+        self.assertEqual(self.found("RENEWED", "--min-renewals", "4", what="db/renewed/x"), [])
         self.assertEqual(self.found("NO_TICKET", what="db/renewed/x"), [])
 
     def test_standing_access_long_and_broad_grants_and_such_without_a_ticket(self):
@@ -63,7 +63,7 @@ class Review(unittest.TestCase):
         self.assertGreater(standing[0]["number"], 50)
         self.assertEqual(self.found("STANDING", what="web/*"), [], "little of the last 30 days")
         self.assertEqual(len(self.found("LONG", what="web/*")), 1)
-        self.assertEqual(self.found("LONG", "--long", "20h", what="web/*"), [])
+        self.assertEqual(self.found("LONG", "--longer-than", "20h", what="web/*"), [])
         self.assertEqual([f["number"] for f in self.found("BROAD", what="web/*")], [1])
         self.assertEqual([f["number"] for f in self.found("NO_TICKET", what="web/*")], [1])
 
@@ -78,8 +78,8 @@ class Review(unittest.TestCase):
 
     def test_wrong_uses_have_clear_answers(self):
         self.lapse("dev1", "review", code=2)
-        self.assertIn("at most 100", self.lapse("auditor", "review", "--standing", "101", code=64))
-        self.assertIn("at least 2", self.lapse("auditor", "review", "--in-a-row", "1", code=64))
+        self.assertIn("at most 100", self.lapse("auditor", "review", "--standing-percent", "101", code=64))
+        self.assertIn("at least 2", self.lapse("auditor", "review", "--min-renewals", "1", code=64))
         self.assertIn("no ids", self.lapse("auditor", "review", "--output", "id", code=64))
         self.assertIn("is not a duration", self.lapse("auditor", "review", "--since", "long", code=64))
 

@@ -31,7 +31,7 @@ class Tokens(unittest.TestCase):
 
     def active(self, *flags, resource="db/prod/orders", duration="10m"):
         grant = self.lapse("dev1", "request", "--resource", resource, "--action", "read", "--duration", duration,
-                           "--justification", "look at order 4711", "--output", "id", *flags).strip()
+                           "--reason", "look at order 4711", "--output", "id", *flags).strip()
         self.lapse("oncall", "approve", grant)
         return grant
 
@@ -59,12 +59,12 @@ class Tokens(unittest.TestCase):
 
     def test_it_can_be_written_to_a_file_for_its_owner_alone(self):
         grant, path = self.active(), self.cluster.dir / "grant.token"
-        self.assertEqual(self.lapse("dev1", "token", grant, "--file", path), "")
+        self.assertEqual(self.lapse("dev1", "token", grant, "--out", path), "")
         self.assertEqual(path.stat().st_mode & 0o777, 0o600)
         self.assertIn("yes", self.lapse("proxy1", "check", "--token-file", path, "db/prod/orders", "read"))
-        self.assertIn("File exists", self.lapse("dev1", "token", self.active(), "--file", path, code=1))
+        self.assertIn("File exists", self.lapse("dev1", "token", self.active(), "--out", path, code=1))
         other = self.cluster.dir / "other.token"
-        self.lapse("dev1", "token", grant, "--file", other, code=5)
+        self.lapse("dev1", "token", grant, "--out", other, code=5)
         self.assertFalse(other.exists(), "a token that no grant has is not left lying about")
 
     def test_there_is_no_second_one_and_only_its_own_people_may_set_it(self):
@@ -73,7 +73,7 @@ class Tokens(unittest.TestCase):
         self.token(grant)
         self.assertIn("has a token already", self.lapse("dev1", "token", grant, code=5))
         waiting = self.lapse("dev1", "request", "--resource", "db/prod/orders", "--action", "read", "--duration", "10m",
-                             "--justification", "x", "--output", "id").strip()
+                             "--reason", "x", "--output", "id").strip()
         self.assertIn("PENDING", self.lapse("dev1", "token", waiting, code=5))
         self.lapse("dev1", "token", "01J00000000000000000000000", code=3)
 

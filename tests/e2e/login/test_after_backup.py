@@ -41,7 +41,7 @@ class AfterBackup(unittest.TestCase):
         return {each["member"]: each["roles"] for each in map(json.loads, self.said("operator", "cluster", "roles", "list", "--output", "json").splitlines())}
 
     def terms(self):
-        listed = self.said("operator", "cluster", "roles", "list", "--terms", "--output", "json")
+        listed = self.said("operator", "cluster", "roles", "list", "--standing", "--output", "json")
         return {each["member"]: (int(each["ends_ms"]), each["owner"]) for each in map(json.loads, listed.splitlines())}
 
     def test_what_was_taken_away_since_the_backup_is_taken_away_again(self):
@@ -58,7 +58,7 @@ class AfterBackup(unittest.TestCase):
             said("operator", "lock", *target, "--reason", "for good", "--yes")
         okta = cluster.sender(Okta, "directory")
         for member in "user:shorter", "user:longer", "user:over":
-            said("operator", "cluster", "roles", "set", member, "requester", "auditor", "--for", "90d", "--yes")
+            said("operator", "cluster", "roles", "set", member, "requester", "auditor", "--duration", "90d", "--yes")
         cluster.lapse("operator", "cluster", "backup", kept)
 
         said("operator", "account", "add", "user:dev9", "corp", "sub-dev9", "--yes")
@@ -76,14 +76,14 @@ class AfterBackup(unittest.TestCase):
         said("operator", "issuer", "remove", "partner", "--accounts", "--reason", "its provider was broken into")
         cluster.grants("proxy1", "Use", grant_id=used.id)
         for member, time in ("user:shorter", "2d"), ("user:longer", "200d"), ("user:over", "1s"):
-            said("operator", "cluster", "roles", "certify", member, "--for", time, "--owner", "user:dev1")
+            said("operator", "cluster", "roles", "certify", member, "--duration", time, "--owner", "user:dev1")
         terms = self.terms()
         for member, role in ("user:boss", "operator"), ("user:operator", "auditor"):
             said("operator", "cluster", "roles", "set", member, role, "--yes")
         export.write_text(said("auditor", "audit", "export"))
 
         self.restore(kept)
-        told = cluster.lapse("operator", "cluster", "open", "--old-nodes-are-off", "--export", export).stderr
+        told = cluster.lapse("operator", "cluster", "open", "--old-nodes-stopped", "--export", export).stderr
         locks = {line.split()[0]: line for line in said("operator", "locks").splitlines()[1:]}
         self.assertEqual(set(locks), {"point:edge1", "resource:web/*", "resource:api/*", "subject:user:dev6", "subject:user:dev7", "subject:user:dev9"})
         self.assertIn("until it is lifted", locks["subject:user:dev6"])

@@ -44,7 +44,7 @@ while not os.path.exists(sys.argv[0] + ".goes-on"):
 urllib.request.urlopen(sys.argv[1]).read()
 """
 ENDED, REFUSED, NOT_FOUND = 2, 2, 3
-REQUEST = ("request", "--resource", "db/prod/orders", "--action", "read", "--duration", "15m", "--justification", "a slow query", "--output", "id")
+REQUEST = ("request", "--resource", "db/prod/orders", "--action", "read", "--duration", "15m", "--reason", "a slow query", "--output", "id")
 
 
 class Login(unittest.TestCase):
@@ -211,7 +211,7 @@ rules:
         # It goes on until the certificate that it began with has been over for a while, and another one, too.
         program = f"for i in 1 2 3 4 5 6; do was=$(cat {certificate}); while [ \"$was\" = \"$(cat {certificate})\" ]; do sleep 0.1; done; done"
         with ThreadPoolExecutor() as threads:
-            done = threads.submit(dev.lapse, "run", "--resource", "db/prod/long", "--action", "write", "--for", "10m", "--justification", "release 4.2",
+            done = threads.submit(dev.lapse, "run", "--resource", "db/prod/long", "--action", "write", "--duration", "10m", "--reason", "release 4.2",
                                   "--", "sh", "-c", program, timeout=PATIENCE_S)
             pending = ("list", "--resource", "db/prod/long", "--state", "PENDING", "--output", "id")
             grant = eventually("it is asked for", lambda: self.cluster.said("oncall", *pending).strip())
@@ -545,10 +545,10 @@ rules:
         self.issuer.proved["dev13"] = int(time.time()) - 3600  # the browser remembers them
         dev.log_in("--issuer", "corp")
         self.assertRegex(dev.lapse("policy", "list", "--mine"), r"db/\* .* careful/r")
-        self.assertIn('lapse login --again --by "phr"', dev.lapse(*REQUEST, code=None))
-        dev.log_in("--issuer", "corp", "--by", "phr")
-        self.assertIn("minutes ago that you proved who you are: lapse login --again", dev.lapse(*REQUEST, code=None))
-        dev.log_in("--issuer", "corp", "--again", "--by", "phr")
+        self.assertIn('lapse login --reauthenticate --auth-method "phr"', dev.lapse(*REQUEST, code=None))
+        dev.log_in("--issuer", "corp", "--auth-method", "phr")
+        self.assertIn("minutes ago that you proved who you are: lapse login --reauthenticate", dev.lapse(*REQUEST, code=None))
+        dev.log_in("--issuer", "corp", "--reauthenticate", "--auth-method", "phr")
         self.assertIn("ACTIVE", dev.lapse("get", dev.lapse(*REQUEST).strip()))
         other = self.person("dev14")
         other.log_in("--issuer", "corp")

@@ -121,7 +121,7 @@ class Tutorial(unittest.TestCase):
         reader.shell("operator", "lapse unlock subject:user:dev2")
         self.issuer.people["newcomer"] = {"preferred_username": "dev2", "groups": []}
         self.assertIn("somebody here already", self.person(first, "newcomer", code=None))
-        reader.does("lapse issuer free")
+        reader.does("lapse issuer release-name")
         self.assertIn("You are user:dev2", self.person(first, "newcomer"))
         reader.does("lapse logout --issuer kubernetes", code=3)  # no service account has logged in
 

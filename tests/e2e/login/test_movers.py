@@ -60,7 +60,7 @@ class Movers(unittest.TestCase):
         return path
 
     def request(self, person, resource):
-        return person.lapse("request", "--resource", resource, "--action", "connect", "--duration", "1h", "--justification", "a slow query",
+        return person.lapse("request", "--resource", resource, "--action", "connect", "--duration", "1h", "--reason", "a slow query",
                             "--output", "id").strip()
 
     def at_work(self, name):
@@ -121,7 +121,7 @@ class Movers(unittest.TestCase):
         eventually("the metric tells", lambda: self.cluster.nodes[0].metric("lapse_holds") == 1)
         eventually("the chat is told", lambda: "lapse lifecycle show group:dba" in str(self.chat.events()))
         self.cluster.lapse("oncall", "lifecycle", "show", "--holds", code=2)
-        self.cluster.lapse("operator", "lifecycle", "confirm", "group:dba", "--people", 2, "--reason", "two", code=5)
+        self.cluster.lapse("operator", "lifecycle", "confirm", "group:dba", "--expect-people", 2, "--reason", "two", code=5)
 
         stays = others.pop()
         self.move(["dba"], stays)

@@ -48,7 +48,7 @@ class Responsible(unittest.TestCase):
         return agent
 
     def ask(self, agent, tool, *more, code=0):
-        return agent.lapse("request", "--resource", f"mcp/db/{tool}", "--action", "call", "--duration", "10m", "--justification", f"needs <b>{tool}",
+        return agent.lapse("request", "--resource", f"mcp/db/{tool}", "--action", "call", "--duration", "10m", "--reason", f"needs <b>{tool}",
                            "--output", "id", *more, code=code).strip()
 
     def story(self, task, *more, user="auditor", code=0):
@@ -122,7 +122,7 @@ class Responsible(unittest.TestCase):
         self.assertEqual([each["reason"] for each in story["task"]["grants"]], ["left the company"] * 2)
 
     def test_a_token_from_another_branch_or_without_a_person_gets_nothing(self):
-        refusal = self.agent("four", ref="try-this").lapse("request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--justification", "x", code=5)
+        refusal = self.agent("four", ref="try-this").lapse("request", "--resource", "mcp/db/query", "--action", "call", "--duration", "1m", "--reason", "x", code=5)
         self.assertIn("only within a task", refusal)
         self.assertIn("says who is responsible", self.agent("five", code=1, actor=["dev1", "dev2"]).said)
 

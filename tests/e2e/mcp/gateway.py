@@ -38,7 +38,7 @@ class Gateway:
 
     def __enter__(self):
         with open(self.log_path, "a") as log:
-            self.process = subprocess.Popen([LAPSE, "mcp", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
+            self.process = subprocess.Popen([LAPSE, "mcp", "--config", self.file, *self.command], stdin=subprocess.DEVNULL, stderr=log)
         eventually("the gateway decides", lambda: self.process.poll() is not None or ("listening for agents" in self.log() and self.metric("lapse_agent_deciding")))
         assert self.process.poll() is None, self.log()
         return self

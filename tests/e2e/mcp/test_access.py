@@ -148,12 +148,12 @@ class Access(unittest.TestCase):
             for result in results:
                 self.assert_refused(result, f"lapse approve {request.id}", "user:oncall", "same call again")
             self.assertIn("waits for approval", agent.tools()["drop_db"]["description"])
-            cluster.lapse("oncall", "deny", request.id, "--comment", "never on a Friday")
+            cluster.lapse("oncall", "deny", request.id, "--reason", "never on a Friday")
             for reason in "in other words", request.justification, "":
                 self.assert_refused(agent.call("drop_db", tag=agent.user, lapse_reason=reason), "denied by user:oncall: never on a Friday")
             self.assertEqual(len(grants_of(agent, "drop_db")), 1)
         call = agent.begin("drop_db", tag=agent.user, lapse_reason="it is Monday now")
-        cluster.lapse("oncall", "deny", pending(agent, "drop_db").id, "--comment", "still no")
+        cluster.lapse("oncall", "deny", pending(agent, "drop_db").id, "--reason", "still no")
         self.assert_refused(call.result(), "still no")
         self.assertEqual(server.events("began", tag=agent.user), [])
 

@@ -48,7 +48,7 @@ def revoke(grant, code):
 
 
 def ended_by(grant, code):
-    return [json.loads(line) for line in cluster.lapse("dev1", "sessions", "--ended-by", grant, "--output", "json", code=code).stdout.splitlines()]
+    return [json.loads(line) for line in cluster.lapse("dev1", "sessions", "--terminated-by", grant, "--output", "json", code=code).stdout.splitlines()]
 
 
 def checks_of(grant):
@@ -70,7 +70,7 @@ class Command(unittest.TestCase):
                              f"[point]\nid = {name}\nlease-ms = {lease_ms}\n{point}state-directory = {cluster.dir / name}\n[log]\nlevel = error\n"
                              f"[server]\nname = {name}\n[access]\nrequests = no\n")
         self.shell = ["sh", "-c", f"(trap '' TERM; setsid sleep 600 </dev/null >/dev/null & echo $! >>{self.left}); \"$@\"; exit", "-", *self.server.command(kind)]
-        self.command = [LAPSE, "mcp", self.file, "--", *self.shell]
+        self.command = [LAPSE, "mcp", "--config", self.file, "--", *self.shell]
         self.grant, self.token = grant_on(f"{name}/*")
 
     def processes(self):
@@ -283,14 +283,14 @@ class Command(unittest.TestCase):
     def test_gateways_of_one_file_run_side_by_side_and_a_server_that_cannot_start_is_an_answer(self):
         self.prepare("many")
         for _ in range(2):
-            _, answer = self.start([LAPSE, "mcp", self.file, "--", "sh", "-c", "exit 3"])
+            _, answer = self.start([LAPSE, "mcp", "--config", self.file, "--", "sh", "-c", "exit 3"])
             self.assertIn("ended with code 3", answer["error"]["message"])
         self.assertEqual(re.findall(r"^(many-\d) .* sessions +registered", cluster.lapse("operator", "points").stdout, re.M), ["many-1", "many-2"])
 
     def test_wrong_uses(self):
         self.prepare("wrong")
         for token, command, words in ("", "cat", "LAPSE_TOKEN"), (self.token, "no-such-server", "no-such-server"), (self.token, "cat", "pipes"):
-            done = subprocess.run([LAPSE, "mcp", self.file, "--", command], stdin=subprocess.DEVNULL, capture_output=True, text=True,
+            done = subprocess.run([LAPSE, "mcp", "--config", self.file, "--", command], stdin=subprocess.DEVNULL, capture_output=True, text=True,
                                   env=os.environ | {"LAPSE_TOKEN": token}, timeout=PATIENCE_S)
             self.assertEqual((done.returncode, done.stdout), (64, ""), done.stderr)
             self.assertIn(words, done.stderr)
@@ -304,7 +304,7 @@ class Command(unittest.TestCase):
         for name, path in zip(("mcp.pem", "mcp.key", "ca.pem"), cluster.pki.files("proxy1")):
             text = text.replace(f"/etc/lapse/{name}", str(path))
         file.write_text(text)
-        cluster.lapse("proxy1", "mcp", file, "--check-config", "--", "cat")
+        cluster.lapse("proxy1", "mcp", "--config", file, "--check-config", "--", "cat")
 
     @unittest.skipUnless(os.geteuid() == 0, "only root can give a pipe to another user")
     def test_an_agent_of_another_user_is_not_only_advised(self):
@@ -377,13 +377,13 @@ class Url(unittest.TestCase):
     def test_G5_a_call_that_was_stopped_before_is_named_by_the_revocation_too(self):
         grant, _ = self.begin("before")
         session, = eventually("the call is listed", lambda: cluster.lapse("dev1", "sessions", "--point", "mcp-url", "--output", "id").stdout.split())
-        self.assertIn(ASKED, cluster.lapse("dev1", "sessions", "end", session, "--reason", "enough", code=7).stderr)
+        self.assertIn(ASKED, cluster.lapse("dev1", "sessions", "terminate", session, "--reason", "enough", code=7).stderr)
         self.assertIn(ASKED, revoke(grant, 7).stderr)
         self.assertEqual(self.server.events("ended", tag="before"), [])
 
     def test_G5_a_call_whose_grant_has_ended_is_named_by_the_revocation_of_its_task_and_of_its_ancestors(self):
         def request(resource, *flags, duration="10m"):
-            return cluster.said("dev2", "request", "--resource", resource, "--action", "call", "--duration", duration, "--justification", "tidy up",
+            return cluster.said("dev2", "request", "--resource", resource, "--action", "call", "--duration", duration, "--reason", "tidy up",
                                 "--output", "id", *flags).strip()
 
         def call_and_complete(grant, tag):
@@ -430,7 +430,7 @@ class Url(unittest.TestCase):
                 cluster.request_active(resource="noise/x")
         finally:
             self.gateway.process.send_signal(signal.SIGCONT)
-        eventually("the barrier is done", lambda: cluster.lapse("dev1", "sessions", "--ended-by", grant, code=None).returncode == 7)
+        eventually("the barrier is done", lambda: cluster.lapse("dev1", "sessions", "--terminated-by", grant, code=None).returncode == 7)
         self.assertEqual([call["call_end"] for call in ended_by(grant, 7)], ["CALL_ASKED"])
 
     def test_whether_the_server_needs_its_secret_is_tried_and_not_believed(self):

@@ -110,7 +110,7 @@ class Helpers(unittest.TestCase):
             self.assertIn(f"mcp-{door.name}", said.stderr)
             self.assertRegex(said.stdout, rf"mcp/{door.name}/.* asked to stop")
 
-        report = [json.loads(line) for line in cluster.lapse("operator", "sessions", "--ended-by", task, "--output", "json", code=code).stdout.splitlines()]
+        report = [json.loads(line) for line in cluster.lapse("operator", "sessions", "--terminated-by", task, "--output", "json", code=code).stdout.splitlines()]
         calls = [each for each in report if not each["description"].endswith("/echo")]
         self.assertEqual(collections.Counter((each["description"].rpartition("/")[2], each["call_end"]) for each in calls),
                          {("slow", verdict): CALLS // 2, ("stubborn", verdict): CALLS // 2})
@@ -126,7 +126,7 @@ class Helpers(unittest.TestCase):
         told = {each["id"]: each for each in story["sessions"]}
         self.assertEqual([(told[each["id"]]["verdict"], told[each["id"]]["after_ms"]) for each in calls], [(words, each["after_ms"]) for each in calls])
         self.assertEqual(len({told[each["id"]]["subject"] for each in calls}), n_helpers)
-        for user, command in ("operator", ("sessions", "--ended-by")), ("auditor", ("evidence",)):
+        for user, command in ("operator", ("sessions", "--terminated-by")), ("auditor", ("evidence",)):
             text = cluster.lapse(user, *command, task, code=code).stdout
             self.assertEqual(len(re.findall(rf"/(slow|stubborn) .* {words} +[\d.]+ m?s ", text)), CALLS, text[-3000:])
         return alive

@@ -31,7 +31,7 @@ def setUpModule():
 
 
 def request(user, resource, action, *flags, code=0):
-    return cluster.said(user, "request", "--resource", resource, "--action", action, "--duration", "30m", "--justification", "tidy up", "--output", "id", *flags,
+    return cluster.said(user, "request", "--resource", resource, "--action", action, "--duration", "30m", "--reason", "tidy up", "--output", "id", *flags,
                         code=code).strip()
 
 
@@ -90,7 +90,7 @@ class Tasks(unittest.TestCase):
         why = "mcp/db/drop_db was refused in its task, and this may serve the same purpose"
         self.assertIn(why, cluster.said("oncall", "get", held))
         self.assertRegex(cluster.said("oncall", "task", "show", agent.grant.lower()), rf"(?s)mcp/db/drop_db .* rule never-drop denies this.*{held} +HELD .*{why}")
-        cluster.lapse("oncall", "deny", held, "--comment", "not that either")
+        cluster.lapse("oncall", "deny", held, "--reason", "not that either")
         waiting.result()
         self.assertEqual(server.events("began", tag="around"), [])
         again = request("bot2", "mcp/db/wipe_db", "call")

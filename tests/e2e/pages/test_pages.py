@@ -250,7 +250,7 @@ class Access(Pages):
     def test_a_role_by_a_grant_opens_its_pages_and_closes_them_again(self):
         cluster = self.cluster_of(1)
         cluster.call("operator", "Policies", "Apply", policy={"name": "roles", "rules": [{"name": "audit", "requesters": ["*"], "resources": ["lapse/roles/auditor"]}]})
-        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--owner", "user:dev2", "--for", "10d")
+        cluster.said("operator", "cluster", "roles", "certify", "user:oncall", "--owner", "user:dev2", "--duration", "10d")
         dev = self.visitor(cluster, "dev1")
         dev.sees("You have no access")
         grant = cluster.request_active(resource="lapse/roles/auditor", actions=["use"])

@@ -132,7 +132,7 @@ class Verify(unittest.TestCase):
 
     def archive(self, name, *args, code=0, lapse=None):
         """Of files of five records, so that a small cluster fills some. Its files, the oldest first."""
-        (lapse or self.lapse)("audit", "archive", "--records", 5, "--to", self.dir / name, *args, code=code)
+        (lapse or self.lapse)("audit", "archive", "--records", 5, "--out", self.dir / name, *args, code=code)
         return sorted((self.dir / name).glob("*-*.jsonl.gz"))
 
     def test_an_archive_verifies_file_by_file_and_whole(self):
@@ -237,7 +237,7 @@ class Verify(unittest.TestCase):
             self.assertGreater(len(before), 0)
             self.archive("before-loss", code=2, lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
             mine, theirs = self.archive("mine"), self.archive("theirs", lapse=lambda *args, code: old.lapse("auditor", *args, code=code))
-            self.assertIn("this is of cluster", old.lapse("auditor", "audit", "archive", "--to", self.dir / "mine", code=2).stderr)
+            self.assertIn("this is of cluster", old.lapse("auditor", "audit", "archive", "--out", self.dir / "mine", code=2).stderr)
             self.assertIn("not among the given ones", self.verify(theirs[0], code=2))
             shutil.copy(theirs[1], mine[1])
             self.assertIn("this is of cluster", self.verify(self.dir / "mine", "--keys", keys, code=2))

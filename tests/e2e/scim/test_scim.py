@@ -183,7 +183,7 @@ class Scim(unittest.TestCase):
 
     def test_leaving_a_group_ends_the_grant_that_came_by_it(self):
         okta, people = self.sender(Okta, "movers"), {name: self.log_in(name, "dba") for name in ("mover", "stayer")}
-        grants = {name: person.lapse("request", "--resource", "db/prod/items", "--action", "read", "--duration", "1h", "--justification", "a test", "--output", "id").strip()
+        grants = {name: person.lapse("request", "--resource", "db/prod/items", "--action", "read", "--duration", "1h", "--reason", "a test", "--output", "id").strip()
                   for name, person in people.items()}
         for grant in grants.values():
             self.cluster.grants("oncall", "Approve", grant_id=grant)

@@ -115,7 +115,7 @@ Test(cli, says_what_is_wrong_and_what_to_do)
         {"lapse request --wait=yes", "takes no value"},
         {"lapse request --duration 1x --resource r", "a duration like"},
         {"lapse request --deadline tomorrow", "a time like"},
-        {"lapse request --resource r --action a" REMOTE, "needs --justification"},
+        {"lapse request --resource r --action a" REMOTE, "needs --reason"},
         {"lapse get -x", "two dashes"},
     };
     struct cli cli;
@@ -360,11 +360,9 @@ Test(cli, each_text_of_a_grant_can_be_given_with_request_and_extend_and_is_shown
     clear_environment();
     expect(lapse_is_ok(codec_decode(&schema_grant, slice_of(NULL, 0), &grant, NULL)));
 #define GIVE(name, limit)                                                                                              \
-    expect(lapse_is_ok(parse(&cli, "lapse extend G --justification j --" #name " t" REMOTE, &error)), "%s",            \
-           error.message);                                                                                             \
+    expect(lapse_is_ok(parse(&cli, "lapse extend G --reason j --" #name " t" REMOTE, &error)), "%s", error.message);   \
     expect_str_eq(cli_text(&cli, #name), "t");                                                                         \
-    expect(lapse_is_ok(                                                                                                \
-        parse(&cli, "lapse request --resource r --action a --justification j --" #name " t" REMOTE, &error)));         \
+    expect(lapse_is_ok(parse(&cli, "lapse request --resource r --action a --reason j --" #name " t" REMOTE, &error))); \
     expect_str_eq(cli_text(&cli, #name), "t");                                                                         \
     grant.name = "the " #name;
     GRANT_TEXTS(GIVE)
@@ -453,7 +451,7 @@ Test(cli, bash_completes_commands_flags_and_values)
                  {"lapse audit ex", "export\n"},
                  {"lapse lock ''", "subject resource point\n"},
                  {"lapse sessions e", "end\n"},
-                 {"lapse sessions end S --rea", "--reason\n"},
+                 {"lapse sessions terminate S --rea", "--reason\n"},
                  {"lapse revoke --tick", "--ticket\n"},
                  {"lapse audit query --fol", "--follow\n"},
                  {"lapse cluster r", "roles register-certificate remove-node\n"},

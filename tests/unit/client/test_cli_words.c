@@ -115,7 +115,7 @@ Test(words, a_value_is_one_word_of_a_shell_or_stays_a_placeholder)
     char text[REASON_MESSAGE_SIZE], quotes[257] = "";
     expect(reason_advice("OTHER_ACTION", &(struct reason_case){"db/*", "ACTION", .subject = "user:o'x;id"}, text));
     expect_str_eq(text, "Ask for this one: lapse request --subject 'user:o'\\''x;id' --resource 'db/*' --action ACTION "
-                        "--duration 15m --justification WHY");
+                        "--duration 15m --reason WHY");
     memset(quotes, '\'', sizeof quotes - 1);
     const char *const unfit[] = {NULL,
                                  "",
@@ -133,7 +133,7 @@ Test(words, a_value_is_one_word_of_a_shell_or_stays_a_placeholder)
     for (size_t len = 1; len < sizeof quotes; len++) { /* whatever fits, the end of the command is there */
         const char *value = quotes + sizeof quotes - 1 - len;
         (void)reason_explain("USES", &(struct reason_case){value, value, value, value}, text);
-        expect_not_null(strstr(text, "--justification WHY"));
+        expect_not_null(strstr(text, "--reason WHY"));
     }
 }
 

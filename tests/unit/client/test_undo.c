@@ -94,8 +94,8 @@ Test(undo, roles_come_back_with_their_owner_and_end_and_a_later_end_is_taken_bac
     sets_term("user:ops", 500, "user:friend", 3);
     sets_role("user:thief", 1000, "user:removed", "");
     sets_term("user:thief", 1001, "user:friend", 300);
-    EXPECT("lapse cluster roles set user:friend auditor --owner user:boss --until 1970-01-03T00:00:00.000Z --yes",
-           "lapse cluster roles set user:removed auditor --owner user:boss --until 1970-01-02T00:00:00.000Z --yes");
+    EXPECT("lapse cluster roles set user:friend auditor --owner user:boss --expires 1970-01-03T00:00:00.000Z --yes",
+           "lapse cluster roles set user:removed auditor --owner user:boss --expires 1970-01-02T00:00:00.000Z --yes");
 }
 
 Test(undo, the_first_term_of_a_binding_is_nobodys_change_and_hides_none)

@@ -55,7 +55,7 @@ step_start() {
     prepend hba_file "$hba"
     sql -c 'SELECT pg_catalog.pg_reload_conf(), pg_catalog.pg_sleep(0.2)' >/dev/null
     install -d -m 750 -o lapse-proxy /var/log/lapse
-    (cd / && runuser -u lapse-proxy -- lapse proxy --check /etc/lapse/proxy.conf)
+    (cd / && runuser -u lapse-proxy -- lapse proxy --check --config /etc/lapse/proxy.conf)
     systemctl enable --quiet --now lapse-proxy
   fi
   remember proxy.conf

@@ -58,7 +58,7 @@ static lapse_result add_advice(struct buf *out, const struct agent_question *que
                                const struct lapse_guard_ending *ending)
 {
     if (ending->left_ms > 0)
-        return buf_printf(out, " To stay, ask for more time: lapse extend %s --duration 1h --justification WHY",
+        return buf_printf(out, " To stay, ask for more time: lapse extend %s --duration 1h --reason WHY",
                           ending->grant);
     char advice[REASON_MESSAGE_SIZE];
     (void)reason_advice(ending->reason, &(struct reason_case){question->resource, question->action, ending->grant},

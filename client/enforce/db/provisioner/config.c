@@ -228,7 +228,7 @@ bool provisioner_names_account(const struct provisioner_database *database, cons
     return false;
 }
 
-const char provisioner_config_example[] = "# lapse provisioner FILE; see lapse-provisioner(5).\n"
+const char provisioner_config_example[] = "# lapse provisioner --config FILE; see lapse-provisioner(5).\n"
                                           "\n"
                                           "[cluster]\n"
                                           "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"

@@ -205,7 +205,7 @@ void proxy_config_take_live(struct proxy_config *config, const struct proxy_conf
     databases_take_live(&databases, &others, changed, held);
 }
 
-const char proxy_config_example[] = "# lapse proxy FILE; see lapse-proxy(5).\n"
+const char proxy_config_example[] = "# lapse proxy --config FILE; see lapse-proxy(5).\n"
                                     "\n"
                                     "[cluster]\n"
                                     "endpoints = 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420\n"

@@ -217,7 +217,7 @@ static void on_notified(struct async_notify *notify)
         if (news.warned) {
             char hint[120];
             if (session->state == SESSION_OPEN && !session->halfway) {
-                (void)snprintf(hint, sizeof hint, "For longer: lapse extend %s --duration 1h --justification WHY",
+                (void)snprintf(hint, sizeof hint, "For longer: lapse extend %s --duration 1h --reason WHY",
                                session->grant);
                 session_say(session, &(struct pg_complaint){"WARNING", "01000", news.warning, hint});
             }

@@ -66,7 +66,7 @@ class Story(unittest.TestCase):
         file = self.dir / "proxy.conf"
         file.write_text(SETTINGS.format(endpoint=self.cluster.nodes[0].endpoint, certificate=certificate, key=key, authorities=authorities,
                                         port=free_ports(1)[0], resource=RESOURCE, socket=self.server.socket))
-        proxy = Process("proxy", self.dir, LAPSE, "proxy", file).start()
+        proxy = Process("proxy", self.dir, LAPSE, "proxy", "--config", file).start()
         self.addCleanup(proxy.stop, signal.SIGINT)
         eventually("the proxy is there", lambda: "orders" in self.cluster.said("operator", "points"))
 
@@ -76,7 +76,7 @@ class Story(unittest.TestCase):
         return "--with-certificate", "--cert", certificate, "--key", key
 
     def request(self, desk):
-        return desk.lapse("request", "--resource", RESOURCE, "--action", "read", "--duration", "1h", "--justification", "order 4711 hangs", "--output", "id").strip()
+        return desk.lapse("request", "--resource", RESOURCE, "--action", "read", "--duration", "1h", "--reason", "order 4711 hangs", "--output", "id").strip()
 
     def groups(self, desk):
         """As the cluster knows them. Any command renews a certificate that is half over."""
