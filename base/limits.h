@@ -153,7 +153,7 @@
 /* Maximum number of locks on subjects, resources and enforcement points. Locks on logins count against LIMIT_LOGINS. */
 #define LIMIT_LOCKS 4096u
 /* Maximum number of remembered logins, including those that were terminated early. An issuer gets at most half, and one
- * of its groups at most a third (store/governance/login_shares.h). */
+ * of its groups at most a third (store/lookup/login_shares.h). */
 #define LIMIT_LOGINS 65536u
 /* Maximum lifetime of a login. */
 #define LIMIT_LOGIN_MS_MAX (7LL * 24 * 3600 * 1000)

@@ -27,7 +27,7 @@ enum object_kind {
     OBJECT_STANDING_FINDING = 14, /* lapse.v1.StandingFinding */
     OBJECT_HOLD = 15,
     OBJECT_HELD = 16,  /* lapse.v1.HeldPerson */
-    OBJECT_MOVER = 17, /* store/governance/movers.c */
+    OBJECT_MOVER = 17, /* store/lifecycle/movers.c */
     OBJECT_ROLE_TERM = 18,
     OBJECT_SCIM_SENDER = 19,
     OBJECT_SCIM_RESOURCE = 20,

@@ -3,7 +3,7 @@
  *
  *   backup --install--> empty directory --+
  *                                         +--> identity of the new epoch, then at the log's end: this node alone votes,
- *   survivor's directory -----------------+    BEGIN_EPOCH (store/governance/epochs.c)
+ *   survivor's directory -----------------+    BEGIN_EPOCH (store/cluster/epochs.c)
  *
  * Nodes of the previous cluster have a different cluster id, so they and the new node refuse each other. */
 #ifndef LAPSE_RAFT_REPLICA_NEW_EPOCH_H

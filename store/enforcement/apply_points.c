@@ -13,7 +13,7 @@
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "store/limits.h"
 
 /* The state that the command asks for has been there since `revision`. */

@@ -2,7 +2,7 @@
 #ifndef LAPSE_STORE_ENFORCEMENT_APPLY_POINTS_H
 #define LAPSE_STORE_ENFORCEMENT_APPLY_POINTS_H
 
-#include "store/governance/transition.h"
+#include "store/grants/transition.h"
 
 lapse_result apply_register(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_receipts(struct apply *apply) LAPSE_MUST_USE;

@@ -10,8 +10,8 @@
 #include "store/enforcement/barrier_steps.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/tasks.h"
-#include "store/governance/transition.h"
+#include "store/tasks/tasks.h"
+#include "store/grants/transition.h"
 #include "store/limits.h"
 
 static struct store_digest digest_of_barrier(const struct store *store, uint32_t item)

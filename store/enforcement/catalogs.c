@@ -5,7 +5,7 @@
 #include "proto/grant/catalog.h"
 #include "store/enforcement/apply_points.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "store/limits.h"
 
 /* A principal with many ids makes room among its own: `*former` is that of the id which is longest without an instance. */

@@ -5,9 +5,9 @@
 #include "proto/model.h"
 #include "store/enforcement/exposures.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/extensions.h"
-#include "store/governance/leavers.h"
-#include "store/governance/tasks.h"
+#include "store/lookup/extensions.h"
+#include "store/lifecycle/leavers.h"
+#include "store/tasks/tasks.h"
 
 /* --- Preparing a selection --- */
 

@@ -11,7 +11,7 @@
 #define LAPSE_STORE_ENFORCEMENT_EXPOSURES_H
 
 #include "store/exposures.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 
 /* exposures.c */
 

@@ -6,7 +6,7 @@
 #include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "store/limits.h"
 
 bool point_owner_allows(const struct store *store, struct slice id, struct slice principal)

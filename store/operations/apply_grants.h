@@ -2,7 +2,7 @@
 #ifndef LAPSE_STORE_OPERATIONS_APPLY_GRANTS_H
 #define LAPSE_STORE_OPERATIONS_APPLY_GRANTS_H
 
-#include "store/governance/tasks.h"
+#include "store/tasks/tasks.h"
 
 lapse_result apply_request(struct apply *apply) LAPSE_MUST_USE;
 lapse_result apply_approve(struct apply *apply) LAPSE_MUST_USE;

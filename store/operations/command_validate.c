@@ -10,7 +10,7 @@
 #include "proto/grant/identifiers.h"
 #include "proto/grant/terms.h"
 #include "proto/grant/use.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 
 /* What a policy's rule makes of a request is the store's: no caller sends it. */
 static lapse_result validate_undecided(const struct grant *terms, struct lapse_error *error)

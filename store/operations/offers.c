@@ -13,7 +13,7 @@
 #include "proto/model.h"
 #include "proto/policy/policy.h"
 #include "store/enforcement/apply_points.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "store/operations/limits.h"
 
 /* An entry of a catalog. */

@@ -2,7 +2,7 @@
 #include "store/limits.h"
 #include "store/points.h"
 
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "store/state/internal.h"
 
 bool store_point_is_locked(const struct store *store, struct slice id)

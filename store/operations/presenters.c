@@ -10,8 +10,8 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "proto/policy/policy.h"
-#include "store/governance/governance.h"
-#include "store/governance/tasks.h"
+#include "store/changes/governance.h"
+#include "store/tasks/tasks.h"
 #include "store/operations/apply_grants.h"
 
 /* A preview asks for this long, so that no limit of time is in its way. */

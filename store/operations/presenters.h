@@ -3,7 +3,7 @@
 #ifndef LAPSE_STORE_OPERATIONS_PRESENTERS_H
 #define LAPSE_STORE_OPERATIONS_PRESENTERS_H
 
-#include "store/governance/transition.h"
+#include "store/grants/transition.h"
 
 /* REQUEST. One that comes through a door is applied as if its subject had made it. */
 lapse_result presenters_request(struct apply *apply) LAPSE_MUST_USE;

@@ -1,10 +1,10 @@
 /* Reading grants: by id, by filter, and the check whether any grant allows a question. */
 #include "base/check.h"
 #include "proto/grant/patterns.h"
-#include "store/enforcement/bulk_revocations.h"
-#include "store/governance/extensions.h"
-#include "store/governance/governance.h"
-#include "store/governance/tasks.h"
+#include "store/grants/bulk_revocations.h"
+#include "store/lookup/extensions.h"
+#include "store/changes/governance.h"
+#include "store/tasks/tasks.h"
 
 bool store_get(const struct store *store, struct grant_id id, struct grant *grant)
 {

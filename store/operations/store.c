@@ -1,5 +1,5 @@
 /* Making and freeing a store, and what can be read from it in O(1). */
-#include "store/enforcement/bulk_revocations.h"
+#include "store/grants/bulk_revocations.h"
 #include "store/limits.h"
 #include "store/operations/limits.h"
 #include "store/store.h"
@@ -10,10 +10,10 @@
 #include "base/check.h"
 #include "proto/command/levels.h"
 #include "proto/grant/hash.h"
-#include "store/governance/governance.h"
-#include "store/governance/power.h"
+#include "store/changes/governance.h"
+#include "store/policy/power.h"
 #include "proto/policy/policy.h"
-#include "store/governance/login_shares.h"
+#include "store/lookup/login_shares.h"
 #include "store/state/internal.h"
 
 /* Room for the encoding of one command, or of the terms that grants share. */

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "store/governance/basis.h"
-#include "store/governance/governance.h"
+#include "store/policy/basis.h"
+#include "store/changes/governance.h"
 #include "store/operations/apply_grants.h"
 #include "store/operations/limits.h"
 

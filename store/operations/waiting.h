@@ -9,7 +9,7 @@
 #ifndef LAPSE_STORE_OPERATIONS_WAITING_H
 #define LAPSE_STORE_OPERATIONS_WAITING_H
 
-#include "store/governance/transition.h"
+#include "store/grants/transition.h"
 
 /* Whether a request by this requester waits for its subject. */
 bool waiting_is_for(const struct store *store, struct slice requester, const struct grant *terms);

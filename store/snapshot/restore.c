@@ -10,9 +10,9 @@
 #include "proto/command/levels.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
-#include "store/enforcement/bulk_revocations.h"
-#include "store/governance/governance.h"
-#include "store/governance/power.h"
+#include "store/grants/bulk_revocations.h"
+#include "store/changes/governance.h"
+#include "store/policy/power.h"
 #include "store/snapshot/restore.h"
 #include "store/state/internal.h"
 

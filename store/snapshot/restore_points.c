@@ -11,8 +11,8 @@
 #include "proto/command/command_internal.h"
 #include "proto/grant/identifiers.h"
 #include "proto/model.h"
-#include "store/governance/governance.h"
-#include "store/governance/leavers.h"
+#include "store/changes/governance.h"
+#include "store/lifecycle/leavers.h"
 
 static bool is_past(const struct store *store, uint64_t time_ms)
 {

@@ -9,7 +9,7 @@
 #include "proto/grant/terms.h"
 #include "proto/model.h"
 #include "proto/policy/login.h"
-#include "store/governance/extensions.h"
+#include "store/lookup/extensions.h"
 
 static const char *check_texts(const struct grant *grant)
 {

@@ -13,7 +13,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "proto/model.h"
-#include "store/enforcement/bulk_revocations.h"
+#include "store/grants/bulk_revocations.h"
 #include "store/memory/pair.h"
 #include "store/snapshot/view_points.h"
 #include "store/state/internal.h"

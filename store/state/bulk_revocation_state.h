@@ -1,4 +1,4 @@
-/* What the store keeps of bulk revocations. What they do: store/enforcement/bulk_revocations.h. Internal to
+/* What the store keeps of bulk revocations. What they do: store/grants/bulk_revocations.h. Internal to
  * store/. */
 #ifndef LAPSE_STORE_STATE_BULK_REVOCATION_STATE_H
 #define LAPSE_STORE_STATE_BULK_REVOCATION_STATE_H

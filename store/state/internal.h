@@ -91,7 +91,7 @@ enum heap_kind {
     HEAP_ENDED /* ended grants that may leave, by the time of their end */
 };
 
-/* The live grants that give a role, by subject (store/governance/role_grants.c). */
+/* The live grants that give a role, by subject (store/lookup/role_grants.c). */
 struct role_grants {
     uint32_t *slots;
     uint32_t n, capacity;

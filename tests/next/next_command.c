@@ -1,6 +1,6 @@
 /* The command NOTE: leaves an event behind, and changes nothing else. */
 #include "proto/command/levels.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "store/operations/command_validate.h"
 #include "tests/next/next.h"
 

@@ -1,5 +1,5 @@
 /* --break budget, task-end, held: breaks what tasks do, in the same way on all nodes. */
-#include "store/governance/tasks.h"
+#include "store/tasks/tasks.h"
 #include "tests/sim/node.h"
 
 static enum sim_break how;

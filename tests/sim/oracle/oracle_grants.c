@@ -173,7 +173,7 @@ static const char *check_arrow(const struct model_grant *known, const struct sto
         return "leads to another state than its type says";
     }
     /* No ADVANCE came between its beginning and its deadline, and it has no way to EXPIRED
-     * (store/governance/transition.c). */
+     * (store/grants/transition.c). */
     bool orphan = event->type == STORE_EVENT_REVOKED && known->state == GRANT_APPROVED &&
                   slice_equal(event->grant->reason, slice_str("parent ended"));
     if (arrow->before_deadline && !orphan && known->deadline_ms != 0 && event->time_ms >= known->deadline_ms) {

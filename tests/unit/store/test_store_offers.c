@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/store/points_fixture.h"
 #include "tests/unit/unit.h"

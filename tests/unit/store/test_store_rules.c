@@ -1,7 +1,7 @@
 /* Tests every state with every command, by a table of its own: only what the diagram in grant.h allows may succeed. */
 
 #include "base/check.h"
-#include "store/governance/rules.h"
+#include "store/lookup/rules.h"
 #include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"

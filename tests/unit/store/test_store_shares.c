@@ -5,7 +5,7 @@
 #include "proto/policy/issuer.h"
 #include "proto/policy/login.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/limits.h"
+#include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "store/operations/limits.h"
 #include "tests/unit/store/points_fixture.h"

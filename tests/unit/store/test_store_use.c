@@ -3,7 +3,7 @@
 
 #include "proto/model.h"
 #include "store/enforcement/limits.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

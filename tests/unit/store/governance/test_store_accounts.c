@@ -7,7 +7,7 @@
 #include "proto/policy/issuer.h"
 #include "proto/policy/policy.h"
 #include "proto/limits.h"
-#include "store/governance/limits.h"
+#include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/governance/logins_fixture.h"
 #include "tests/unit/store/points_fixture.h"

@@ -2,7 +2,7 @@
  * same. */
 
 #include "base/check.h"
-#include "store/governance/governance.h"
+#include "store/changes/governance.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

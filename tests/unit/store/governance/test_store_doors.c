@@ -2,8 +2,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "store/governance/governance.h"
-#include "store/governance/limits.h"
+#include "store/changes/governance.h"
+#include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"

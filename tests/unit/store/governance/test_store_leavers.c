@@ -3,9 +3,9 @@
 
 #include "base/check.h"
 #include "proto/model.h"
-#include "store/governance/holds.h"
-#include "store/governance/leavers.h"
-#include "store/governance/limits.h"
+#include "store/lifecycle/holds.h"
+#include "store/lifecycle/leavers.h"
+#include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "store/state/limits.h"
 #include "tests/unit/store/governance/logins_fixture.h"

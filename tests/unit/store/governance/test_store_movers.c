@@ -3,8 +3,8 @@
 
 #include "proto/command/levels.h"
 #include "proto/model.h"
-#include "store/governance/holds.h"
-#include "store/governance/limits.h"
+#include "store/lifecycle/holds.h"
+#include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/governance/movers_fixture.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"

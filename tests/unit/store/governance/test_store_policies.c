@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "proto/policy/limits.h"
-#include "store/governance/governance.h"
-#include "store/governance/limits.h"
+#include "store/changes/governance.h"
+#include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/unit.h"

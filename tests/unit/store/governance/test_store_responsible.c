@@ -3,7 +3,7 @@
 #include "proto/command/levels.h"
 #include "proto/grant/lock.h"
 #include "proto/model.h"
-#include "store/governance/responsible.h"
+#include "store/identity/responsible.h"
 #include "tests/unit/store/governance/movers_fixture.h"
 #include "tests/unit/store/governance/store_policy_fixture.h"
 #include "tests/unit/store/points_fixture.h"

@@ -2,7 +2,7 @@
 #include "base/check.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/review.h"
-#include "store/governance/limits.h"
+#include "store/lookup/limits.h"
 #include "tests/unit/store/governance/power_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -4,8 +4,8 @@
 #include "base/check.h"
 #include "proto/grant/standing.h"
 #include "proto/model.h"
-#include "store/governance/governance.h"
-#include "store/governance/limits.h"
+#include "store/changes/governance.h"
+#include "store/lookup/limits.h"
 #include "tests/unit/store/store_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "proto/policy/limits.h"
-#include "store/governance/limits.h"
+#include "store/lookup/limits.h"
 #include "store/limits.h"
 #include "tests/unit/store/governance/tasks_fixture.h"
 #include "tests/unit/unit.h"

@@ -1,0 +1,114 @@
+/* What the cluster keeps about itself: one object for each name CLUSTER_* in proto/command/objects.h. */
+#include "base/check.h"
+#include "proto/command/command_internal.h"
+#include "proto/command/epoch.h"
+#include "proto/model.h"
+#include "store/changes/governance.h"
+#include "store/policy/power.h"
+
+static const char *key_check(const struct store *store, struct slice value)
+{
+    (void)store;
+    return value.len == RECOVERY_KEY_BYTES ? NULL : "bad recovery key";
+}
+
+static const char *far_nodes_check(const struct store *store, struct slice value)
+{
+    (void)store;
+    return value.len == 0 ? NULL : "bad word about far nodes";
+}
+
+static lapse_result preference_decode(struct slice value, struct leader_preference *preference,
+                                      struct lapse_error *error)
+{
+    *preference = (struct leader_preference){0};
+    bool is_good = leader_preference_read(value, preference);
+    for (uint32_t i = 0; is_good && i < preference->n_nodes; i++)
+        is_good = preference->nodes[i].id != 0 && preference_rank(preference, preference->nodes[i].id) == i;
+    return is_good ? lapse_ok()
+                   : lapse_fail(error, LAPSE_INVALID_ARGUMENT, "nodes: name at most %u nodes by their ids, each once",
+                                LIMIT_PEERS);
+}
+
+static const char *preference_check(const struct store *store, struct slice value)
+{
+    struct leader_preference preference;
+    bool is_good = lapse_is_ok(preference_decode(value, &preference, NULL)) && preference.set_ms <= store->time_ms;
+    return is_good ? NULL : "bad preference for a leader";
+}
+
+static const struct {
+    const char *name;
+    const char *(*check)(const struct store *store, struct slice value);
+} names[] = {
+    {CLUSTER_EPOCH, epoch_check},         {CLUSTER_RECOVERY_KEY, key_check},    {CLUSTER_TIME, cluster_time_check},
+    {CLUSTER_FAR_NODES, far_nodes_check}, {CLUSTER_LIFECYCLE, lifecycle_check}, {CLUSTER_PREFERENCE, preference_check},
+};
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    for (size_t i = 0; i < ARRAY_LEN(names); i++)
+        if (object->due_ms == 0 && slice_equal(object->name, slice_str(names[i].name)))
+            return names[i].check(store, object->value);
+    return "bad object of the cluster";
+}
+
+static void on_put(struct store *store, const struct object *object)
+{
+    if (slice_equal(object->name, slice_str(CLUSTER_TIME)))
+        cluster_time_on_put(store, object->value);
+}
+
+const struct object_module cluster_module = {.check = check, .on_put = on_put};
+
+/* --- far nodes ---------------------------------------------------------------------------------------------------- */
+
+bool store_has_far_nodes(const struct store *store)
+{
+    return object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_FAR_NODES)) != NULL;
+}
+
+lapse_result far_nodes_apply(struct apply *apply)
+{
+    /* A repetition changes nothing: a leader may not know whether its first try succeeded. */
+    if (apply_acts(apply, lapse_ok()))
+        governance_touch(apply->store, &(struct object){.kind = OBJECT_CLUSTER, .name = slice_str(CLUSTER_FAR_NODES)});
+    return lapse_ok();
+}
+
+/* --- where the leader should be ----------------------------------------------------------------------------------- */
+
+struct leader_preference store_preference(const struct store *store)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
+    struct leader_preference preference = {0};
+    CHECK(object == NULL || leader_preference_read(object->value, &preference));
+    return preference;
+}
+
+lapse_result preference_validate(const struct command *command, struct lapse_error *error)
+{
+    struct leader_preference preference;
+    lapse_result result = preference_decode(command->value, &preference, error);
+    if (lapse_is_ok(result) && preference.set_ms != 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "set_ms is the cluster's: leave it out");
+    return result;
+}
+
+/* The same list again is a change, too: it ends the rest that follows a transfer (raft/replica/replica_prefer.c). */
+lapse_result preference_apply(struct apply *apply)
+{
+    struct buf *scratch = &apply->store->scratch;
+    struct leader_preference preference;
+    lapse_result result = preference_decode(apply->command->value, &preference, apply_error(apply));
+    if (!apply_acts(apply, result))
+        return result;
+    preference.set_ms = apply->now_ms;
+    buf_clear(scratch);
+    struct wire_writer writer = wire_writer(scratch);
+    leader_preference_write(&writer, &preference);
+    CHECK(!writer.failed);
+    governance_put(apply, STORE_EVENT_LEADER_PREFERRED,
+                   &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE), buf_slice(scratch), 0});
+    return result;
+}

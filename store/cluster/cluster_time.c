@@ -1,0 +1,164 @@
+/* What happens when cluster time is wrong.
+ *
+ *                                 .--DOUBT_TIME--> in doubt --SET_TIME--> later than it was: set forward
+ *   all machines started anew ----'                                  \
+ *   it is ahead of real time -------------------------------SET_TIME--+-> earlier: at half speed until real time is there
+ *
+ * It never goes back. It is set forward only while it is in doubt: otherwise enforcement points rely on it. In doubt
+ * nothing is allowed and no point has a promise, so no point does.
+ *
+ * While it runs slowly, durations are shortened, so that they last as long in real time as the caller meant. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/command/command_internal.h"
+#include "proto/model.h"
+#include "store/grants/bulk_revocations.h"
+#include "store/changes/governance.h"
+
+/* Nobody types the time more exactly. */
+#define RIGHT_MS 2000
+
+const struct cluster_time *store_cluster_time(const struct store *store)
+{
+    return &store->cluster_time;
+}
+
+int64_t cluster_time_after(const struct store *store, int64_t from_ms, int64_t duration_ms)
+{
+    int64_t slow_ms = store->cluster_time.slow_until_ms - from_ms;
+    int64_t half_ms = duration_ms / 2;
+    return from_ms + duration_ms - (slow_ms <= 0 ? 0 : min_i64(slow_ms, half_ms));
+}
+
+int64_t cluster_time_of_caller(const struct apply *apply, int64_t asked_ms)
+{
+    int64_t time_ms = time_of_caller(asked_ms, apply->now_ms);
+    return asked_ms < 0 ? cluster_time_after(apply->store, apply->now_ms, time_ms - apply->now_ms) : time_ms;
+}
+
+/* --- the object --------------------------------------------------------------------------------------------------- */
+
+const char *cluster_time_check(const struct store *store, struct slice value)
+{
+    struct cluster_time time = {0};
+    (void)store;
+    return cluster_time_read(value, &time) ? NULL : "bad state of the clock";
+}
+
+void cluster_time_on_put(struct store *store, struct slice value)
+{
+    store->cluster_time = (struct cluster_time){0};
+    CHECK(cluster_time_read(value, &store->cluster_time));
+}
+
+static void change(struct apply *apply, enum store_event_type type, const struct cluster_time *time)
+{
+    struct buf *scratch = &apply->store->scratch;
+    struct wire_writer writer = wire_writer(scratch);
+    buf_clear(scratch);
+    cluster_time_write(&writer, time);
+    CHECK(!writer.failed);
+    governance_put(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_TIME), buf_slice(scratch), 0});
+    apply->outcome->revision = apply->store->revision;
+}
+
+/* --- commands ----------------------------------------------------------------------------------------------------- */
+
+lapse_result cluster_time_validate(const struct command *command, struct lapse_error *error)
+{
+    if (command->type == COMMAND_SET_TIME && (command->until_ms <= 0 || command->until_ms > CLUSTER_TIME_MS_MAX))
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "the time must be in milliseconds since 1970, and not so far ahead");
+    if (command->count > TIME_GRANTS_ENDED)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "grants are kept, or they end");
+    return lapse_ok();
+}
+
+static lapse_result doubt(struct apply *apply)
+{
+    struct cluster_time time = apply->store->cluster_time;
+    if (time.in_doubt)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is in doubt already");
+    time.in_doubt = true;
+    if (apply_acts(apply, lapse_ok()))
+        change(apply, STORE_EVENT_TIME_DOUBTED, &time);
+    return lapse_ok();
+}
+
+/* Until when it runs at half speed to lose what it is ahead. 0: it isn't ahead. */
+static int64_t slow_until(int64_t now_ms, int64_t ahead_ms)
+{
+    if (ahead_ms <= RIGHT_MS)
+        return 0;
+    return ahead_ms < CLUSTER_TIME_MS_MAX - now_ms ? now_ms + ahead_ms : CLUSTER_TIME_MS_MAX;
+}
+
+static lapse_result check_running(struct apply *apply, int64_t ahead_ms)
+{
+    int64_t slow_until_ms = apply->store->cluster_time.slow_until_ms;
+    bool is_slow = slow_until_ms > apply->now_ms;
+    if (apply->command->principal.len == 0)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is known already");
+    if (is_slow && apply->command->count != TIME_GRANTS_ENDED &&
+        llabs(slow_until(apply->now_ms, ahead_ms) - slow_until_ms) <= RIGHT_MS)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "cluster time runs slower already, until it is right: wait");
+    if (is_slow) /* by a mistake, perhaps: it ends, or another difference counts */
+        return lapse_ok();
+    if (ahead_ms < -RIGHT_MS)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "cluster time is %lld s behind that, and can't be set forward while enforcement points count "
+                          "on it: see \"Wrong clocks\" in OPERATIONS.md",
+                          (long long)(-ahead_ms / 1000));
+    if (ahead_ms <= RIGHT_MS)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "cluster time is right already");
+    return lapse_ok();
+}
+
+static const struct bulk_revocation all_grants = {.filter = {.resource = {(const uint8_t *)"*", 1}},
+                                                  .reason = {(const uint8_t *)"cluster time was ahead", 22}};
+
+/* Whoever slows the clock says what becomes of the grants in force: no access gets longer without a decision. */
+static lapse_result check_grants(struct apply *apply, int64_t ahead_ms)
+{
+    const struct store *store = apply->store;
+    const struct command *command = apply->command;
+    if (ahead_ms <= RIGHT_MS || command->principal.len == 0 || command->count == TIME_GRANTS_KEPT)
+        return lapse_ok();
+    if (command->count == TIME_GRANTS_ENDED)
+        return bulk_revocations_have_room(apply, &all_grants.filter);
+    if (store->states[GRANT_ACTIVE] + store->states[GRANT_APPROVED] == 0)
+        return lapse_ok();
+    return lapse_fail(
+        apply_error(apply), LAPSE_FAILED_PRECONDITION,
+        "cluster time is %lld s ahead: while it runs slower, grants in force last longer, by up to as much. "
+        "Say whether they are kept or end: --keep-grants or --revoke-grants",
+        (long long)(ahead_ms / 1000));
+}
+
+static lapse_result set(struct apply *apply)
+{
+    struct store *store = apply->store;
+    int64_t time_ms = apply->command->until_ms, ahead_ms = apply->now_ms - time_ms;
+    lapse_result result = store->cluster_time.in_doubt ? lapse_ok() : check_running(apply, ahead_ms);
+    if (lapse_is_ok(result))
+        result = check_grants(apply, ahead_ms);
+    if (!apply_acts(apply, result))
+        return result;
+    if (ahead_ms < 0 && store->cluster_time.in_doubt)
+        store->time_ms = apply->now_ms = time_ms;
+    change(apply, STORE_EVENT_TIME_SET, &(struct cluster_time){.slow_until_ms = slow_until(apply->now_ms, ahead_ms)});
+    if (apply->command->count == TIME_GRANTS_ENDED) {
+        struct bulk_revocation all = all_grants;
+        all.by = apply->command->principal;
+        bulk_revocations_begin(apply, &all, false);
+    }
+    return lapse_ok();
+}
+
+lapse_result cluster_time_apply(struct apply *apply)
+{
+    return apply->command->type == COMMAND_DOUBT_TIME ? doubt(apply) : set(apply);
+}

@@ -1,0 +1,170 @@
+/* A new epoch: the cluster was restored from a backup, or goes on with one node after a majority was lost for good.
+ *
+ *   BEGIN_EPOCH --> closed: operators only ----OPEN_CLUSTER----> open
+ *        '--> all grants end, unless somebody said that they stay
+ *
+ * What happened since the restored state is unknown. Grants may have been revoked: so all end. Enforcement points may
+ * have registered, with promises from nodes that aren't in this cluster any more: one point stands for all of them, and
+ * nothing is confirmed before it has been waited out. That begins when an operator opens the cluster, and so says that
+ * the old nodes are off (node/leases/lease_table.c). */
+#include "base/check.h"
+#include "proto/command/command_internal.h"
+#include "proto/command/epoch.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/enforcement/apply_points.h"
+#include "store/grants/bulk_revocations.h"
+#include "store/changes/governance.h"
+#include "store/policy/power.h"
+#include "store/tasks/tasks.h"
+
+static const struct object *object_of(const struct store *store)
+{
+    return object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_EPOCH));
+}
+
+static struct epoch_start read_start(const struct object *object)
+{
+    struct epoch_start start = {0};
+    bool is_read = epoch_start_read(object->value, &start);
+    CHECK(is_read);
+    return start;
+}
+
+bool store_epoch_start(const struct store *store, struct epoch_start *start)
+{
+    const struct object *object = object_of(store);
+    if (object != NULL)
+        *start = read_start(object);
+    return object != NULL;
+}
+
+bool store_is_closed(const struct store *store)
+{
+    const struct object *object = object_of(store);
+    return object != NULL && read_start(object).opened_ms == 0;
+}
+
+const char *epoch_check(const struct store *store, struct slice value)
+{
+    struct epoch_start start = {0};
+    bool is_good = epoch_start_read(value, &start) && start.epoch == store->epoch &&
+                   slice_equal(start.cluster, store_cluster(store)) && start.revision < store->revision &&
+                   start.hash.len == CHAIN_HASH_BYTES && start.time_ms <= store->time_ms &&
+                   start.opened_ms <= store->time_ms &&
+                   (start.signature.len == 0 || start.signature.len == EPOCH_SIGNATURE_BYTES);
+    return is_good ? NULL : "bad beginning of the epoch";
+}
+
+bool store_serves(const struct store *store, struct slice principal)
+{
+    struct epoch_start start = {0};
+    if (!store_epoch_start(store, &start) || start.opened_ms != 0)
+        return true;
+    return (store_roles_of(store, principal) & ROLE_OPERATOR) != 0 &&
+           (start.opened_by.len == 0 || slice_equal(start.opened_by, principal));
+}
+
+lapse_result epochs_permit(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    if (command->principal.len == 0 || !store_is_closed(apply->store))
+        return lapse_ok();
+    switch (command->type) {
+    case COMMAND_REQUEST:
+    case COMMAND_APPROVE:
+    case COMMAND_USE:
+    case COMMAND_SET_TOKEN:
+    case COMMAND_REGISTER:
+    case COMMAND_SESSION_BEGIN:
+        break;
+    default:
+        if (store_serves(apply->store, command->principal))
+            return lapse_ok();
+    }
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, CLUSTER_IS_CLOSED);
+}
+
+lapse_result epochs_validate(const struct command *command, struct lapse_error *error)
+{
+    if (command->epoch == 0 || command->epoch > INT64_MAX)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "epoch must be between 1 and 2^63-1");
+    if (command->type == COMMAND_BEGIN_EPOCH && command->member.len > 0) {
+        lapse_result result = principal_validate(command->member, "operator", error);
+        if (!lapse_is_ok(result))
+            return result;
+    }
+    if (command->type == COMMAND_OPEN_CLUSTER && command->value.len != 0 && command->value.len != EPOCH_SIGNATURE_BYTES)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "a signature has %d bytes", EPOCH_SIGNATURE_BYTES);
+    return lapse_ok();
+}
+
+static void put_start(struct apply *apply, enum store_event_type type, const struct epoch_start *start)
+{
+    struct buf *scratch = &apply->store->scratch;
+    struct wire_writer writer = wire_writer(scratch);
+    buf_clear(scratch);
+    epoch_start_write(&writer, start);
+    CHECK(!writer.failed);
+    governance_put(apply, type, &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_EPOCH), buf_slice(scratch), 0});
+}
+
+static lapse_result begin(struct apply *apply)
+{
+    struct store *store = apply->store;
+    const struct command *command = apply->command;
+    const struct chain_head head = store->chain;
+    const struct epoch_start start = {.cluster = store_cluster(store),
+                                      .epoch = command->epoch,
+                                      .revision = store->revision,
+                                      .hash = slice_of(head.hash, sizeof head.hash),
+                                      .time_ms = apply->now_ms,
+                                      .opened_by = command->member};
+    if (command->epoch >> 32 <= store->epoch >> 32)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster has reached that epoch already");
+    if (!apply_acts(apply, lapse_ok()))
+        return lapse_ok();
+    store->epoch = command->epoch;
+    /* Its ids were those of other machines. */
+    if (store_preference(store).set_ms != 0)
+        object_remove(&store->objects, &store->sum, OBJECT_CLUSTER, slice_str(CLUSTER_PREFERENCE));
+    if (command->member.len > 0)
+        roles_set(&store->roles, command->member, roles_bound(&store->roles, command->member) | ROLE_OPERATOR,
+                  roles_scope(&store->roles, command->member), &store->sum);
+    put_start(apply, STORE_EVENT_EPOCH_BEGAN, &start);
+    apply->outcome->revision = store->revision;
+    if (command->member.len > 0)
+        role_terms_renew(apply, command->member);
+    points_register_unknown(apply, slice_str(RESTORE_PRINCIPAL));
+    if (command->count == 0) {
+        const struct bulk_revocation all = {
+            .filter = {.resource = slice_str("*")}, .by = slice_str(RESTORE_PRINCIPAL), .reason = apply->command->text};
+        bulk_revocations_begin(apply, &all, false);
+        tasks_stop_all(apply, all.by, all.reason);
+    }
+    return lapse_ok();
+}
+
+static lapse_result open(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    struct epoch_start start = {0};
+    if (!store_epoch_start(apply->store, &start) || start.epoch != command->epoch)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "that isn't the cluster's epoch, or it needs no opening: look at `lapse cluster status`");
+    if (start.opened_ms != 0 && (command->value.len == 0 || slice_equal(start.signature, command->value)))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "the cluster is open already");
+    if (!apply_acts(apply, lapse_ok()))
+        return lapse_ok();
+    start.opened_ms = start.opened_ms == 0 ? apply->now_ms : start.opened_ms;
+    start.opened_by = command->principal;
+    start.signature = command->value;
+    put_start(apply, STORE_EVENT_CLUSTER_OPENED, &start);
+    apply->outcome->revision = apply->store->revision;
+    return lapse_ok();
+}
+
+lapse_result epochs_apply(struct apply *apply)
+{
+    return apply->command->type == COMMAND_BEGIN_EPOCH ? begin(apply) : open(apply);
+}

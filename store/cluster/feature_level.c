@@ -1,0 +1,132 @@
+/* The feature level: what the log may hold (proto/command/levels.h).
+ *
+ * It only rises. Enforcement points that know a lower level would not understand a higher one. They keep the level from
+ * rising, unless they are left behind: fenced, and refused until they are upgraded. Whether the nodes can follow is
+ * checked by the leader (node/core/core_upgrade.c). */
+#include <stdio.h>
+
+#include "base/check.h"
+#include "proto/command/command_internal.h"
+#include "proto/command/levels.h"
+#include "proto/grant/identifiers.h"
+#include "store/enforcement/apply_points.h"
+#include "store/changes/governance.h"
+
+/* How many ids a refusal names. */
+#define NAMED_MAX 5u
+
+void level_set(struct store *store, uint32_t level)
+{
+    const uint32_t was = store->level;
+    if (was != 0)
+        digest_sub(&store->sum, digest_of(DIGEST_LEVEL, &was, sizeof was));
+    digest_add(&store->sum, digest_of(DIGEST_LEVEL, &level, sizeof level));
+    store->level = level;
+}
+
+lapse_result level_validate(const struct command *command, struct lapse_error *error)
+{
+    struct slice rest = command->scope, id;
+    lapse_result result = lapse_ok();
+    if (command->count <= LEVEL_FIRST || command->count > level_newest())
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "feature levels go from %u to %u here, and only up", LEVEL_FIRST,
+                          level_newest());
+    while (lapse_is_ok(result) && scope_next(&rest, &id))
+        result = point_id_validate(id, error);
+    return result;
+}
+
+static bool is_named(struct slice ids, struct slice id)
+{
+    struct slice one;
+    while (scope_next(&ids, &one))
+        if (slice_equal(one, id))
+            return true;
+    return false;
+}
+
+/* Whether the point would not understand a cluster of this level. */
+static bool is_behind(const struct point_item *item, uint32_t level)
+{
+    return item->state == POINT_LIVE && item->level < level;
+}
+
+/* The registered instance of that id that isn't fenced; NULL: there is none. */
+static const struct point_item *find_live(const struct store *store, struct slice id)
+{
+    const struct points *points = &store->points;
+    uint8_t *const *chunks = store->strings.chunks;
+    for (uint32_t i = points_behind(points, chunks, id, 0), at; (at = points_with_id(points, chunks, id, i)) != 0; i++)
+        if (points_at(points, at)->state == POINT_LIVE)
+            return points_at(points, at);
+    return NULL;
+}
+
+static lapse_result check_left_behind(struct apply *apply)
+{
+    struct slice rest = apply->command->scope, id;
+    while (scope_next(&rest, &id))
+        if (find_live(apply->store, id) == NULL)
+            return lapse_fail(&apply->outcome->error, LAPSE_NOT_FOUND,
+                              "no enforcement point %.*s is registered: nothing has to be left behind", (int)id.len,
+                              (const char *)id.data);
+    return lapse_ok();
+}
+
+static void leave_behind(struct apply *apply)
+{
+    struct slice rest = apply->command->scope, id;
+    while (scope_next(&rest, &id)) {
+        const struct point_item *item = find_live(apply->store, id);
+        if (item != NULL && is_behind(item, apply->store->level))
+            points_fence(apply, id);
+    }
+}
+
+/* All points that are too old must be named as left behind. */
+static lapse_result check_points(struct apply *apply)
+{
+    const struct store *store = apply->store;
+    char names[NAMED_MAX * (LIMIT_POINT_ID + 2) + 1] = "";
+    size_t len = 0, n = 0;
+    for (uint32_t i = 0; i < store->points.n; i++) {
+        const struct point_item *item = points_at(&store->points, points_listed(&store->points, POINTS_BY_ID, i));
+        struct slice id = store_string(store, item->id);
+        if (!is_behind(item, apply->command->count) || is_named(apply->command->scope, id) || n++ >= NAMED_MAX)
+            continue;
+        len += (size_t)snprintf(names + len, sizeof names - len, "%s%.*s", len == 0 ? "" : ", ", (int)id.len,
+                                (const char *)id.data);
+    }
+    if (n == 0)
+        return lapse_ok();
+    return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION,
+                      "%zu enforcement points are too old for level %u: upgrade them, or leave them behind: %.200s", n,
+                      apply->command->count, names);
+}
+
+lapse_result level_apply(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    if (command->count <= apply->store->level)
+        return lapse_fail(&apply->outcome->error, LAPSE_ALREADY_EXISTS, "the cluster is at feature level %u already",
+                          apply->store->level);
+    lapse_result result = check_left_behind(apply);
+    if (lapse_is_ok(result))
+        result = check_points(apply);
+    if (!apply_acts(apply, result))
+        return result;
+    level_set(apply->store, command->count);
+    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_LEVEL_RAISED});
+    leave_behind(apply);
+    return lapse_ok();
+}
+
+lapse_result level_permits_point(struct apply *apply)
+{
+    uint32_t known = apply->command->count > 0 ? apply->command->count : LEVEL_FIRST;
+    if (known >= apply->store->level)
+        return lapse_ok();
+    return lapse_fail(&apply->outcome->error, LAPSE_PERMISSION_DENIED,
+                      "this point knows feature level %u, and the cluster is at %u: upgrade the point", known,
+                      apply->store->level);
+}

@@ -1,0 +1,44 @@
+/* Webhooks: up to which event each one's deliveries have been accepted. The leader delivers (node/core/core_hooks.h);
+ * from this revision on its successor continues. */
+#include "base/check.h"
+#include "proto/command/command_internal.h"
+#include "proto/grant/identifiers.h"
+#include "store/changes/governance.h"
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    if (!lapse_is_ok(printable_validate(object->name, LIMIT_POLICY, "webhook", NULL)) || object->due_ms != 0 ||
+        object->value.len != OBJECT_HOOK_BYTES)
+        return "bad webhook";
+    return object_hook_revision(object) > store->revision ? "a webhook from the future" : NULL;
+}
+
+const struct object_module hook_module = {.check = check};
+
+lapse_result hooks_validate(const struct command *command, struct lapse_error *error)
+{
+    if (command->name.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "webhook is missing; name one");
+    return printable_validate(command->name, LIMIT_POLICY, "webhook", error);
+}
+
+lapse_result hooks_apply(struct apply *apply)
+{
+    struct store *store = apply->store;
+    const struct command *command = apply->command;
+    struct lapse_error *error = &apply->outcome->error;
+    const struct object *was = object_find(&store->objects, OBJECT_HOOK, command->name);
+    uint8_t bytes[OBJECT_HOOK_BYTES];
+    if (command->revision > store->revision)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "nothing has that revision yet");
+    if (was == NULL && store->objects.kinds[OBJECT_HOOK].n == LIMIT_HOOKS)
+        return lapse_fail(error, LAPSE_RESOURCE_EXHAUSTED, "%u webhooks are known, which is the limit", LIMIT_HOOKS);
+    /* An earlier leader may repeat what its successor has gone past. */
+    if (was != NULL && object_hook_revision(was) >= command->revision)
+        return lapse_ok();
+    for (int i = 0; i < OBJECT_HOOK_BYTES; i++)
+        bytes[i] = (uint8_t)(command->revision >> (56 - 8 * i));
+    governance_touch(
+        store, &(struct object){.kind = OBJECT_HOOK, .name = command->name, .value = slice_of(bytes, sizeof bytes)});
+    return lapse_ok();
+}

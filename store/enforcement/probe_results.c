@@ -1,0 +1,96 @@
+/* What probes have reported: for each prober and door the last report, a day long. The story is in the audit log; what is
+ * here bounds how much anybody can write there.
+ *
+ *   REPORT_DOOR --> DOOR_TESTED, "PROBER DOOR" --a day without another one--> forgotten
+ *
+ * Each prober's reports stand for themselves: nobody else's replaces them, or stops them. */
+#include "base/check.h"
+#include "proto/grant/door_report.h"
+#include "proto/grant/identifiers.h"
+#include "store/changes/governance.h"
+#include "store/lookup/limits.h"
+#include "store/limits.h"
+
+#define DOOR_NAME_SIZE (LIMIT_PRINCIPAL + 1 + LIMIT_POLICY)
+_Static_assert(DOOR_NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
+
+/* "PROBER DOOR"; with an empty door what the names of all of the prober's begin with. */
+static struct slice door_name(struct slice prober, struct slice door, char name[DOOR_NAME_SIZE])
+{
+    memcpy(name, prober.data, prober.len);
+    name[prober.len] = ' ';
+    if (door.len > 0)
+        memcpy(name + prober.len + 1, door.data, door.len);
+    return slice_of(name, prober.len + 1 + door.len);
+}
+
+static uint32_t count_doors(const struct store *store, struct slice prober)
+{
+    char name[DOOR_NAME_SIZE];
+    const struct slice start = door_name(prober, (struct slice){0}, name);
+    const uint32_t first = object_lower_bound(&store->objects, OBJECT_DOOR, start);
+    const struct object *object;
+    uint32_t n = 0;
+    while ((object = object_at(&store->objects, OBJECT_DOOR, first + n)) != NULL &&
+           slice_starts_with(object->name, start))
+        n++;
+    return n;
+}
+
+static lapse_result check_room(struct apply *apply, const struct object *was)
+{
+    const struct store *store = apply->store;
+    if (was != NULL && was->due_ms - LIMIT_DOOR_KEPT_MS + LIMIT_DOOR_REPORT_MS > apply->now_ms)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "you have just reported this door: add what comes now to the next report, %d s later",
+                          LIMIT_DOOR_REPORT_MS / 1000);
+    if (was == NULL && (store->objects.kinds[OBJECT_DOOR].n >= LIMIT_DOORS ||
+                        count_doors(store, apply->command->principal) >= LIMIT_DOORS_PER_PROBER))
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u doors have been reported within a day, %u by one prober: that is the limit", LIMIT_DOORS,
+                          LIMIT_DOORS_PER_PROBER);
+    return lapse_ok();
+}
+
+lapse_result doors_validate(const struct command *command, struct lapse_error *error)
+{
+    struct door_report report;
+    return door_report_decode(command->value, &report, error);
+}
+
+lapse_result doors_apply(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    struct door_report report;
+    char name[DOOR_NAME_SIZE];
+    lapse_result result = door_report_decode(command->value, &report, apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    struct object object = {.kind = OBJECT_DOOR,
+                            .name = door_name(command->principal, report.door, name),
+                            .value = command->value,
+                            .due_ms = apply->now_ms + LIMIT_DOOR_KEPT_MS};
+    result = check_room(apply, object_find(&apply->store->objects, OBJECT_DOOR, object.name));
+    if (apply_acts(apply, result))
+        governance_put(apply, STORE_EVENT_DOOR_TESTED, &object);
+    return result;
+}
+
+/* --- the module --------------------------------------------------------------------------------------------------- */
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct door_report report;
+    (void)store;
+    return object->due_ms > 0 && lapse_is_ok(door_report_decode(object->value, &report, NULL)) &&
+                   object->name.len > report.door.len && object->name.len <= DOOR_NAME_SIZE
+               ? NULL
+               : "bad report about a door";
+}
+
+static void due(struct apply *apply, const struct object *object)
+{
+    object_remove(&apply->store->objects, &apply->store->sum, OBJECT_DOOR, object->name);
+}
+
+const struct object_module door_module = {.check = check, .due = due};

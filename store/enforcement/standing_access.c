@@ -1,0 +1,213 @@
+/* What people have at databases without Lapse, as enforcement points report it: a scan for each reporter and database, and
+ * its findings. The store adds what a point can't know or be trusted with: when each was first seen, and who said so.
+ *
+ *   REPORT_STANDING --> STANDING_SCANNED with its changes --30 days without another one--> forgotten, findings too
+ *
+ * Each reporter's lists stand for themselves: nobody else's report changes them. Names: proto/grant/standing.h. */
+#include "proto/grant/standing.h"
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/grant/lock.h"
+#include "proto/model.h"
+#include "store/changes/governance.h"
+#include "store/lookup/limits.h"
+#include "store/limits.h"
+
+/* The place behind all names that begin with `prefix`. */
+static uint32_t end_of(const struct store *store, enum object_kind kind, struct slice prefix)
+{
+    char behind[STANDING_SCAN_LEN + 1];
+    memcpy(behind, prefix.data, prefix.len);
+    behind[prefix.len] = '~';
+    return object_lower_bound(&store->objects, kind, slice_of(behind, prefix.len + 1));
+}
+
+static uint32_t count(const struct store *store, enum object_kind kind, struct slice prefix)
+{
+    return end_of(store, kind, prefix) - object_lower_bound(&store->objects, kind, prefix);
+}
+
+/* Checks that the report fits, and adds its cost. What is gone in it makes room for the next report, not for this one. */
+static lapse_result pay(struct apply *apply, bool is_new, struct standing_scan *scan)
+{
+    const struct store *store = apply->store;
+    const struct slice reporter = slice_of(scan->name.data, STANDING_REPORTER_LEN);
+    struct slice changes = scan->changes;
+    struct standing_finding finding;
+    char name[STANDING_FINDING_LEN + 1];
+    const uint32_t n = scan->n_changes;
+    uint32_t n_new = 0;
+    while (standing_finding_next(&changes, &finding))
+        n_new += !finding.gone && object_find(&store->objects, OBJECT_STANDING_FINDING,
+                                              standing_finding_name(scan->name, &finding, name)) == NULL;
+    if (is_new && (store->objects.kinds[OBJECT_STANDING_SCAN].n >= LIMIT_STANDING_SCANS ||
+                   count(store, OBJECT_STANDING_SCAN, reporter) >= LIMIT_STANDING_SCANS_PER_PRINCIPAL))
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "the cluster keeps the standing access of %u databases, and of %u for one principal: that is the limit",
+            LIMIT_STANDING_SCANS, LIMIT_STANDING_SCANS_PER_PRINCIPAL);
+    if (store->objects.kinds[OBJECT_STANDING_FINDING].n + n_new > LIMIT_STANDING_FINDINGS ||
+        count(store, OBJECT_STANDING_FINDING, reporter) + n_new > LIMIT_STANDING_FINDINGS_PER_PRINCIPAL ||
+        count(store, OBJECT_STANDING_FINDING, scan->name) + n_new > LIMIT_STANDING_FINDINGS_PER_SCAN)
+        return lapse_fail(
+            apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+            "the cluster keeps %u findings, %u for one principal and %u for one database: that is the limit",
+            LIMIT_STANDING_FINDINGS, LIMIT_STANDING_FINDINGS_PER_PRINCIPAL, LIMIT_STANDING_FINDINGS_PER_SCAN);
+    scan->paid_until_ms = max_i64(scan->paid_until_ms, apply->now_ms) + LIMIT_STANDING_REPORT_COST_MS +
+                          (int64_t)n * LIMIT_STANDING_FINDING_COST_MS;
+    if (scan->paid_until_ms - apply->now_ms > LIMIT_STANDING_DEBT_MS + (n == 0 ? LIMIT_STANDING_DEBT_RESERVE_MS : 0))
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "too much has been reported about this database within a few hours: report the rest later");
+    return lapse_ok();
+}
+
+/* Puts or removes the finding, and gives it the time at which it was first seen. */
+static void change_finding(struct apply *apply, struct slice scan, struct standing_finding *finding)
+{
+    struct store *store = apply->store;
+    struct standing_finding kept = {.first_seen_ms = 0};
+    char room[STANDING_FINDING_LEN + 1];
+    const struct slice name = standing_finding_name(scan, finding, room);
+    const struct object *was = object_find(&store->objects, OBJECT_STANDING_FINDING, name);
+    CHECK(was == NULL || standing_finding_read(was->value, &kept));
+    finding->first_seen_ms = was != NULL ? kept.first_seen_ms : apply->now_ms;
+    if (finding->gone) {
+        if (was != NULL)
+            object_remove(&store->objects, &store->sum, OBJECT_STANDING_FINDING, name);
+        return;
+    }
+    kept = *finding;
+    kept.scan = scan;
+    buf_clear(&store->scratch);
+    struct wire_writer writer = wire_writer(&store->scratch);
+    standing_finding_write(&writer, &kept);
+    CHECK(!writer.failed);
+    governance_touch(store, &(struct object){OBJECT_STANDING_FINDING, name, buf_slice(&store->scratch), 0});
+}
+
+static struct object scan_object(struct store *store, const struct standing_scan *scan)
+{
+    buf_clear(&store->scratch);
+    struct wire_writer writer = wire_writer(&store->scratch);
+    standing_scan_write(&writer, scan);
+    CHECK(!writer.failed); /* LIMIT_STANDING_REPORT_BYTES leaves room for what the store adds */
+    return (struct object){OBJECT_STANDING_SCAN, scan->name, buf_slice(&store->scratch),
+                           scan->reported_ms + LIMIT_STANDING_KEPT_MS};
+}
+
+/* The store keeps the scan without its changes; the event has them. */
+static void record(struct apply *apply, struct standing_scan *scan)
+{
+    struct standing_finding finding;
+    struct buf changes;
+    buf_init(&changes, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&changes);
+    while (standing_finding_next(&scan->changes, &finding)) {
+        change_finding(apply, scan->name, &finding);
+        standing_finding_put(&writer, FIELD_STANDING_SCAN_CHANGES, &finding);
+    }
+    CHECK(!writer.failed);
+    scan->findings = count(apply->store, OBJECT_STANDING_FINDING, scan->name);
+    struct object object = scan_object(apply->store, scan);
+    governance_touch(apply->store, &object);
+    scan->changes = buf_slice(&changes);
+    object = scan_object(apply->store, scan);
+    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_STANDING_SCANNED, .object = &object});
+    buf_free(&changes);
+}
+
+lapse_result standing_validate(const struct command *command, struct lapse_error *error)
+{
+    struct standing_scan scan;
+    return standing_scan_decode(command->value, false, &scan, error);
+}
+
+lapse_result standing_apply(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    struct standing_scan scan, before = {.first_ms = 0};
+    char name[STANDING_SCAN_LEN + 1];
+    lapse_result result = standing_scan_decode(command->value, false, &scan, apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    if (!roles_guard_all(&apply->store->roles, command->principal, scan.resource))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "the role enforcer doesn't let it guard this resource; ask an operator");
+    scan.name = standing_scan_name(command->principal, &scan, name);
+    const struct object *was = object_find(&apply->store->objects, OBJECT_STANDING_SCAN, scan.name);
+    CHECK(was == NULL || standing_scan_read(was->value, &before));
+    scan.reported_by = command->principal;
+    scan.reported_ms = apply->now_ms;
+    scan.first_ms = was != NULL ? before.first_ms : apply->now_ms;
+    scan.complete_ms = scan.problem.len == 0 && !scan.more ? apply->now_ms : before.complete_ms;
+    scan.paid_until_ms = before.paid_until_ms;
+    result = pay(apply, was == NULL, &scan);
+    if (apply_acts(apply, result))
+        record(apply, &scan);
+    return result;
+}
+
+const char *store_leaver_state(const struct store *store, struct slice principal, int64_t now_ms)
+{
+    const struct object *object = locks_of_principal(store, principal, now_ms);
+    struct lock lock;
+    if (object == NULL)
+        return NULL;
+    if (object->kind == OBJECT_LEAVER)
+        return "disabled";
+    CHECK(lapse_is_ok(lock_decode(object->value, &lock, NULL)));
+    return lock.offboarded ? "offboarded" : "locked";
+}
+
+/* --- the modules -------------------------------------------------------------------------------------------------- */
+
+static const char *check_scan(const struct store *store, const struct object *object)
+{
+    struct standing_scan scan;
+    char name[STANDING_SCAN_LEN + 1];
+    return lapse_is_ok(standing_scan_decode(object->value, true, &scan, NULL)) && scan.changes.len == 0 &&
+                   slice_equal(object->name, standing_scan_name(scan.reported_by, &scan, name)) &&
+                   slice_equal(object->name, scan.name) && object->due_ms > 0 &&
+                   scan.paid_until_ms <= LIMIT_TIME_MS_MAX + LIMIT_STANDING_KEPT_MS &&
+                   scan.findings == count(store, OBJECT_STANDING_FINDING, scan.name) &&
+                   scan.findings <= LIMIT_STANDING_FINDINGS_PER_SCAN
+               ? NULL
+               : "bad scan of standing access";
+}
+
+static const char *check_finding(const struct store *store, const struct object *object)
+{
+    struct standing_finding finding = {.gone = false};
+    char name[STANDING_FINDING_LEN + 1];
+    return standing_finding_read(object->value, &finding) && lapse_is_ok(standing_finding_validate(&finding, NULL)) &&
+                   !finding.gone && object->due_ms == 0 && finding.scan.len == STANDING_SCAN_LEN &&
+                   object_find(&store->objects, OBJECT_STANDING_SCAN, finding.scan) != NULL &&
+                   slice_equal(object->name, standing_finding_name(finding.scan, &finding, name))
+               ? NULL
+               : "bad finding of standing access";
+}
+
+/* A long list goes in several steps, each as long as a report: the scan stays due until it is empty. */
+static void due(struct apply *apply, const struct object *object)
+{
+    struct store *store = apply->store;
+    struct standing_scan scan = {.findings = 0};
+    CHECK(standing_scan_read(object->value, &scan));
+    for (uint32_t n = 0; n < LIMIT_STANDING_BATCH && scan.findings > 0; n++, scan.findings--) {
+        const uint32_t last = end_of(store, OBJECT_STANDING_FINDING, object->name) - 1;
+        object_remove(&store->objects, &store->sum, OBJECT_STANDING_FINDING,
+                      object_at(&store->objects, OBJECT_STANDING_FINDING, last)->name);
+    }
+    if (scan.findings == 0) {
+        object_remove(&store->objects, &store->sum, OBJECT_STANDING_SCAN, object->name);
+        return;
+    }
+    char name[STANDING_SCAN_LEN];
+    struct object rest = scan_object(store, &scan);
+    rest.name = slice_of(memcpy(name, object->name.data, sizeof name), sizeof name);
+    rest.due_ms = apply->now_ms + 1;
+    governance_touch(store, &rest);
+}
+
+const struct object_module standing_scan_module = {.check = check_scan, .due = due};
+const struct object_module standing_finding_module = {.check = check_finding};

@@ -1,0 +1,389 @@
+/* How a bulk revocation gets to its grants, in slices that don't hold up a loop.
+ *
+ * What ends when must be the same on every node. So a slice is measured by what all nodes share: the members of a list
+ * that were looked at, the grants that ended, and, where no index helps (a subtree, a requester), a number of
+ * collecting slices that follows from the number of live grants. Slots differ between nodes, so collected grants are
+ * sorted by the revisions of their requests:
+ *
+ *   lists      in the order of the index (index_order), which a restore rebuilds; `after` is that of the last one seen
+ *   collected  a run of matches for each slice, sorted; merged when they are ended
+ *
+ * A restored store has no runs: it collects the remaining grants at once, off the loop. A grant that reached its own
+ * deadline meanwhile may be in one node's runs and not in another's: it is passed over and not counted. */
+#include "store/grants/bulk_revocations.h"
+#include "store/enforcement/limits.h"
+#include "store/limits.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "store/changes/governance.h"
+#include "store/grants/transition.h"
+
+struct bulk_revocation_match {
+    uint64_t revision; /* of the request */
+    uint32_t slot;
+};
+
+struct bulk_revocation_run {
+    struct bulk_revocation_match *matches;
+    uint32_t n, capacity;
+    uint32_t at; /* the first one not dealt with */
+};
+
+static uint64_t requested(const struct store *store, uint32_t slot)
+{
+    return u48_get(store_record(store, slot)->requested_revision);
+}
+
+/* Ways */
+
+static struct slice member_of(const struct store_filter *filter, int kind)
+{
+    const struct slice members[INDEX_KINDS] = {
+        [INDEX_SUBJECT] = filter->subject, [INDEX_RESOURCE] = filter->resource, [INDEX_TICKET] = filter->ticket,
+        [INDEX_POLICY] = filter->policy,   [INDEX_APPROVER] = filter->approver,
+    };
+    struct slice member = members[kind];
+    bool subtree = kind == INDEX_RESOURCE && member.len > 0 && member.data[member.len - 1] == '*';
+    return subtree ? (struct slice){0} : member;
+}
+
+/* The shortest index list that holds all matches, and its length; false when no index helps. */
+static bool shortest_list(const struct store *store, const struct store_filter *filter, uint32_t *way, uint32_t *count)
+{
+    *count = UINT32_MAX;
+    for (int kind = 0; kind < INDEX_KINDS; kind++) {
+        struct slice member = member_of(filter, kind);
+        const struct index_list *list = member.len == 0 ? NULL : index_find(store, (enum index_kind)kind, member);
+        uint32_t n = list == NULL ? 0 : list->count;
+        if (member.len == 0 || n >= *count)
+            continue;
+        *way = BULK_REVOCATION_ALONG + (uint32_t)kind;
+        *count = n;
+    }
+    return *count != UINT32_MAX;
+}
+
+static uint32_t first_child(const struct store *store, struct grant_id parent)
+{
+    uint32_t slot = slot_find(store, parent);
+    return slot == 0 ? 0 : parent_index_next_child(store, slot, 0);
+}
+
+static bool has_few_children(const struct store *store, struct grant_id parent)
+{
+    uint32_t n = 0;
+    for (uint32_t child = first_child(store, parent); child != 0 && n <= LIMIT_BULK_REVOCATION_AT_ONCE; n++)
+        child = parent_index_next_child(store, 0, child);
+    return n <= LIMIT_BULK_REVOCATION_AT_ONCE;
+}
+
+/* Returns true if the subject index holds all grants of the person, and they are few. No index finds the grants that a
+ * person has requested for others or is responsible for. */
+static bool has_few_own_grants(const struct store *store, struct slice name)
+{
+    const struct person_names person = accounts_names(store, name);
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < person.n; i++) {
+        const struct requester *requester = requesters_find(store, person.names[i]);
+        const struct index_list *list = index_find(store, INDEX_SUBJECT, person.names[i]);
+        if (requester != NULL && requester->for_others + requester->answers_for > 0)
+            return false;
+        count += list == NULL ? 0 : list->count;
+    }
+    return count <= LIMIT_BULK_REVOCATION_AT_ONCE;
+}
+
+bool bulk_revocation_is_short(const struct store *store, const struct store_filter *filter)
+{
+    uint32_t way, count;
+    if (!grant_id_is_zero(filter->task_id))
+        return true;
+    if (!grant_id_is_zero(filter->parent))
+        return has_few_children(store, filter->parent);
+    return (shortest_list(store, filter, &way, &count) && count <= LIMIT_BULK_REVOCATION_AT_ONCE) ||
+           (filter->person.len > 0 && has_few_own_grants(store, filter->person));
+}
+
+/* Ending one */
+
+struct budget {
+    uint32_t grants; /* to be ended still */
+    uint32_t below;  /* of those below them; the others follow with the timers of their parents */
+};
+
+/* Whether it still has to end here: it may have reached its own deadline. */
+static bool is_due(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot, int64_t now_ms)
+{
+    return store_record(store, slot)->state != GRANT_NONE && !grant_state_is_ended(own_state_at(store, slot, now_ms)) &&
+           bulk_revocation_takes(store, entry, slot);
+}
+
+static void end_one(struct apply *apply, struct bulk_revocation_entry *entry, uint32_t slot, struct budget *budget)
+{
+    uint32_t before = apply->outcome->n_events, below, family[LIMIT_CASCADE];
+    const struct transition *transition =
+        transitions_find(COMMAND_REVOKE_MATCHING, store_record(apply->store, slot)->state);
+    transition_end(apply, slot, transition, store_string(apply->store, entry->by),
+                   store_string(apply->store, entry->reason));
+    if (budget->below > 0)
+        transition_cascade(apply, family, parent_index_live_below(apply->store, slot, family));
+    entry->grants += apply->outcome->n_events - before;
+    below = apply->outcome->n_events - before - 1;
+    budget->below -= below < budget->below ? below : budget->below;
+    budget->grants--;
+}
+
+/* Along a list */
+
+/* The string whose index list it follows. */
+static string_id string_of(const struct bulk_revocation_entry *entry)
+{
+    const string_id strings[INDEX_KINDS] = {
+        [INDEX_SUBJECT] = entry->subject, [INDEX_RESOURCE] = entry->resource, [INDEX_TICKET] = entry->ticket,
+        [INDEX_POLICY] = entry->policy,   [INDEX_APPROVER] = entry->approver,
+    };
+    return strings[entry->way - BULK_REVOCATION_ALONG];
+}
+
+static uint64_t order_of(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
+{
+    if (entry->way == BULK_REVOCATION_CHILDREN)
+        return requested(store, slot);
+    return index_order(store, (enum index_kind)(entry->way - BULK_REVOCATION_ALONG), string_of(entry), slot);
+}
+
+static uint32_t next_along(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
+{
+    if (entry->way == BULK_REVOCATION_CHILDREN)
+        return parent_index_next_child(store, 0, slot);
+    return index_next(store, (enum index_kind)(entry->way - BULK_REVOCATION_ALONG), string_of(entry), slot);
+}
+
+static uint32_t first_along(const struct store *store, const struct bulk_revocation_entry *entry)
+{
+    if (entry->way == BULK_REVOCATION_CHILDREN)
+        return first_child(store, entry->parent);
+    struct slice text = store_string(store, string_of(entry));
+    const struct index_list *list = index_find(store, (enum index_kind)(entry->way - BULK_REVOCATION_ALONG), text);
+    return list == NULL ? 0 : list->head;
+}
+
+void bulk_revocation_walk_begin(const struct store *store, struct bulk_revocation_entry *entry,
+                                struct bulk_revocation_walk *walk)
+{
+    struct bulk_revocation bulk_revocation;
+    uint32_t count, live = store_live(store);
+    bulk_revocation_show(store, entry, &bulk_revocation);
+    /* A list may be long with ended grants: then the live ones are fewer. But a collecting slice asks too many for a
+     * policy to judge each. */
+    if (!grant_id_is_zero(entry->parent)) {
+        entry->way = BULK_REVOCATION_CHILDREN;
+    } else if (!shortest_list(store, &bulk_revocation.filter, &entry->way, &count) ||
+               (count > live && !entry->disallowed)) {
+        entry->way = BULK_REVOCATION_COLLECTS;
+        entry->left = live / LIMIT_BULK_REVOCATION_SCAN + 1;
+    }
+    walk->next = entry->way == BULK_REVOCATION_COLLECTS ? 1 : first_along(store, entry);
+}
+
+/* What comes behind the bulk revocation's own revision was requested, or approved, later. */
+static bool is_past_end(const struct store *store, const struct bulk_revocation_entry *entry, uint32_t slot)
+{
+    return slot == 0 || order_of(store, entry, slot) > entry->id;
+}
+
+static bool slice_along(struct apply *apply, struct bulk_revocation_entry *entry, struct bulk_revocation_walk *walk,
+                        struct budget *budget)
+{
+    struct store *store = apply->store;
+    for (uint32_t looks = 0; looks < LIMIT_BULK_REVOCATION_LOOKS && budget->grants > 0; looks++) {
+        uint32_t slot = walk->next;
+        if (is_past_end(store, entry, slot))
+            break;
+        entry->after = order_of(store, entry, slot);
+        walk->next = next_along(store, entry, slot);
+        if (walk->next != 0)
+            slot_prefetch(store, walk->next);
+        if (is_due(store, entry, slot, apply->now_ms))
+            end_one(apply, entry, slot, budget);
+    }
+    return is_past_end(store, entry, walk->next);
+}
+
+/* A task has so few live grants that one slice takes all. */
+static void slice_task(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
+{
+    uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(apply->store, entry->task_id, slots);
+    apply->barrier.id = entry->id;
+    for (uint32_t i = 0; i < n; i++)
+        if (is_due(apply->store, entry, slots[i], apply->now_ms))
+            end_one(apply, entry, slots[i], budget);
+    apply->barrier.id = 0;
+}
+
+/* Ends the grants of a person for whom has_few_own_grants() is true. */
+static void slice_person(struct apply *apply, struct bulk_revocation_entry *entry, struct budget *budget)
+{
+    const struct store *store = apply->store;
+    apply->barrier.id = entry->id;
+    for (uint32_t i = 0; i < entry->person_names.n; i++) {
+        const string_id name = entry->person_names.names[i];
+        const struct index_list *list = index_find(store, INDEX_SUBJECT, store_string(store, name));
+        for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
+             slot = index_next(store, INDEX_SUBJECT, name, slot))
+            if (is_due(store, entry, slot, apply->now_ms))
+                end_one(apply, entry, slot, budget);
+    }
+    apply->barrier.id = 0;
+}
+
+/* Collecting */
+
+static int compare_matches(const void *a, const void *b)
+{
+    uint64_t x = ((const struct bulk_revocation_match *)a)->revision,
+             y = ((const struct bulk_revocation_match *)b)->revision;
+    return x < y ? -1 : x > y;
+}
+
+/* Looks at the next `count` live grants: one sorted run. */
+static void collect(const struct store *store, const struct bulk_revocation_entry *entry,
+                    struct bulk_revocation_walk *walk, uint32_t count)
+{
+    struct bulk_revocation_run run = {0};
+    bool ascends = true;
+    for (; count > 0 && (walk->next = slot_next_live(store, walk->next)) != 0; count--, walk->next++) {
+        uint64_t revision = requested(store, walk->next);
+        if (!bulk_revocation_takes(store, entry, walk->next))
+            continue;
+        ascends = ascends && (run.n == 0 || run.matches[run.n - 1].revision < revision);
+        ARRAY_GROW(run.matches, run.n, run.capacity);
+        run.matches[run.n++] = (struct bulk_revocation_match){revision, walk->next};
+    }
+    if (run.n == 0)
+        return;
+    if (!ascends)
+        qsort(run.matches, run.n, sizeof run.matches[0], compare_matches);
+    walk->runs = mem_realloc(walk->runs, (walk->n_runs + 1) * sizeof walk->runs[0]);
+    walk->runs[walk->n_runs++] = run;
+}
+
+/* Takes the oldest match out of all runs; false when there is none. */
+static bool take_oldest(struct bulk_revocation_walk *walk, struct bulk_revocation_match *match)
+{
+    struct bulk_revocation_run *oldest = NULL;
+    for (uint32_t i = 0; i < walk->n_runs; i++) {
+        struct bulk_revocation_run *run = &walk->runs[i];
+        if (run->at < run->n &&
+            (oldest == NULL || run->matches[run->at].revision < oldest->matches[oldest->at].revision))
+            oldest = run;
+    }
+    if (oldest == NULL)
+        return false;
+    *match = oldest->matches[oldest->at++];
+    return true;
+}
+
+static bool slice_end(struct apply *apply, struct bulk_revocation_entry *entry, struct bulk_revocation_walk *walk,
+                      struct budget *budget)
+{
+    struct store *store = apply->store;
+    struct bulk_revocation_match match;
+    while (budget->grants > 0) {
+        if (!take_oldest(walk, &match))
+            return true;
+        /* Should another grant have moved in, it was requested after the bulk revocation began and isn't taken. */
+        if (!is_due(store, entry, match.slot, apply->now_ms))
+            continue;
+        end_one(apply, entry, match.slot, budget);
+    }
+    return false;
+}
+
+/* All of it */
+
+bool bulk_revocation_walk_slice(struct apply *apply, struct bulk_revocation_entry *entry,
+                                struct bulk_revocation_walk *walk, uint32_t count)
+{
+    struct budget budget = {.grants = count, .below = count};
+    bool done = false;
+    CHECK(entry->way != BULK_REVOCATION_WAITS);
+    if (entry->way == BULK_REVOCATION_COLLECTS) {
+        /* The number of slices was fixed at the beginning: the last one takes the grants that have come since, too. */
+        bool last = --entry->left == 0;
+        if (walk->next != 0)
+            collect(apply->store, entry, walk, last ? UINT32_MAX : LIMIT_BULK_REVOCATION_SCAN);
+        if (last)
+            entry->way = BULK_REVOCATION_ENDS;
+    }
+    apply->barrier.id = entry->id;
+    if (entry->way >= BULK_REVOCATION_CHILDREN)
+        done = slice_along(apply, entry, walk, &budget);
+    else if (entry->way == BULK_REVOCATION_ENDS)
+        done = slice_end(apply, entry, walk, &budget);
+    apply->barrier.id = 0;
+    return done;
+}
+
+void bulk_revocation_walk_short(struct apply *apply, struct bulk_revocation_entry *entry)
+{
+    struct budget budget = {.grants = LIMIT_BULK_REVOCATION_AT_ONCE, .below = LIMIT_BULK_REVOCATION_AT_ONCE};
+    struct bulk_revocation_walk walk = {0};
+    if (!grant_id_is_zero(entry->task_id)) {
+        slice_task(apply, entry, &budget);
+    } else if (entry->person != 0 && has_few_own_grants(apply->store, store_string(apply->store, entry->person))) {
+        slice_person(apply, entry, &budget);
+    } else {
+        bulk_revocation_walk_begin(apply->store, entry, &walk);
+        bool done = bulk_revocation_walk_slice(apply, entry, &walk, LIMIT_BULK_REVOCATION_AT_ONCE);
+        CHECK(done);
+        bulk_revocation_walk_free(&walk);
+    }
+}
+
+bool bulk_revocation_way_fits(const struct store_filter *filter, uint32_t way)
+{
+    if (way < BULK_REVOCATION_CHILDREN)
+        return way == BULK_REVOCATION_COLLECTS || way == BULK_REVOCATION_ENDS;
+    if (way == BULK_REVOCATION_CHILDREN)
+        return !grant_id_is_zero(filter->parent);
+    return way < BULK_REVOCATION_ALONG + INDEX_KINDS && member_of(filter, (int)(way - BULK_REVOCATION_ALONG)).len > 0;
+}
+
+void bulk_revocation_walk_resume(const struct store *store, struct bulk_revocation_entry *entry,
+                                 struct bulk_revocation_walk *walk)
+{
+    if (entry->way < BULK_REVOCATION_CHILDREN) {
+        walk->next = 1;
+        collect(store, entry, walk, UINT32_MAX);
+        return;
+    }
+    walk->next = first_along(store, entry);
+    while (walk->next != 0 && order_of(store, entry, walk->next) <= entry->after)
+        walk->next = next_along(store, entry, walk->next);
+}
+
+void bulk_revocation_walk_forget(const struct store *store, const struct bulk_revocation_entry *entry,
+                                 struct bulk_revocation_walk *walk, uint32_t slot)
+{
+    if (entry->way >= BULK_REVOCATION_CHILDREN && walk->next == slot)
+        walk->next = next_along(store, entry, slot);
+}
+
+void bulk_revocation_walk_free(struct bulk_revocation_walk *walk)
+{
+    for (uint32_t i = 0; i < walk->n_runs; i++)
+        free(walk->runs[i].matches);
+    free(walk->runs);
+    *walk = (struct bulk_revocation_walk){0};
+}
+
+size_t bulk_revocation_walk_bytes(const struct bulk_revocation_walk *walk)
+{
+    size_t bytes = walk->n_runs * sizeof walk->runs[0];
+    for (uint32_t i = 0; i < walk->n_runs; i++)
+        bytes += walk->runs[i].capacity * sizeof walk->runs[i].matches[0];
+    return bytes;
+}

@@ -1,0 +1,371 @@
+/* The bulk revocations that are at work: their beginning and end. Which grants they take: bulk_revocation_match.c. How
+ * they get to them: bulk_revocation_walk.c. */
+#include "store/grants/bulk_revocations.h"
+
+#include "base/check.h"
+#include "proto/command/filter.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/enforcement/barrier_steps.h"
+#include "store/enforcement/limits.h"
+#include "store/tasks/tasks.h"
+#include "store/grants/transition.h"
+#include "store/limits.h"
+
+/* The index of the first bulk revocation that takes the grant; their number when there is none. */
+static uint32_t first_taking(const struct store *store, uint32_t slot)
+{
+    uint32_t i = 0;
+    while (i < store->bulk_revocations.n && !bulk_revocation_takes(store, &store->bulk_revocations.entries[i], slot))
+        i++;
+    return i;
+}
+
+bool bulk_revocations_take(const struct store *store, uint32_t slot)
+{
+    return first_taking(store, slot) < store->bulk_revocations.n;
+}
+
+/* Entries */
+
+void bulk_revocation_show(const struct store *store, const struct bulk_revocation_entry *entry,
+                          struct bulk_revocation *bulk_revocation)
+{
+    *bulk_revocation = (struct bulk_revocation){
+        .id = entry->id,
+        .filter = {.subject = store_string(store, entry->subject),
+                   .resource = store_string(store, entry->resource),
+                   .requester = store_string(store, entry->requester),
+                   .approver = store_string(store, entry->approver),
+                   .ticket = store_string(store, entry->ticket),
+                   .policy = store_string(store, entry->policy),
+                   .parent = entry->parent,
+                   .task_id = entry->task_id,
+                   .states = entry->states,
+                   .policy_version = entry->policy_version,
+                   .binding = store_string(store, entry->binding),
+                   .label = store_string(store, entry->label),
+                   .person = store_string(store, entry->person),
+                   .responsible = store_string(store, entry->responsible)},
+        .by = store_string(store, entry->by),
+        .reason = store_string(store, entry->reason),
+        .grants = entry->grants,
+    };
+}
+
+_Static_assert(BULK_REVOCATION_NAMES_MAX == 1 + LIMIT_ACCOUNTS_PER_PERSON, "an entry holds all names of a person");
+
+static struct bulk_revocation_names intern_names(struct store *store, struct person_names person)
+{
+    struct bulk_revocation_names interned = {.n = person.n};
+    for (uint32_t i = 0; i < person.n; i++)
+        interned.names[i] = strings_intern(&store->strings, person.names[i]);
+    return interned;
+}
+
+static void release_names(struct store *store, const struct bulk_revocation_names *interned)
+{
+    for (uint32_t i = 0; i < interned->n; i++)
+        strings_unref(&store->strings, interned->names[i]);
+}
+
+static struct person_names read_names(const struct store *store, const struct bulk_revocation_names *interned)
+{
+    struct person_names person = {.n = interned->n};
+    for (uint32_t i = 0; i < person.n; i++)
+        person.names[i] = store_string(store, interned->names[i]);
+    return person;
+}
+
+/* The last of the entries, its slices copied. */
+static struct bulk_revocation_entry *add_entry(struct store *store, const struct bulk_revocation *bulk_revocation)
+{
+    struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
+    struct strings *strings = &store->strings;
+    const struct store_filter *filter = &bulk_revocation->filter;
+    CHECK(bulk_revocations->n < ARRAY_LEN(bulk_revocations->entries));
+    struct bulk_revocation_entry *entry = &bulk_revocations->entries[bulk_revocations->n++];
+    *entry = (struct bulk_revocation_entry){
+        .id = bulk_revocation->id,
+        .subject = strings_intern(strings, filter->subject),
+        .resource = strings_intern(strings, filter->resource),
+        .requester = strings_intern(strings, filter->requester),
+        .approver = strings_intern(strings, filter->approver),
+        .ticket = strings_intern(strings, filter->ticket),
+        .policy = strings_intern(strings, filter->policy),
+        .binding = strings_intern(strings, filter->binding),
+        .label = strings_intern(strings, filter->label),
+        .person = strings_intern(strings, filter->person),
+        .responsible = strings_intern(strings, filter->responsible),
+        .by = strings_intern(strings, bulk_revocation->by),
+        .reason = strings_intern(strings, bulk_revocation->reason),
+        .parent = filter->parent,
+        .task_id = filter->task_id,
+        .states = filter->states,
+        .policy_version = filter->policy_version,
+        .grants = bulk_revocation->grants,
+    };
+    return entry;
+}
+
+static void remove_entry(struct store *store, struct bulk_revocation_entry *entry)
+{
+    struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
+    const string_id ids[] = {entry->subject, entry->resource, entry->requester, entry->approver,
+                             entry->ticket,  entry->policy,   entry->binding,   entry->label,
+                             entry->person,  entry->by,       entry->reason,    entry->responsible};
+    for (size_t i = 0; i < ARRAY_LEN(ids); i++)
+        strings_unref(&store->strings, ids[i]);
+    release_names(store, &entry->person_names);
+    release_names(store, &entry->responsible_names);
+    digest_sub(&store->sum, entry->sum);
+    bulk_revocations->n--;
+    memmove(entry, entry + 1, (size_t)(bulk_revocations->entries + bulk_revocations->n - entry) * sizeof *entry);
+}
+
+void bulk_revocation_encode(struct wire_writer *writer, const struct store *store,
+                            const struct bulk_revocation_entry *entry)
+{
+    struct bulk_revocation bulk_revocation;
+    bulk_revocation_show(store, entry, &bulk_revocation);
+    disk_bulk_revocation_write(writer, &(struct disk_bulk_revocation){
+                                           .id = bulk_revocation.id,
+                                           .filter = bulk_revocation.filter,
+                                           .by = bulk_revocation.by,
+                                           .reason = bulk_revocation.reason,
+                                           .grants = bulk_revocation.grants,
+                                           .way = entry->way,
+                                           .left = entry->left,
+                                           .after = entry->after,
+                                           .person_names = read_names(store, &entry->person_names),
+                                           .responsible_names = read_names(store, &entry->responsible_names),
+                                       });
+}
+
+/* Puts a changed entry back into the digest, which covers the bytes of its record. */
+static void seal(struct store *store, struct bulk_revocation_entry *entry)
+{
+    struct wire_writer writer = wire_writer(&store->scratch);
+    buf_clear(&store->scratch);
+    bulk_revocation_encode(&writer, store, entry);
+    CHECK(!writer.failed);
+    digest_sub(&store->sum, entry->sum);
+    entry->sum = digest_of(DIGEST_BULK_REVOCATION, store->scratch.data, store->scratch.len);
+    digest_add(&store->sum, entry->sum);
+}
+
+static void tell(struct apply *apply, enum store_event_type type, const struct bulk_revocation_entry *entry)
+{
+    struct bulk_revocation bulk_revocation;
+    bulk_revocation_show(apply->store, entry, &bulk_revocation);
+    transition_tell(apply, &(struct store_event){.type = type, .bulk_revocation = &bulk_revocation});
+}
+
+/* Beginning, work, end */
+
+static void finish(struct apply *apply, struct bulk_revocation_entry *entry)
+{
+    struct barrier barrier;
+    CHECK(store_barrier_get(apply->store, entry->id, &barrier));
+    barrier_announce(apply, entry->id, barrier.scope);
+    tell(apply, STORE_EVENT_SWEEP_ENDED, entry);
+    barrier_finish(apply, entry->id, entry->grants);
+    remove_entry(apply->store, entry);
+}
+
+/* The oldest one works, and goes on where it has stopped. */
+static void work(struct apply *apply, uint32_t count)
+{
+    struct bulk_revocations *bulk_revocations = &apply->store->bulk_revocations;
+    struct bulk_revocation_entry *entry = &bulk_revocations->entries[0];
+    if (entry->way == BULK_REVOCATION_WAITS)
+        bulk_revocation_walk_begin(apply->store, entry, &bulk_revocations->walk);
+    if (!bulk_revocation_walk_slice(apply, entry, &bulk_revocations->walk, count) || !tasks_end_stopped(apply, count)) {
+        seal(apply->store, entry);
+        return;
+    }
+    bulk_revocation_walk_free(&bulk_revocations->walk);
+    finish(apply, entry);
+}
+
+lapse_result bulk_revocations_have_room(struct apply *apply, const struct store_filter *filter)
+{
+    bool offboards = apply->command->type == COMMAND_OFFBOARD;
+    bool shuts_out = offboards || apply->command->type == COMMAND_LOCK;
+    /* One place is for a restore. */
+    uint32_t most = shuts_out ? LIMIT_BULK_REVOCATIONS - 1 : LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT;
+    if (apply->store->bulk_revocations.n < most || bulk_revocation_is_short(apply->store, filter))
+        return lapse_ok();
+    return lapse_fail(&apply->outcome->error, LAPSE_RESOURCE_EXHAUSTED,
+                      "%u revocations of many grants are at work, which is the limit; wait for one to end%s", most,
+                      offboards ? ", and lock the subject meanwhile" : "");
+}
+
+static void begin(struct apply *apply, const struct bulk_revocation *asked, const struct selector *selector)
+{
+    const bool disallowed = selector->disallowed;
+    struct store *store = apply->store;
+    struct bulk_revocation bulk_revocation = *asked;
+    bool at_once = bulk_revocation_is_short(store, &bulk_revocation.filter);
+    CHECK(at_once || !disallowed);
+    bulk_revocation.id = store->revision + 1;
+    struct bulk_revocation_entry *entry = add_entry(store, &bulk_revocation);
+    entry->disallowed = disallowed;
+    entry->person_names = intern_names(store, accounts_names(store, asked->filter.person));
+    entry->responsible_names = intern_names(store, accounts_names(store, asked->filter.responsible));
+    struct stopped_tasks tasks = {0};
+    if (grant_id_is_zero(entry->task_id))
+        tasks = tasks_stop_covered(apply, entry);
+    /* Tasks with many grants are ended in slices, if the revocation can be queued. */
+    if (tasks.n + tasks.grants > LIMIT_BULK_REVOCATION_AT_ONCE && !disallowed &&
+        store->bulk_revocations.n <= LIMIT_BULK_REVOCATIONS - LIMIT_BULK_REVOCATIONS_KEPT)
+        at_once = false;
+    tell(apply, STORE_EVENT_SWEEP_BEGAN, entry);
+    apply->outcome->revision = entry->id;
+    barrier_begin(apply,
+                  entry->resource == 0 || tasks.exceed_filter ? slice_str("*") : store_string(store, entry->resource),
+                  selector);
+    if (at_once) {
+        /* All of it in one slice, whatever else is at work. */
+        bulk_revocation_walk_short(apply, entry);
+        if (tasks.n > 0)
+            (void)tasks_end_stopped(apply, UINT32_MAX);
+        finish(apply, entry);
+    } else if (store->bulk_revocations.n == 1) {
+        work(apply, LIMIT_BULK_REVOCATION_AT_ONCE);
+    } else {
+        seal(store, entry);
+    }
+}
+
+void bulk_revocations_begin(struct apply *apply, const struct bulk_revocation *asked, bool disallowed)
+{
+    begin(apply, asked, &(struct selector){.kind = SELECT_FILTER, .filter = asked->filter, .disallowed = disallowed});
+}
+
+void bulk_revocations_begin_as_lock(struct apply *apply, const struct bulk_revocation *asked)
+{
+    begin(apply, asked, &(struct selector){.kind = SELECT_SUBJECT_LOCK, .filter.person = asked->filter.responsible});
+}
+
+lapse_result bulk_revocations_apply(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    const struct bulk_revocation bulk_revocation = {
+        .filter = command->filter, .by = command->principal, .reason = command->text};
+    lapse_result result = apply_permit(apply);
+    if (lapse_is_ok(result))
+        result = bulk_revocations_have_room(apply, &bulk_revocation.filter);
+    if (apply_acts(apply, result))
+        bulk_revocations_begin(apply, &bulk_revocation, false);
+    return result;
+}
+
+void bulk_revocations_advance(struct apply *apply, uint32_t count)
+{
+    if (apply->store->bulk_revocations.n > 0 && count > 0)
+        work(apply, count);
+}
+
+bool bulk_revocations_end(struct apply *apply, uint32_t slot)
+{
+    struct store *store = apply->store;
+    uint32_t taken = slot, i = 0;
+    if (grant_state_is_ended(own_state_at(store, slot, apply->now_ms)))
+        return false;
+    while (taken != 0 && (i = first_taking(store, taken)) == store->bulk_revocations.n)
+        taken = parent_index_parent(store, taken);
+    if (taken == 0)
+        return false;
+    struct bulk_revocation_entry *entry = &store->bulk_revocations.entries[i];
+    apply->barrier.id = entry->id;
+    if (taken == slot) {
+        transition_end(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, store_record(store, slot)->state),
+                       store_string(store, entry->by), store_string(store, entry->reason));
+        entry->grants++;
+        seal(store, entry);
+    } else {
+        transition_orphan(apply, slot, store_string(store, entry->by));
+    }
+    apply->barrier.id = 0;
+    return true;
+}
+
+void bulk_revocations_forget(struct store *store, uint32_t slot)
+{
+    if (store->bulk_revocations.n > 0)
+        bulk_revocation_walk_forget(store, &store->bulk_revocations.entries[0], &store->bulk_revocations.walk, slot);
+}
+
+void bulk_revocations_free(struct store *store)
+{
+    bulk_revocation_walk_free(&store->bulk_revocations.walk);
+}
+
+size_t bulk_revocations_bytes(const struct store *store)
+{
+    return bulk_revocation_walk_bytes(&store->bulk_revocations.walk);
+}
+
+/* Whether a bulk revocation can have got to this place, and in this way with its filter. */
+static bool place_is_good(const struct disk_bulk_revocation *bulk_revocation, bool first)
+{
+    if (bulk_revocation->after > bulk_revocation->id ||
+        (bulk_revocation->way == BULK_REVOCATION_COLLECTS) != (bulk_revocation->left > 0) ||
+        bulk_revocation->left > LIMIT_LIVE_GRANTS / LIMIT_BULK_REVOCATION_SCAN + 1)
+        return false;
+    if (bulk_revocation->way < BULK_REVOCATION_CHILDREN && bulk_revocation->after != 0)
+        return false;
+    return bulk_revocation->way == BULK_REVOCATION_WAITS ||
+           (first && bulk_revocation_way_fits(&bulk_revocation->filter, bulk_revocation->way));
+}
+
+/* Returns true if these can be the names that were recorded for this member of the filter. */
+static bool names_are_valid(const struct person_names *person, struct slice member)
+{
+    for (uint32_t i = 0; i < person->n; i++)
+        if (!lapse_is_ok(principal_validate(person->names[i], "name", NULL)))
+            return false;
+    return (person->n > 0) == (member.len > 0);
+}
+
+const char *bulk_revocations_read(struct store *store, struct slice bytes)
+{
+    struct bulk_revocations *bulk_revocations = &store->bulk_revocations;
+    struct disk_bulk_revocation bulk_revocation = {0};
+    if (!disk_bulk_revocation_read(bytes, &bulk_revocation) ||
+        !lapse_is_ok(filter_validate(&bulk_revocation.filter, NULL)) ||
+        !lapse_is_ok(principal_validate(bulk_revocation.by, "by", NULL)) ||
+        !lapse_is_ok(text_validate(bulk_revocation.reason, LIMIT_REASON, "reason", NULL)) ||
+        !names_are_valid(&bulk_revocation.person_names, bulk_revocation.filter.person) ||
+        !names_are_valid(&bulk_revocation.responsible_names, bulk_revocation.filter.responsible) ||
+        !grant_id_is_zero(bulk_revocation.filter.task_id)) /* that is done in one command */
+        return "bad sweep";
+    if (bulk_revocations->n == LIMIT_BULK_REVOCATIONS)
+        return "too many sweeps";
+    if (bulk_revocation.id == 0 || bulk_revocation.id > store->revision ||
+        (bulk_revocations->n > 0 && bulk_revocations->entries[bulk_revocations->n - 1].id >= bulk_revocation.id))
+        return "sweeps out of order";
+    if (!place_is_good(&bulk_revocation, bulk_revocations->n == 0))
+        return "a sweep that is in no place";
+    struct bulk_revocation_entry *entry = add_entry(store, &(struct bulk_revocation){
+                                                               .id = bulk_revocation.id,
+                                                               .filter = bulk_revocation.filter,
+                                                               .by = bulk_revocation.by,
+                                                               .reason = bulk_revocation.reason,
+                                                               .grants = bulk_revocation.grants,
+                                                           });
+    entry->person_names = intern_names(store, bulk_revocation.person_names);
+    entry->responsible_names = intern_names(store, bulk_revocation.responsible_names);
+    entry->way = bulk_revocation.way;
+    entry->left = bulk_revocation.left;
+    entry->after = bulk_revocation.after;
+    seal(store, entry);
+    return NULL;
+}
+
+void bulk_revocations_link(struct store *store)
+{
+    if (store->bulk_revocations.n > 0 && store->bulk_revocations.entries[0].way != BULK_REVOCATION_WAITS)
+        bulk_revocation_walk_resume(store, &store->bulk_revocations.entries[0], &store->bulk_revocations.walk);
+}

@@ -1,0 +1,244 @@
+/* Break-glass reviews: every break-glass grant has one, until somebody else has looked at what was done with it.
+ *
+ *   ACTIVATED --> open --+-- CLOSE_REVIEW --> gone (its verdict is in the event)
+ *                        '-- due --> overdue: its requester and subject are barred --> CLOSE_REVIEW --> gone
+ *
+ * A review has all that is needed to close it, since the grant may have left memory by then. Each request asks who is
+ * barred: so the overdue reviews stand in an index, in the order of their names. There are few, and at most
+ * LIMIT_REVIEWS (0.2 ms). */
+#include "proto/policy/review.h"
+#include "store/lookup/limits.h"
+#include "store/limits.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "proto/policy/policy.h"
+#include "store/changes/governance.h"
+
+struct barred {
+    const struct object *object;
+    struct slice requester, subject;
+};
+
+struct review_index {
+    struct barred *overdue;
+    uint32_t n, capacity;
+};
+
+/* --- the index ---------------------------------------------------------------------------------------------------- */
+
+static struct review_index *index_of(struct store *store)
+{
+    if (store->reviews == NULL)
+        store->reviews = mem_calloc(1, sizeof *store->reviews);
+    return store->reviews;
+}
+
+void reviews_free(struct store *store)
+{
+    if (store->reviews != NULL)
+        free(store->reviews->overdue);
+    free(store->reviews);
+    store->reviews = NULL;
+}
+
+/* The review that an object in the table holds; it was checked before it was put. */
+static void read_review(const struct object *object, struct review *review)
+{
+    const char *why = review_decode(object->value, review);
+    CHECK(why == NULL);
+}
+
+static uint32_t index_place(const struct review_index *index, struct slice name)
+{
+    uint32_t i = 0;
+    while (i < index->n && slice_compare(index->overdue[i].object->name, name) < 0)
+        i++;
+    return i;
+}
+
+static void on_put(struct store *store, const struct object *object)
+{
+    struct review review;
+    struct review_index *index = index_of(store);
+    read_review(object, &review);
+    if (!review.overdue)
+        return;
+    ARRAY_GROW(index->overdue, index->n, index->capacity);
+    uint32_t i = index_place(index, object->name);
+    memmove(&index->overdue[i + 1], &index->overdue[i], (index->n - i) * sizeof index->overdue[0]);
+    index->overdue[i] = (struct barred){object, review.requester, review.subject};
+    index->n++;
+}
+
+static void on_remove(struct store *store, const struct object *object)
+{
+    struct review_index *index = index_of(store);
+    uint32_t i = index_place(index, object->name);
+    if (i == index->n || index->overdue[i].object != object)
+        return;
+    index->n--;
+    memmove(&index->overdue[i], &index->overdue[i + 1], (index->n - i) * sizeof index->overdue[0]);
+}
+
+const struct object *reviews_bar(const struct store *store, struct slice principal)
+{
+    const struct review_index *index = store->reviews;
+    for (uint32_t i = 0; index != NULL && i < index->n; i++)
+        if (accounts_same(store, index->overdue[i].requester, principal) ||
+            accounts_same(store, index->overdue[i].subject, principal))
+            return index->overdue[i].object;
+    return NULL;
+}
+
+bool reviews_have_room(const struct store *store)
+{
+    return store->objects.kinds[OBJECT_REVIEW].n < LIMIT_REVIEWS;
+}
+
+/* Looks at all reviews (1 ms): only break-glass requests ask. */
+uint32_t reviews_of_requester(const struct store *store, struct slice principal)
+{
+    uint32_t n = 0;
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_REVIEW, i)) != NULL; i++) {
+        struct review review;
+        read_review(object, &review);
+        n += accounts_same(store, review.requester, principal);
+    }
+    return n;
+}
+
+/* --- from open to overdue ----------------------------------------------------------------------------------------- */
+
+static struct object object_of(struct apply *apply, struct review *review)
+{
+    review->revision = apply->store->revision + 1; /* of the event that tells it */
+    review_encode(review, &apply->store->scratch);
+    return (struct object){.kind = OBJECT_REVIEW,
+                           .name = review->name,
+                           .value = buf_slice(&apply->store->scratch),
+                           .due_ms = review->overdue || review->verdict != 0 ? 0 : review->due_ms};
+}
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct review review;
+    const char *why = review_decode(object->value, &review);
+    if (why != NULL)
+        return why;
+    bool good = slice_equal(review.name, object->name) && object->due_ms == (review.overdue ? 0 : review.due_ms);
+    good = good && review.verdict == 0 && review.comment.len == 0 && review.closed_by.len == 0 && review.closed_ms == 0;
+    good = good && review.revision > 0 && review.revision <= store->revision && review.opened_ms <= store->time_ms;
+    return good ? NULL : "a review that contradicts itself";
+}
+
+/* `text` has room for all of them. */
+static struct slice join_approvers(const struct grant *grant, char *text)
+{
+    size_t len = 0;
+    for (uint32_t i = 0; i < grant->n_approvals; i++) {
+        struct slice approver = grant->approvals[i].approver;
+        if (i > 0)
+            text[len++] = ' ';
+        memcpy(text + len, approver.data, approver.len);
+        len += approver.len;
+    }
+    return slice_of(text, len);
+}
+
+void reviews_open(struct apply *apply, uint32_t slot)
+{
+    struct grant grant;
+    char id[GRANT_ID_TEXT_SIZE], approvers[LIMIT_APPROVALS * (LIMIT_PRINCIPAL + 1)];
+    slot_read(apply->store, slot, &grant);
+    grant_id_format(grant.id, id);
+    int64_t within_ms = grant.review_within_ms > 0 ? grant.review_within_ms : LIMIT_REVIEW_MS_DEFAULT;
+    struct review review = {.name = slice_str(id),
+                            .subject = grant.subject,
+                            .requester = grant.requester,
+                            .responsible = grant.responsible,
+                            .resource = grant.resource,
+                            .justification = grant.justification,
+                            .policy = grant.policy,
+                            .rule = grant.rule,
+                            .reviewers = grant.reviewers,
+                            .opened_ms = apply->now_ms,
+                            .due_ms = apply->now_ms + within_ms,
+                            .approvers = join_approvers(&grant, approvers)};
+    const struct object object = object_of(apply, &review);
+    governance_put(apply, STORE_EVENT_REVIEW_OPENED, &object);
+}
+
+static void due(struct apply *apply, const struct object *object)
+{
+    struct review review;
+    read_review(object, &review);
+    review.overdue = true;
+    const struct object overdue = object_of(apply, &review);
+    governance_put(apply, STORE_EVENT_REVIEW_OVERDUE, &overdue);
+}
+
+const struct object_module review_module = {.check = check, .on_put = on_put, .on_remove = on_remove, .due = due};
+
+/* --- CLOSE_REVIEW ------------------------------------------------------------------------------------------------- */
+
+lapse_result reviews_validate(const struct command *command, struct lapse_error *error)
+{
+    if (command->count != REVIEW_JUSTIFIED && command->count != REVIEW_MISUSED)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "verdict is missing; give justified or misused");
+    if (command->text.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "comment is missing; say what you have found");
+    return lapse_ok();
+}
+
+/* Whether `who` is the grant's requester, its subject, its responsible person or one of its approvers. */
+static bool concerns(const struct store *store, const struct review *review, struct slice who)
+{
+    struct slice rest = review->approvers, one;
+    bool concerned = accounts_same(store, review->requester, who) || accounts_same(store, review->subject, who) ||
+                     (review->responsible.len > 0 && accounts_same(store, review->responsible, who));
+    while (!concerned && scope_next(&rest, &one))
+        concerned = accounts_same(store, one, who);
+    return concerned;
+}
+
+static lapse_result check_reviewer(struct apply *apply, const struct review *review)
+{
+    struct slice who = apply->command->principal;
+    struct login login;
+    struct principal reviewer = groups_of_caller(apply->store, who, apply->command->login, &login);
+    if (concerns(apply->store, review, who))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "whoever requested, had or approved a grant doesn't review it; ask another approver%s%.*s",
+                          review->reviewers.len > 0 ? ", one of " : "", SHOWN(review->reviewers));
+    if (!principal_is_in_any(review->reviewers, &reviewer))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED, "it is reviewed by one of %.*s; ask one of them",
+                          SHOWN(review->reviewers));
+    return lapse_ok();
+}
+
+lapse_result reviews_apply(struct apply *apply)
+{
+    struct store *store = apply->store;
+    const struct command *command = apply->command;
+    char id[GRANT_ID_TEXT_SIZE];
+    struct review review;
+    grant_id_format(command->grant, id);
+    const struct object *object = object_find(&store->objects, OBJECT_REVIEW, slice_str(id));
+    if (object == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "no review of grant %s is open; look at the list of open reviews", id);
+    read_review(object, &review);
+    lapse_result result = check_reviewer(apply, &review);
+    if (!apply_acts(apply, result))
+        return result;
+    review.verdict = command->count;
+    review.comment = command->text;
+    review.closed_by = command->principal;
+    review.closed_ms = apply->now_ms;
+    const struct object closed = object_of(apply, &review);
+    governance_remove(apply, STORE_EVENT_REVIEW_CLOSED, OBJECT_REVIEW, object->name, &closed);
+    return lapse_ok();
+}

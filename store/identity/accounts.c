@@ -1,0 +1,580 @@
+/* Accounts: which person an account at an issuer belongs to (docs/decisions/0052-accounts.md).
+ *
+ *   LOG_IN, its name is nobody's ----------------.
+ *   ADD_ACCOUNT by an operator ------------------+--> bound --LOG_IN, RENEW_LOGIN--> bound: name and groups of today
+ *   ADD_ACCOUNT with a certificate: a key        |      '--REMOVE_ACCOUNT, FREE_NAME--> nobody's
+ *      '--LOG_IN with that key in time ----------'
+ *
+ * The name that a provider gives a person counts once, for a new account, and only if nothing here is for that name. */
+#include "proto/policy/account.h"
+#include "store/lookup/limits.h"
+#include "store/limits.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/text.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "proto/policy/policy.h"
+#include "store/lookup/accounts_index.h"
+#include "store/lookup/eligibility_index.h"
+#include "store/lifecycle/leavers.h"
+
+static struct account read_account(const struct object *object)
+{
+    struct account account;
+    lapse_result result = account_decode(object->value, true, &account, NULL);
+    CHECK(lapse_is_ok(result));
+    return account;
+}
+
+static const struct object *find(const struct store *store, struct slice issuer, struct slice id)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    return object_find(&store->objects, OBJECT_ACCOUNT, account_name(issuer, id, name));
+}
+
+static const struct object *find_expected(const struct store *store, struct slice key)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    return object_find(&store->objects, OBJECT_ACCOUNT, account_expected_name(key, name));
+}
+
+/* --- asking ------------------------------------------------------------------------------------------------------- */
+
+bool store_account_of(const struct store *store, struct slice person, struct account *latest)
+{
+    const struct object *object = NULL;
+    bool found = false;
+    while ((object = accounts_index_next(store, person, object)) != NULL) {
+        struct account account = read_account(object);
+        if (account.confirmed_ms > (found ? latest->confirmed_ms : 0)) {
+            *latest = account;
+            found = true;
+        }
+    }
+    return found;
+}
+
+bool accounts_by(const struct store *store, struct slice issuer)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    struct slice start = account_name(issuer, (struct slice){0}, name);
+    const struct object *object =
+        object_at(&store->objects, OBJECT_ACCOUNT, object_lower_bound(&store->objects, OBJECT_ACCOUNT, start));
+    return object != NULL && slice_starts_with(object->name, start);
+}
+
+struct slice accounts_person(const struct store *store, struct slice principal)
+{
+    const struct object *object = store->other_names == 0 || principal.len > LIMIT_PRINCIPAL
+                                      ? NULL
+                                      : find(store, slice_str(CERTIFICATE_ISSUER), principal);
+    return object == NULL ? principal : read_account(object).person;
+}
+
+bool accounts_same(const struct store *store, struct slice a, struct slice b)
+{
+    return slice_equal(a, b) || slice_equal(accounts_person(store, a), accounts_person(store, b));
+}
+
+static bool is_certificate(const struct object *object)
+{
+    const struct account account = read_account(object);
+    return account_is_certificate(&account);
+}
+
+bool accounts_next_name(const struct store *store, struct slice person, const struct object **at, struct slice *name)
+{
+    while ((*at = accounts_index_next(store, person, *at)) != NULL && !is_certificate(*at))
+        ;
+    *name = *at == NULL ? (struct slice){0} : read_account(*at).id;
+    return *at != NULL;
+}
+
+struct person_names accounts_names(const struct store *store, struct slice principal)
+{
+    struct person_names person = {.names = {accounts_person(store, principal)}, .n = principal.len > 0};
+    const struct object *at = NULL;
+    while (store->other_names > 0 && person.n < ARRAY_LEN(person.names) &&
+           accounts_next_name(store, person.names[0], &at, &person.names[person.n]))
+        person.n++;
+    return person;
+}
+
+/* Whether the issuer's document told people apart by `sub` when this account was last confirmed. */
+static bool is_known_by_sub(const struct account *account)
+{
+    return account->sub.len == 0 && account->confirmed_ms != 0;
+}
+
+/* The issuer's document may name another claim by now: then the token's `sub` leads from the old id to the new one. An
+ * id that merely equals somebody's `sub` doesn't. */
+bool store_account_by(const struct store *store, const struct login *login, struct account *account)
+{
+    const struct object *object = find(store, login->issuer, login->issuer_subject);
+    if (object != NULL) {
+        *account = read_account(object);
+        if (login->sub.len == 0 || !is_known_by_sub(account))
+            return true;
+    }
+    object = login->sub.len == 0 ? NULL : find(store, login->issuer, login->sub);
+    if (object == NULL)
+        return false;
+    *account = read_account(object);
+    return is_known_by_sub(account);
+}
+
+/* --- whose a name is ---------------------------------------------------------------------------------------------- */
+
+struct search {
+    struct slice name;
+    bool found;
+};
+
+/* "user:*" and "*" are for everybody, whatever their names. */
+static void look(void *arg, struct slice pattern)
+{
+    struct search *search = arg;
+    bool everybody = pattern.data[pattern.len - 1] == '*' &&
+                     slice_starts_with(slice_str("user:"), slice_of(pattern.data, pattern.len - 1));
+    search->found = search->found || (!everybody && principal_matches(pattern, search->name));
+}
+
+static void look_at_eligibility(void *arg, const struct object *object, const struct eligibility *eligibility)
+{
+    (void)object;
+    look(arg, eligibility->member);
+}
+
+/* The role requester by a prefix is harmless: others still have to approve. */
+static bool has_roles(const struct store *store, struct slice name)
+{
+    return roles_bound(&store->roles, name) != 0 ||
+           (roles_by_choice(&store->roles, name, strlen("user:")) & ~(uint32_t)ROLE_REQUESTER) != 0;
+}
+
+/* Whether something here is for the person with this name. Then a new account doesn't get the name just by claiming
+ * it. */
+static bool is_somebodys(const struct store *store, struct slice name)
+{
+    struct search search = {.name = name};
+    if (accounts_index_next(store, name, NULL) != NULL || !slice_equal(accounts_person(store, name), name) ||
+        has_roles(store, name) || index_find(store, INDEX_SUBJECT, name) != NULL ||
+        index_find(store, INDEX_APPROVER, name) != NULL || requesters_find(store, name) != NULL)
+        return true;
+    eligibility_each_of(store, name, look_at_eligibility, &search);
+    if (!search.found)
+        policies_each_person(store, look, &search);
+    return search.found;
+}
+
+/* --- what the issuer says ----------------------------------------------------------------------------------------- */
+
+static lapse_result check_room(struct apply *apply, struct slice person)
+{
+    if (accounts_remove_all(apply, person, false) >= LIMIT_ACCOUNTS_PER_PERSON)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%.*s has %u accounts, which is the limit: an operator removes those that aren't used (lapse "
+                          "account remove)",
+                          SHOWN(person), LIMIT_ACCOUNTS_PER_PERSON);
+    if (apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                      "%u accounts of people are known, which is the limit; remove those of who has left",
+                      LIMIT_ACCOUNTS);
+}
+
+/* One issuer may have as many accounts as places are left free for the others, and no more. */
+static lapse_result check_share(struct apply *apply, struct slice issuer)
+{
+    /* An account's name begins with its issuer's, so the accounts of one issuer lie together. */
+    char name[ACCOUNT_NAME_SIZE];
+    uint32_t n = store_objects_count(apply->store, OBJECT_ACCOUNT, account_name(issuer, (struct slice){0}, name));
+    if (n + apply->store->objects.kinds[OBJECT_ACCOUNT].n < LIMIT_ACCOUNTS)
+        return lapse_ok();
+    return lapse_fail(
+        apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+        "%u people are known by %.*s, which is the limit beside the others: an operator removes those who "
+        "have left (lapse account remove)",
+        n, SHOWN(issuer));
+}
+
+static lapse_result identify_new(struct apply *apply, const struct login *login, struct account *account)
+{
+    const char *why = is_somebodys(apply->store, login->subject) ? "is somebody here already"
+                      : text_imitates(login->subject)            ? "can be taken for another name"
+                                                                 : NULL;
+    if (why != NULL)
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "%.*s %s: if that is you, ask an operator for `lapse account add`, or show your certificate, `lapse login "
+            "--with-certificate`; your account at %.*s is %.*s",
+            SHOWN(login->subject), why, SHOWN(login->issuer), SHOWN(login->issuer_subject));
+    *account = (struct account){.person = login->subject, .origin = ACCOUNT_CAME_FIRST, .bound_by = login->subject};
+    return check_share(apply, login->issuer);
+}
+
+lapse_result accounts_identify(struct apply *apply, const struct login *login, struct account *account)
+{
+    const struct object *object = find_expected(apply->store, login->key);
+    struct account expected;
+    bool known = store_account_by(apply->store, login, account);
+    if (!known && find(apply->store, login->issuer, login->issuer_subject) != NULL)
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "your id at %.*s is another account's sub: an operator must look at person.id in the issuer's "
+            "document",
+            SHOWN(login->issuer));
+    if (object == NULL)
+        return known ? lapse_ok() : identify_new(apply, login, account);
+    expected = read_account(object);
+    if (known && !slice_equal(account->person, expected.person))
+        return lapse_fail(
+            apply_error(apply), LAPSE_PERMISSION_DENIED,
+            "this account is %.*s here, and your certificate says %.*s: log in with another account, or ask "
+            "an operator (lapse account)",
+            SHOWN(account->person), SHOWN(expected.person));
+    if (!known)
+        *account =
+            (struct account){.person = expected.person, .origin = ACCOUNT_BY_CERTIFICATE, .bound_by = expected.person};
+    return lapse_ok();
+}
+
+static struct object encode(struct store *store, const struct account *account)
+{
+    buf_clear(&store->scratch);
+    lapse_result encoded = account_encode(account, &store->scratch);
+    CHECK(lapse_is_ok(encoded));
+    return (struct object){OBJECT_ACCOUNT, account->name, buf_slice(&store->scratch), account->until_ms};
+}
+
+/* An account has its person's groups. Another name decides, too, whose eligibility is their own doing. */
+static void tell_movers(struct apply *apply, const struct account *account)
+{
+    movers_lost(apply, account->person);
+    if (account_is_certificate(account))
+        movers_lost(apply, account->id);
+}
+
+static bool has_groups_of(const struct account *account, const struct login *login)
+{
+    uint32_t i = 0;
+    while (i < account->n_groups && i < login->n_groups && slice_equal(account->groups[i], login->groups[i]))
+        i++;
+    return account->confirmed_ms > 0 && i == account->n_groups && i == login->n_groups;
+}
+
+/* With an event: the account belongs to somebody else now, or is new. */
+static void bind(struct apply *apply, struct account *account)
+{
+    tell_movers(apply, account);
+    account->since_ms = account->since_ms != 0 ? account->since_ms : apply->now_ms;
+    account->revision = apply->store->revision + 1;
+    const struct object object = encode(apply->store, account);
+    governance_put(apply, STORE_EVENT_ACCOUNT_BOUND, &object);
+    if (account_is_certificate(account))
+        locks_update_names(apply, account->person);
+}
+
+static struct slice copy(struct slice text, char room[LIMIT_PRINCIPAL])
+{
+    return slice_of(text.len == 0 ? room : memcpy(room, text.data, text.len), text.len);
+}
+
+static void forget(struct apply *apply, const struct object *object)
+{
+    if (object == NULL)
+        return;
+    const struct account account = read_account(object);
+    char person_buf[LIMIT_PRINCIPAL], id_buf[LIMIT_PRINCIPAL];
+    const struct slice person = copy(account.person, person_buf), id = copy(account.id, id_buf);
+    const bool is_name = account_is_certificate(&account);
+    tell_movers(apply, &account);
+    governance_remove(apply, STORE_EVENT_ACCOUNT_REMOVED, OBJECT_ACCOUNT, object->name, NULL);
+    locks_update_leaver(apply, person); /* The name of a retired person is free without accounts. */
+    if (is_name) {
+        locks_update_names(apply, person);
+        locks_update_names(apply, id);
+        locks_update_leaver(apply, id);
+    }
+}
+
+void accounts_confirm(struct apply *apply, const struct login *login, struct account *account)
+{
+    struct store *store = apply->store;
+    char name[ACCOUNT_NAME_SIZE];
+    const struct object *was =
+        account->name.len > 0 ? object_find(&store->objects, OBJECT_ACCOUNT, account->name) : NULL;
+    if (!has_groups_of(account, login))
+        movers_lost(apply, account->person);
+    account->name = account_name(login->issuer, login->issuer_subject, name);
+    account->issuer = login->issuer;
+    account->id = login->issuer_subject;
+    account->called = login->subject;
+    account->sub = login->sub;
+    memcpy(account->groups, login->groups, sizeof account->groups);
+    account->n_groups = login->n_groups;
+    account->n_left_groups = 0;
+    account->confirmed_ms = apply->now_ms;
+    if (was != NULL && slice_equal(was->name, account->name)) {
+        const struct object object = encode(store, account);
+        governance_touch(store, &object);
+    } else {
+        bind(apply, account);
+        forget(apply, was);
+    }
+    forget(apply, find_expected(store, login->key));
+}
+
+struct slice accounts_leave_group(struct apply *apply, struct slice name, struct slice group)
+{
+    const struct object *object = object_find(&apply->store->objects, OBJECT_ACCOUNT, name);
+    if (object == NULL)
+        return (struct slice){0};
+    struct account account = read_account(object);
+    /* A login has the groups of its own last renewal, which may be older than the account's. */
+    bool had_login = logins_leave_group(apply, &account, group);
+    if (!groups_take(account.groups, &account.n_groups, group) && !had_login)
+        return (struct slice){0};
+    (void)groups_take(account.left_groups, &account.n_left_groups, group);
+    if (account.n_groups + account.n_left_groups < LIMIT_LOGIN_GROUPS)
+        account.left_groups[account.n_left_groups++] = group;
+    const struct object changed = encode(apply->store, &account);
+    governance_put(apply, STORE_EVENT_GROUP_LEFT, &changed);
+    return read_account(object_find(&apply->store->objects, OBJECT_ACCOUNT, name)).person;
+}
+
+/* --- ADD_ACCOUNT, REMOVE_ACCOUNT ---------------------------------------------------------------------------------- */
+
+lapse_result accounts_validate(const struct command *command, struct lapse_error *error)
+{
+    struct account account;
+    if (command->type == COMMAND_ADD_ACCOUNT)
+        return account_decode(command->value, false, &account, error);
+    if (command->name.len == 0)
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "name is missing; the list of accounts has it");
+    return printable_validate(command->name, LIMIT_OBJECT_NAME, "name", error);
+}
+
+/* A name leads to its person in one step: who has accounts can't be another name of somebody. */
+static lapse_result check_names(struct apply *apply, const struct account *account)
+{
+    struct slice person = accounts_person(apply->store, account->person);
+    if (!slice_equal(person, account->person))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "%.*s is %.*s here: name that one",
+                          SHOWN(account->person), SHOWN(person));
+    if (account_is_certificate(account) && accounts_index_next(apply->store, account->id, NULL) != NULL)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "%.*s has accounts of their own (lapse account list): remove these first",
+                          SHOWN(account->id));
+    if (!account_is_certificate(account))
+        return lapse_ok();
+    /* A lock on either name would extend to the other one, without a barrier, and could lock out the last operator. */
+    lapse_result result = locks_permit(apply, account->person, (struct slice){0});
+    return lapse_is_ok(result) ? locks_permit(apply, account->id, (struct slice){0}) : result;
+}
+
+static lapse_result check_added(struct apply *apply, const struct account *account)
+{
+    const struct object *object = find(apply->store, account->issuer, account->id);
+    lapse_result result = check_names(apply, account);
+    if (!lapse_is_ok(result))
+        return result;
+    if (!account_is_certificate(account) && object_find(&apply->store->objects, OBJECT_ISSUER, account->issuer) == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
+                          SHOWN(account->issuer));
+    if (object == NULL) {
+        result = leavers_permit_account(apply, account->issuer, account->id);
+        return lapse_is_ok(result) ? check_room(apply, account->person) : result;
+    }
+    struct slice person = read_account(object).person;
+    if (slice_equal(person, account->person))
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this account is %.*s already", SHOWN(person));
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "this account is %.*s; if that was wrong, remove it first (lapse account remove)", SHOWN(person));
+}
+
+static lapse_result add(struct apply *apply, struct account *account)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    lapse_result result = apply_permit(apply);
+    if (lapse_is_ok(result))
+        result = check_added(apply, account);
+    if (!apply_acts(apply, result))
+        return result;
+    if (account_is_certificate(account))
+        groups_arrive(apply, account->id);
+    account->name = account_name(account->issuer, account->id, name);
+    account->origin = ACCOUNT_ADDED;
+    account->bound_by = apply->command->principal;
+    bind(apply, account);
+    return lapse_ok();
+}
+
+/* A certificate that isn't a login's comes from the cluster's authority, not from a provider. */
+static lapse_result check_expected(struct apply *apply, const struct account *account)
+{
+    const struct command *command = apply->command;
+    if (!slice_equal(account->person, command->principal))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "only who holds the certificate of %.*s may expect an account for them",
+                          SHOWN(account->person));
+    if (command->login.len > 0)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "this is a login's certificate: it takes the one that your cluster's authority has signed "
+                          "(--cert and --key)");
+    if (account->until_ms <= apply->now_ms || account->until_ms > apply->now_ms + LIMIT_ACCOUNT_EXPECTED_MS)
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "until_ms: within %lld minutes",
+                          (long long)(LIMIT_ACCOUNT_EXPECTED_MS / 60000));
+    if (find_expected(apply->store, account->key) != NULL)
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this key is expected already; make a new key");
+    lapse_result result = locks_permit(apply, command->principal, (struct slice){0});
+    if (lapse_is_ok(result))
+        result = check_names(apply, account);
+    return lapse_is_ok(result) ? check_room(apply, account->person) : result;
+}
+
+/* A person can expect one account at a time: a new request replaces the one before. */
+static void forget_expected_of(struct apply *apply, struct slice person)
+{
+    const struct object *object = NULL;
+    while ((object = accounts_index_next(apply->store, person, object)) != NULL)
+        if (read_account(object).key.len > 0) {
+            forget(apply, object);
+            return;
+        }
+}
+
+static lapse_result expect(struct apply *apply, struct account *account)
+{
+    char name[ACCOUNT_NAME_SIZE];
+    account->until_ms = cluster_time_of_caller(apply, account->until_ms);
+    lapse_result result = check_expected(apply, account);
+    if (!apply_acts(apply, result))
+        return result;
+    forget_expected_of(apply, account->person);
+    account->name = account_expected_name(account->key, name);
+    account->origin = ACCOUNT_BY_CERTIFICATE;
+    account->bound_by = account->person;
+    bind(apply, account);
+    return lapse_ok();
+}
+
+/* The logins last: callers are told of the barrier that the command's last event opens. */
+static void remove_with_logins(struct apply *apply, const struct object *object)
+{
+    struct account account = read_account(object);
+    struct slice name = apply->command->name;
+    char person[LIMIT_PRINCIPAL], sub[LIMIT_PRINCIPAL];
+    account.person = copy(account.person, person);
+    account.sub = copy(account.sub, sub);
+    account.issuer = slice_of(name.data, account.issuer.len);
+    account.id = slice_of(name.data + name.len - account.id.len, account.id.len);
+    forget(apply, object);
+    logins_end_account(apply, &account);
+}
+
+/* An operator with two names that count as two people could approve for themselves. And a leaver's other name is
+ * shut out only as long as it is theirs. */
+lapse_result accounts_permit_apart(struct apply *apply, struct slice person)
+{
+    const struct object *at = NULL;
+    struct slice name;
+    struct leaver leaver = {0};
+    if (!accounts_next_name(apply->store, person, &at, &name))
+        return lapse_ok();
+    const struct object *bar = locks_of_principal(apply->store, person, apply->now_ms);
+    if (bar != NULL && bar->kind == OBJECT_LEAVER && leaver_read(bar->value, &leaver) && leaver.state != LEAVER_RETIRED)
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "%.*s is disabled, and their certificate %.*s would get in again: offboard them first (lapse offboard)",
+            SHOWN(person), SHOWN(name));
+    if (!accounts_same(apply->store, apply->command->principal, person))
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                      "%.*s and %.*s are one person, you: whether that is over, another operator says", SHOWN(person),
+                      SHOWN(name));
+}
+
+/* Nobody removes the account they are logged in by: they could not come back, and after the last operator nobody
+ * could. */
+static lapse_result check_removed(struct apply *apply, const struct account *account)
+{
+    const struct command *command = apply->command;
+    struct login login;
+    if (account_is_certificate(account))
+        return accounts_permit_apart(apply, account->person);
+    if (!store_login_of_caller(apply->store, command->principal, command->login, &login) ||
+        !login_is_by(&login, account))
+        return lapse_ok();
+    return lapse_fail(
+        apply_error(apply), LAPSE_FAILED_PRECONDITION,
+        "you are logged in by this account: log in by another one first (lapse login --issuer), call with a "
+        "certificate, or let another operator do it");
+}
+
+static lapse_result remove_one(struct apply *apply)
+{
+    const struct object *object = object_find(&apply->store->objects, OBJECT_ACCOUNT, apply->command->name);
+    if (object == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no such account; look at `lapse account list`");
+    const struct account account = read_account(object);
+    lapse_result result = check_removed(apply, &account);
+    if (apply_acts(apply, result))
+        remove_with_logins(apply, object);
+    return result;
+}
+
+lapse_result accounts_apply(struct apply *apply)
+{
+    struct account account;
+    if (apply->command->type == COMMAND_REMOVE_ACCOUNT)
+        return remove_one(apply);
+    lapse_result result = account_decode(apply->command->value, false, &account, apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    return account.key.len > 0 ? expect(apply, &account) : add(apply, &account);
+}
+
+uint32_t accounts_remove_all(struct apply *apply, struct slice person, bool may)
+{
+    const struct object *object = NULL, *next;
+    uint32_t n = 0;
+    for (next = accounts_index_next(apply->store, person, NULL); (object = next) != NULL; n++) {
+        next = accounts_index_next(apply->store, person, object);
+        if (may)
+            forget(apply, object);
+    }
+    return n;
+}
+
+/* --- the module --------------------------------------------------------------------------------------------------- */
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct account account;
+    if (!lapse_is_ok(account_decode(object->value, true, &account, NULL)) || !slice_equal(account.name, object->name))
+        return "bad account";
+    return account.until_ms == object->due_ms && account.revision <= store->revision &&
+                   account.since_ms <= store->time_ms && account.confirmed_ms <= store->time_ms
+               ? NULL
+               : "an account that can't be";
+}
+
+static void on_put(struct store *store, const struct object *object)
+{
+    const struct account account = read_account(object);
+    store->other_names += account_is_certificate(&account);
+    accounts_index_add(store, object, account.person);
+}
+
+static void on_remove(struct store *store, const struct object *object)
+{
+    const struct account account = read_account(object);
+    store->other_names -= account_is_certificate(&account);
+    accounts_index_remove(store, object, account.person);
+}
+
+const struct object_module account_module = {.check = check, .on_put = on_put, .on_remove = on_remove, .due = forget};

@@ -1,0 +1,165 @@
+/* Issuers in the store: their documents as bytes. Nodes verify the issuers' tokens. */
+#include "proto/policy/issuer.h"
+
+#include "base/check.h"
+#include "proto/grant/identifiers.h"
+#include "store/lifecycle/leavers.h"
+
+lapse_result issuers_validate(const struct command *command, struct lapse_error *error)
+{
+    struct issuer *issuer;
+    if (command->type == COMMAND_REMOVE_ISSUER)
+        return object_name_validate(command->name, "issuer", error);
+    lapse_result result = issuer_decode(command->value, &issuer, error);
+    if (!lapse_is_ok(result))
+        return result;
+    if (issuer->version != 0 || issuer->applied_by.len > 0 || issuer->applied_ms != 0 || issuer->revision != 0 ||
+        issuer->removed.len > 0)
+        result = lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                            "issuer: version, applied_by, applied_ms, revision and removed are the cluster's; leave "
+                            "them out");
+    issuer_free(issuer);
+    return result;
+}
+
+static const struct object *find(const struct store *store, struct slice name)
+{
+    return object_find(&store->objects, OBJECT_ISSUER, name);
+}
+
+uint64_t issuers_version(const struct object *object)
+{
+    struct issuer *issuer;
+    if (object == NULL)
+        return 0;
+    lapse_result result = issuer_decode(object->value, &issuer, NULL);
+    CHECK(lapse_is_ok(result));
+    uint64_t version = issuer->version;
+    issuer_free(issuer);
+    return version;
+}
+
+/* People's accounts are identified by what this provider says. The same ids at another provider would be other people.
+ * After a change of the claim that has the id, only a token can tell which account it belongs to, by its `sub`
+ * (store_account_by()). */
+static lapse_result check_accounts(struct apply *apply, const struct object *was, const struct issuer *issuer)
+{
+    struct issuer *before;
+    if (was == NULL || !accounts_by(apply->store, issuer->name))
+        return lapse_ok();
+    lapse_result result = issuer_decode(was->value, &before, apply_error(apply));
+    CHECK(lapse_is_ok(result));
+    if (!slice_equal(before->url, issuer->url) || !issuer_names_people(issuer))
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                            "people have accounts at %.*s: give the other provider a name of its own here, then "
+                            "`lapse account move`",
+                            SHOWN(before->url));
+    else if (issuer_id_claim(before).len > 0 && !slice_equal(issuer_id_claim(before), issuer_id_claim(issuer)))
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                            "people's accounts are known by the claim %.*s: leave person.id as it was, or make another "
+                            "issuer of it, then `lapse account move`",
+                            SHOWN(before->person.id));
+    issuer_free(before);
+    return result;
+}
+
+static lapse_result check_put(struct apply *apply, const struct issuer *issuer)
+{
+    const struct object *was = find(apply->store, issuer->name);
+    uint64_t expected = apply->command->revision, version = expected == 0 ? 0 : issuers_version(was);
+    if (expected != version)
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "the issuer has version %llu, not %llu (0: there is none); look at what has changed and put it "
+            "again",
+            (unsigned long long)version, (unsigned long long)expected);
+    if (was == NULL && apply->store->objects.kinds[OBJECT_ISSUER].n == LIMIT_ISSUERS)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "there are %u issuers, which is the limit; remove one", LIMIT_ISSUERS);
+    return check_accounts(apply, was, issuer);
+}
+
+/* The object's value lies in store->scratch. INVALID_ARGUMENT: the issuer is too long. */
+static lapse_result object_of(struct apply *apply, const struct issuer *issuer, struct object *object)
+{
+    struct buf *scratch = &apply->store->scratch;
+    buf_clear(scratch);
+    if (!lapse_is_ok(issuer_encode(issuer, scratch)) || scratch->len > LIMIT_OBJECT_BYTES)
+        return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
+                          "issuer has more than %u bytes; shorten its rules", LIMIT_OBJECT_BYTES);
+    *object = (struct object){OBJECT_ISSUER, issuer->name, buf_slice(scratch), 0};
+    return lapse_ok();
+}
+
+static lapse_result put(struct apply *apply)
+{
+    struct issuer *issuer;
+    struct object object;
+    lapse_result result = issuer_decode(apply->command->value, &issuer, apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    result = check_put(apply, issuer);
+    issuer->version = issuer->revision = apply->store->revision + 1;
+    issuer->applied_by = apply->command->principal;
+    issuer->applied_ms = apply->now_ms;
+    if (lapse_is_ok(result))
+        result = object_of(apply, issuer, &object);
+    if (apply_acts(apply, result))
+        governance_put(apply, STORE_EVENT_ISSUER_PUT, &object);
+    issuer_free(issuer);
+    return result;
+}
+
+static lapse_result remove_one(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    const struct object *was = find(apply->store, command->name);
+    struct issuer *issuer;
+    struct object last;
+    if (was == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
+                          SHOWN(command->name));
+    if (accounts_by(apply->store, command->name))
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "people are known by their accounts at %.*s: move these to another issuer (lapse account move), or "
+            "remove them, too (lapse issuer remove --accounts)",
+            SHOWN(command->name));
+    if (scim_senders_of(apply->store, command->name))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "a SCIM sender speaks for %.*s: remove it first (lapse scim remove)", SHOWN(command->name));
+    if (logins_by(apply->store, command->name))
+        return lapse_fail(
+            apply_error(apply), LAPSE_FAILED_PRECONDITION,
+            "people or workloads are logged in by %.*s; log them out first (lapse logout --issuer), or wait until "
+            "their logins end",
+            SHOWN(command->name));
+    if (!apply_acts(apply, lapse_ok()))
+        return lapse_ok();
+    lapse_result result = issuer_decode(was->value, &issuer, apply_error(apply));
+    CHECK(lapse_is_ok(result));
+    issuer->removed = command->text;
+    result = object_of(apply, issuer, &last);
+    governance_remove(apply, STORE_EVENT_ISSUER_REMOVED, OBJECT_ISSUER, was->name, lapse_is_ok(result) ? &last : NULL);
+    issuer_free(issuer);
+    return lapse_ok();
+}
+
+lapse_result issuers_apply(struct apply *apply)
+{
+    return apply->command->type == COMMAND_PUT_ISSUER ? put(apply) : remove_one(apply);
+}
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct issuer *issuer;
+    if (!lapse_is_ok(issuer_decode(object->value, &issuer, NULL)))
+        return "bad issuer";
+    bool good = slice_equal(issuer->name, object->name) && object->due_ms == 0 && issuer->removed.len == 0 &&
+                issuer->version > 0 && issuer->version == issuer->revision && issuer->revision <= store->revision &&
+                issuer->applied_by.len > 0 && issuer->applied_ms <= store->time_ms;
+    issuer_free(issuer);
+    return good ? NULL : "an issuer that was never put";
+}
+
+const struct object_module issuer_module = {.check = check};

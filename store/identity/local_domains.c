@@ -1,0 +1,195 @@
+/* Own domains: the domains whose people are the cluster's own (proto/grant/principal.h).
+ *
+ * A node gives names their one form before it writes a command, by the list that it knows. The command says which list
+ * that was (`names`); one made by an older list is refused, and made again. A domain becomes an own one only while
+ * nothing here names anybody under it: so no name that is kept ever changes its meaning. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "proto/grant/principal.h"
+#include "proto/policy/names.h"
+#include "store/changes/governance.h"
+
+lapse_result domains_validate(const struct command *command, struct lapse_error *error)
+{
+    if (command->count > 1)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "count must be 0 or 1");
+    return domain_validate(command->name, error);
+}
+
+/* --- who is named under a domain
+ * ------------------------------------------------------------------------------------ */
+
+struct search {
+    const struct store *store;
+    struct slice domain;
+    uint8_t *seen; /* a bit for each string that was looked at */
+    char found[LIMIT_PRINCIPAL + 1];
+};
+
+static bool is_found(const struct search *search)
+{
+    return search->found[0] != '\0';
+}
+
+static lapse_result look(void *arg, struct slice *name, const char *field, struct lapse_error *error)
+{
+    struct search *search = arg;
+    (void)field;
+    (void)error;
+    if (principal_is_under(*name, search->domain))
+        CHECK(slice_to_cstr(*name, search->found, sizeof search->found));
+    return lapse_ok();
+}
+
+/* Names repeat: each is looked at once. */
+static void look_at_string(struct search *search, string_id id)
+{
+    struct slice name = store_string(search->store, id);
+    uint8_t bit = (uint8_t)(1u << id % 8);
+    if (id == 0 || (search->seen[id / 8] & bit) != 0)
+        return;
+    search->seen[id / 8] |= bit;
+    (void)look(search, &name, NULL, NULL);
+}
+
+static void look_at_grants(struct search *search)
+{
+    const struct store *store = search->store;
+    search->seen = mem_calloc((size_t)store->strings.n_chunks * STRING_CHUNK_UNITS / 8 + 1, 1);
+    for (uint32_t slot = 1; slot < store->records.n_items && !is_found(search); slot++) {
+        const struct record *record = store_record(store, slot);
+        if (record->state == GRANT_NONE)
+            continue;
+        look_at_string(search, record->subject);
+        look_at_string(search, record->requester);
+        struct slice responsible = slot_responsible(store, slot);
+        if (responsible.len > 0)
+            (void)look(search, &responsible, NULL, NULL);
+        for (uint32_t i = 0; i < record->n_approvals; i++)
+            look_at_string(search, approval_at(store, slot, i).approver);
+    }
+    free(search->seen);
+}
+
+static void look_at_objects(struct search *search)
+{
+    const struct object *object;
+    for (int kind = OBJECT_POLICY; kind < OBJECT_KINDS; kind++)
+        for (uint32_t i = 0; (object = object_at(&search->store->objects, (enum object_kind)kind, i)) != NULL; i++) {
+            lapse_result result = object_each_name(object->kind, object->value, true, look, search, NULL, NULL);
+            CHECK(lapse_is_ok(result));
+        }
+}
+
+static void look_at_roles(struct search *search)
+{
+    struct role_binding binding;
+    for (uint32_t i = 0; store_role_at(search->store, i, &binding); i++)
+        (void)look(search, &binding.member, NULL, NULL);
+}
+
+static lapse_result check_unnamed(struct apply *apply, struct slice domain)
+{
+    struct search search = {.store = apply->store, .domain = domain};
+    look_at_roles(&search);
+    look_at_objects(&search);
+    if (!is_found(&search))
+        look_at_grants(&search);
+    if (!is_found(&search))
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "%.200s is named in roles, policies, locks or grants: end or remove that first (grants leave an "
+                      "hour after their end)",
+                      search.found);
+}
+
+/* --- the list ----------------------------------------------------------------------------------------------------- */
+
+/* Where `domain` stands in the list, or would stand; true when it is there. */
+static bool find(const struct own_domains *own, struct slice domain, size_t *at)
+{
+    struct slice rest = own_domains_list(own), one;
+    *at = 0;
+    while (scope_next(&rest, &one)) {
+        *at = (size_t)((const char *)one.data - own->text);
+        int order = slice_compare(one, domain);
+        if (order >= 0)
+            return order == 0;
+        *at = own->len;
+    }
+    return false;
+}
+
+static uint32_t count(const struct own_domains *own)
+{
+    struct slice rest = own_domains_list(own), one;
+    uint32_t n = 0;
+    while (scope_next(&rest, &one))
+        n++;
+    return n;
+}
+
+/* Followed by a space, or at the end of the list with a space before it. */
+static void insert(struct own_domains *own, size_t at, struct slice domain)
+{
+    size_t space = own->len > 0;
+    bool last = at == own->len;
+    memmove(own->text + at + domain.len + space, own->text + at, own->len - at);
+    if (space)
+        own->text[last ? at : at + domain.len] = ' ';
+    memcpy(own->text + at + (last ? space : 0), domain.data, domain.len);
+    own->len += domain.len + space;
+}
+
+static void take_out(struct own_domains *own, size_t at, size_t len)
+{
+    size_t end = at + len;
+    if (end < own->len)
+        end++;
+    else if (at > 0)
+        at--;
+    memmove(own->text + at, own->text + end, own->len - end);
+    own->len -= end - at;
+}
+
+void domains_begin(struct store *store, struct slice domain)
+{
+    if (domain.len == 0)
+        return;
+    insert(&store->own_domains, 0, domain);
+    store->own_domains.revision = store->revision + 1;
+}
+
+static lapse_result check(struct apply *apply, bool is_there)
+{
+    const struct command *command = apply->command;
+    if (command->count == 0)
+        return is_there ? lapse_ok()
+                        : lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                                     "this is no own domain of the cluster; `lapse cluster domains list` shows them");
+    if (is_there)
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this is an own domain of the cluster already");
+    if (count(&apply->store->own_domains) == LIMIT_OWN_DOMAINS)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "there are %d own domains, which is the limit; remove one", LIMIT_OWN_DOMAINS);
+    return check_unnamed(apply, command->name);
+}
+
+lapse_result domains_apply(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    struct own_domains *own = &apply->store->own_domains;
+    size_t at;
+    bool is_there = find(own, command->name, &at);
+    lapse_result result = check(apply, is_there);
+    if (!apply_acts(apply, result))
+        return result;
+    if (is_there)
+        take_out(own, at, command->name.len);
+    else
+        insert(own, at, command->name);
+    own->revision = apply->store->revision + 1;
+    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_DOMAINS_CHANGED});
+    return lapse_ok();
+}

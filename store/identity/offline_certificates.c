@@ -1,0 +1,43 @@
+/* The certificates that operators keep offline, for the day when nobody can log in. The cluster knows neither them nor
+ * their keys, only who has one and when it ends: that is kept with the operator's own role binding. */
+#include "store/changes/governance.h"
+
+lapse_result certificates_validate(const struct command *command, struct lapse_error *error)
+{
+    if (command->login.len > 0)
+        return lapse_fail(error, LAPSE_FAILED_PRECONDITION,
+                          "this is a login's certificate, and ends with the login: call with the one that you keep "
+                          "offline (--cert and --key)");
+    if (command->until_ms <= 0 || command->until_ms > LIMIT_TIME_MS_MAX)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "this certificate has no end that can be told");
+    return lapse_ok();
+}
+
+/* Groups come from logins, and on that day there are none; a prefix has no binding of this name. */
+static lapse_result check_bound(struct apply *apply)
+{
+    struct slice name = apply->command->principal;
+    if ((roles_bound(&apply->store->roles, name) & ROLE_OPERATOR) != 0)
+        return lapse_ok();
+    return lapse_fail(&apply->outcome->error, LAPSE_FAILED_PRECONDITION,
+                      "%.*s is an operator by a group or a prefix of names only: bind the role to this name first "
+                      "(lapse cluster roles set)",
+                      (int)name.len, (const char *)name.data);
+}
+
+lapse_result certificates_apply(struct apply *apply)
+{
+    struct store *store = apply->store;
+    const struct command *command = apply->command;
+    lapse_result result = check_bound(apply);
+    if (!apply_acts(apply, result))
+        return result;
+    groups_arrive(apply, command->principal);
+    roles_set_certificate(&store->roles, command->principal, command->until_ms, &store->sum);
+    transition_tell(apply, &(struct store_event){.type = STORE_EVENT_ROLES_CHANGED,
+                                                 .member = command->principal,
+                                                 .roles = roles_bound(&store->roles, command->principal),
+                                                 .scope = roles_scope(&store->roles, command->principal),
+                                                 .object = store_object(store, OBJECT_ROLE_TERM, command->principal)});
+    return lapse_ok();
+}

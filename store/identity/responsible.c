@@ -1,0 +1,122 @@
+/* The first of these that names somebody decides who is responsible:
+ *
+ *   its task, its parent, what it extends, its token    the cluster's own record
+ *   the requester's login                               an operator's document, and the issuer's token
+ *   the request                                         the requester's choice, so the rule must list them
+ *   the requester, if that is a person
+ *   the rule                                            policy_fill_responsible()
+ *
+ * So a workload can't get rid of the person who answers for it by naming another. */
+#include "store/identity/responsible.h"
+
+#include "proto/policy/policy.h"
+#include "store/lifecycle/leavers.h"
+#include "store/tasks/tasks.h"
+
+/* Who answers for what comes from a grant or task of `holder`. A person answers for what a workload gets from theirs. */
+static struct slice passed_on(struct slice responsible, struct slice holder, const struct grant *terms)
+{
+    return responsible.len == 0 && principal_is_person(holder) && !principal_is_person(terms->subject) ? holder
+                                                                                                       : responsible;
+}
+
+static struct slice inherited(const struct apply *apply, const struct grant *terms, uint32_t parent)
+{
+    const struct store *store = apply->store;
+    const uint32_t sources[] = {parent, grant_id_is_zero(terms->extends) ? 0 : slot_find(store, terms->extends),
+                                apply->token_slot};
+    struct slice person = {0};
+    struct task task;
+    if (tasks_find(store, terms->task_id, &task))
+        person = passed_on(task.responsible, task.agent, terms);
+    for (size_t i = 0; i < ARRAY_LEN(sources) && person.len == 0; i++)
+        if (sources[i] != 0)
+            person = passed_on(slot_responsible(store, sources[i]),
+                               store_string(store, store_record(store, sources[i])->subject), terms);
+    return person;
+}
+
+static lapse_result check_present(struct apply *apply, struct slice person)
+{
+    if (locks_of_principal(apply->store, person, apply->now_ms) == NULL)
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "%.*s is responsible for this, and is locked or has left; ask an operator", SHOWN(person));
+}
+
+lapse_result responsible_propose(struct apply *apply, struct grant *terms, uint32_t parent)
+{
+    const struct store *store = apply->store;
+    const struct slice requester = apply->command->principal, asked = terms->responsible;
+    struct slice by_login = {0};
+    struct login login;
+    if (!principal_is_person(requester) && store_login_of_caller(store, requester, apply->command->login, &login)) {
+        memcpy(terms->claims, login.claims, sizeof terms->claims);
+        terms->n_claims = login.n_claims;
+        by_login = login.responsible;
+    } else if (apply->token_slot != 0) { /* the claims of who requested that grant, and so holds its token */
+        struct grant shown;
+        slot_read_shared(store, apply->token_slot, &shown);
+        memcpy(terms->claims, shown.claims, shown.n_claims * sizeof shown.claims[0]);
+        terms->n_claims = shown.n_claims;
+    }
+
+    policy_propose_responsible(terms, requester, inherited(apply, terms, parent), by_login);
+    if (terms->responsible.len > 0)
+        terms->responsible = accounts_person(store, terms->responsible);
+
+    if (asked.len > 0 && principal_is_person(requester) && principal_is_person(terms->subject))
+        return lapse_fail(apply_error(apply), LAPSE_INVALID_ARGUMENT,
+                          "only a workload's grant has a responsible person; leave responsible out");
+    if (asked.len > 0 && !accounts_same(store, asked, terms->responsible))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "%.*s is responsible for this, and a request can't name somebody else; leave responsible out",
+                          SHOWN(terms->responsible));
+    /* The login's person counts also where another one is inherited. */
+    return check_present(apply, by_login);
+}
+
+/* Whether this is somebody's name, who could look at the grant and end it. A prefix with a role takes in made-up
+ * names, too. */
+static bool can_answer(const struct store *store, struct slice person)
+{
+    struct account account;
+    struct login room;
+    if (roles_bound(&store->roles, person) != 0)
+        return true;
+    if (!store_account_of(store, person, &account))
+        return false;
+    const struct groups groups = groups_not_left(store, person, &room);
+    uint32_t roles = store_roles_bound(store, person);
+    for (uint32_t i = 0; i < groups.n && roles == 0; i++)
+        roles = store_roles_bound(store, groups.names[i]);
+    return roles != 0;
+}
+
+lapse_result responsible_check(struct apply *apply, const struct grant *terms)
+{
+    if (terms->responsible.len == 0)
+        return lapse_ok();
+    if (terms->responsible_by == RESPONSIBLE_BY_REQUEST && terms->rule.len == 0)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "only a policy's rule lets a request name a responsible person; leave responsible out");
+    bool named = terms->responsible_by == RESPONSIBLE_BY_LOGIN || terms->responsible_by == RESPONSIBLE_BY_REQUEST;
+    lapse_result result = check_present(apply, terms->responsible);
+    if (lapse_is_ok(result) && named && !can_answer(apply->store, terms->responsible))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "%.*s would be responsible for this, but is not known here or has no role; have them log in, "
+                          "or ask an operator for a role for them",
+                          SHOWN(terms->responsible));
+    return result;
+}
+
+bool responsible_for_any(const struct store *store, struct slice person)
+{
+    const struct person_names names = accounts_names(store, person);
+    for (uint32_t i = 0; i < names.n; i++) {
+        const struct requester *entry = requesters_find(store, names.names[i]);
+        if (entry != NULL && entry->answers_for > 0)
+            return true;
+    }
+    return tasks_have_responsible(store, &names);
+}

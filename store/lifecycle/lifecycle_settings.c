@@ -1,0 +1,71 @@
+/* The cluster's lifecycle settings: one object of the cluster, which is there once an operator has set something. */
+#include "base/check.h"
+#include "proto/model.h"
+#include "store/changes/governance.h"
+#include "store/lookup/limits.h"
+#include "store/limits.h"
+
+struct lifecycle_settings store_lifecycle(const struct store *store)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_CLUSTER, slice_str(CLUSTER_LIFECYCLE));
+    struct lifecycle_settings settings = {0};
+    if (object == NULL)
+        return (struct lifecycle_settings){.movers_max = LIMIT_MOVERS_DEFAULT,
+                                           .leavers_max = LIMIT_LEAVERS_DEFAULT,
+                                           .leavers_kept_ms = LIMIT_LEAVERS_KEPT_MS_DEFAULT};
+    CHECK(lifecycle_settings_read(object->value, &settings));
+    return settings;
+}
+
+static lapse_result decode(struct slice bytes, struct lifecycle_settings *settings, struct lapse_error *error)
+{
+    *settings = (struct lifecycle_settings){0};
+    if (!lifecycle_settings_read(bytes, settings))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "settings: invalid lapse.v1.LifecycleSettings; no number may be negative");
+    if (settings->movers_max > LIMIT_MOVERS_MAX || settings->leavers_max > LIMIT_LEAVERS_MAX ||
+        settings->leavers_kept_ms > LIMIT_LEAVERS_KEPT_MS_MAX)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "settings: at most %u movers and %u leavers, who are kept for at most %lld days",
+                          LIMIT_MOVERS_MAX, LIMIT_LEAVERS_MAX, (long long)(LIMIT_LEAVERS_KEPT_MS_MAX / 86400000));
+    return lapse_ok();
+}
+
+lapse_result lifecycle_validate(const struct command *command, struct lapse_error *error)
+{
+    struct lifecycle_settings settings;
+    lapse_result result = decode(command->value, &settings, error);
+    if (lapse_is_ok(result) && (command->value.len == 0 || settings.set_by.len > 0 || settings.revision != 0))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "settings: give at least one; set_by and revision are the cluster's, leave them out");
+    return result;
+}
+
+lapse_result lifecycle_apply(struct apply *apply)
+{
+    struct store *store = apply->store;
+    struct lifecycle_settings asked, settings = store_lifecycle(store);
+    lapse_result result = decode(apply->command->value, &asked, apply_error(apply));
+    if (!apply_acts(apply, result))
+        return result;
+    settings.movers_max = asked.movers_max > 0 ? asked.movers_max : settings.movers_max;
+    settings.leavers_max = asked.leavers_max > 0 ? asked.leavers_max : settings.leavers_max;
+    settings.leavers_kept_ms = asked.leavers_kept_ms > 0 ? asked.leavers_kept_ms : settings.leavers_kept_ms;
+    settings.set_by = apply->command->principal;
+    settings.revision = store->revision + 1;
+    buf_clear(&store->scratch);
+    struct wire_writer writer = wire_writer(&store->scratch);
+    lifecycle_settings_write(&writer, &settings);
+    CHECK(!writer.failed);
+    governance_put(apply, STORE_EVENT_LIFECYCLE_SET,
+                   &(struct object){OBJECT_CLUSTER, slice_str(CLUSTER_LIFECYCLE), buf_slice(&store->scratch), 0});
+    return result;
+}
+
+const char *lifecycle_check(const struct store *store, struct slice value)
+{
+    struct lifecycle_settings settings;
+    bool good = lapse_is_ok(decode(value, &settings, NULL)) && settings.movers_max > 0 && settings.leavers_max > 0 &&
+                settings.leavers_kept_ms > 0 && settings.revision <= store->revision;
+    return good ? NULL : "bad lifecycle settings";
+}

@@ -1,0 +1,631 @@
+/* Movers: grants that have lost their basis (basis.h) end, unless one cause hits too many people
+ * (docs/decisions/0059-movers.md).
+ *
+ *   movers_lost() --> a round, with ADVANCE: over one person's grants at once, or over all grants in slices
+ *
+ *   in a round, a grant without a basis:   its hold was confirmed -----> ends, under the confirmation's barrier
+ *                                          its person was admitted ----> ends, with a barrier of its own
+ *                                          its hold was dismissed -----> stays
+ *                                          otherwise ------------------> its person is listed under its cause
+ *   at the end of a round, each cause:     who was not found again ----> leaves the list
+ *                                          few, with those of the hour -> are admitted, and another round follows
+ *                                          too many -------------------> a hold opens
+ *
+ * So one change that hits many ends nothing, and of a change that hits one after the other only the first few end. A
+ * grant is judged when it ends, never before: what has been put right stays. What an admitted person has requested for
+ * others goes through all this once more: its cause is "by:PERSON", and its person the subject.
+ *
+ * All state is objects, whose values are lapse.disk.v1.MoversWork:
+ *
+ *   "work"  "again"  "queued PERSON"  "admit CAUSE PERSON"  "moved PERSON"  "spared PERSON CAUSE"  "confirmed CAUSE"
+ *
+ * A round over all grants goes along the lists of the policies, by name, and in each by revision. That order is the same
+ * on every node, which the order of slots isn't. */
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/enforcement/barrier_steps.h"
+#include "store/policy/basis.h"
+#include "store/lifecycle/holds.h"
+#include "store/lookup/limits.h"
+#include "store/tasks/tasks.h"
+#include "store/limits.h"
+
+#define WORK slice_str("work")
+#define AGAIN slice_str("again") /* when it is due, a round is wanted */
+#define QUEUED slice_str("queued")
+#define ADMITTED slice_str("admit")
+#define MOVED slice_str("moved") /* admitted, for whichever causes */
+#define SPARED slice_str("spared")
+#define CONFIRMED slice_str("confirmed")
+
+#define ADMITTED_MAX (2 * LIMIT_MOVERS_CAUSES * LIMIT_MOVERS_MAX)
+/* Asking so many rules, or looking at so many eligibilities, takes as long as judging one plain grant. */
+#define RULES_PER_GRANT LIMIT_RULES_PER_POLICY
+#define ELIGIBILITIES_PER_GRANT 4u
+
+_Static_assert(sizeof "spared" + LIMIT_PRINCIPAL + 1 + LIMIT_HOLD_NAME <= LIMIT_OBJECT_NAME, "each name fits");
+
+/* One slice of work. */
+struct run {
+    struct apply *apply;
+    struct movers_work work;
+    uint64_t round;
+    struct slice person; /* whose round it is; empty: everybody's */
+    uint32_t events_max; /* of the command */
+    uint32_t barriers;   /* opened so far */
+    uint32_t judged;     /* grants, so far */
+    struct basis_cost cost;
+};
+
+/* --- state -------------------------------------------------------------------------------------------------------- */
+
+struct name {
+    char room[LIMIT_OBJECT_NAME];
+};
+
+static struct slice name_of(struct name *name, struct slice word, struct slice first, struct slice second)
+{
+    char rest[LIMIT_OBJECT_NAME];
+    return holds_join(word, second.len == 0 ? first : holds_join(first, second, rest), name->room);
+}
+
+static struct slice behind(struct slice name, struct slice word)
+{
+    return slice_of(name.data + word.len + 1, name.len - word.len - 1);
+}
+
+/* False, and all zero: there is none. */
+static bool get(const struct store *store, struct slice name, struct movers_work *value)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_MOVER, name);
+    *value = (struct movers_work){0};
+    return object != NULL && movers_work_read(object->value, value);
+}
+
+static void put(struct store *store, struct slice name, const struct movers_work *value, int64_t due_ms)
+{
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&bytes);
+    movers_work_write(&writer, value);
+    CHECK(!writer.failed);
+    governance_touch(store, &(struct object){OBJECT_MOVER, name, buf_slice(&bytes), due_ms});
+    buf_free(&bytes);
+}
+
+static void remove_at(struct store *store, enum object_kind kind, uint32_t i)
+{
+    object_remove(&store->objects, &store->sum, kind, object_at(&store->objects, kind, i)->name);
+}
+
+static void remove_all(struct store *store, struct slice word)
+{
+    uint32_t first, n = holds_range(store, OBJECT_MOVER, word, &first);
+    while (n > 0)
+        remove_at(store, OBJECT_MOVER, first + --n);
+}
+
+static void note_work(struct store *store, const struct movers_work *work)
+{
+    store->movers.at_work = work->wanted || work->walk != 0 || holds_range(store, OBJECT_MOVER, QUEUED, NULL) > 0;
+}
+
+static bool has(const struct store *store, struct slice word, struct slice first, struct slice second)
+{
+    struct name room;
+    return object_find(&store->objects, OBJECT_MOVER, name_of(&room, word, first, second)) != NULL;
+}
+
+static bool is_of_movers(struct slice cause)
+{
+    return !slice_starts_with(cause, slice_str("leavers"));
+}
+
+static uint64_t requested(const struct store *store, uint32_t slot)
+{
+    return u48_get(store_record(store, slot)->requested_revision);
+}
+
+/* --- what has changed --------------------------------------------------------------------------------------------- */
+
+static void want_round(struct store *store)
+{
+    struct movers_work work;
+    (void)get(store, WORK, &work);
+    work.wanted = store->movers.at_work = true;
+    put(store, WORK, &work, 0);
+}
+
+/* No index has the grants that somebody has requested for others. */
+static bool requests_for_others(const struct store *store, struct slice person)
+{
+    const struct requester *requester = requesters_find(store, person);
+    return requester != NULL && requester->for_others > 0;
+}
+
+void movers_lost(struct apply *apply, struct slice member)
+{
+    struct store *store = apply->store;
+    struct movers_work work;
+    struct name name;
+    if (store_live(store) + store->objects.kinds[OBJECT_HELD].n == 0)
+        return;
+    if (principal_is_group(member) || member.data[member.len - 1] == '*') {
+        want_round(store);
+        return;
+    }
+    if ((index_find(store, INDEX_SUBJECT, member) == NULL && !requests_for_others(store, member)) ||
+        (get(store, WORK, &work) && work.wanted && work.walk == 0))
+        return;
+    put(store, name_of(&name, QUEUED, member, (struct slice){0}), &(struct movers_work){0}, 0);
+    store->movers.at_work = true;
+    /* So many at once are one change: they are counted together, before anybody's access ends. */
+    uint32_t queued = holds_range(store, OBJECT_MOVER, QUEUED, NULL);
+    if (queued > store_lifecycle(store).movers_max || queued >= LIMIT_MOVERS_QUEUED) {
+        remove_all(store, QUEUED);
+        want_round(store);
+    }
+}
+
+/* Not want_round(): a slice of our own may be at work, and has its copy of WORK. */
+void movers_ended(struct apply *apply, uint32_t slot)
+{
+    struct store *store = apply->store;
+    const struct record *record = store_record(store, slot);
+    for (uint32_t i = 0; i < store->objects.kinds[OBJECT_HELD].n;) {
+        const struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, i)->name);
+        if (is_of_movers(cause) && (holds_find_person(store, cause, store_string(store, record->subject)) != NULL ||
+                                    holds_find_person(store, cause, store_string(store, record->requester)) != NULL)) {
+            put(store, AGAIN, &(struct movers_work){0}, apply->now_ms);
+            return;
+        }
+        i += holds_people(store, cause, NULL);
+    }
+}
+
+/* --- one grant ---------------------------------------------------------------------------------------------------- */
+
+static void end_confirmed(struct apply *apply, uint32_t slot, const struct grant *grant, struct slice reason,
+                          struct movers_work *confirmed)
+{
+    uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(apply->store, slot, below);
+    confirmed->grants += 1 + n;
+    apply->barrier.id = confirmed->revision;
+    transition_end(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), confirmed->by, reason);
+    transition_cascade(apply, below, n);
+    apply->barrier.id = 0;
+}
+
+/* Lists the grant's person under its cause, until the last of these grants has ended by itself. */
+static void list(struct run *run, const struct grant *grant, const struct basis_loss *loss)
+{
+    struct store *store = run->apply->store;
+    const struct slice cause = slice_str(loss->cause);
+    const struct object *was = holds_find_person(store, cause, loss->person);
+    int64_t due_ms = grant->state == GRANT_PENDING ? grant->pending_until_ms : grant->deadline_ms;
+    struct held_person person = {.since_ms = run->apply->now_ms};
+    if (was != NULL)
+        person = holds_read_person(was);
+    else if (store->objects.kinds[OBJECT_HELD].n >= LIMIT_HELD ||
+             holds_people(store, cause, NULL) >= LIMIT_MOVERS_LISTED)
+        return;
+    if (person.round > run->round) /* a round of their own has counted them meanwhile */
+        return;
+    if (was == NULL || person.round < run->round)
+        person = (struct held_person){.person = loss->person,
+                                      .reason = slice_str(loss->reason),
+                                      .grant = grant->id,
+                                      .resource = grant->resource,
+                                      .since_ms = person.since_ms,
+                                      .round = run->round};
+    else
+        due_ms = max_i64(due_ms, was->due_ms);
+    person.grants++;
+    holds_put_person(run->apply, cause, &person, due_ms);
+}
+
+/* Whether a dismissed hold has left the grant alone. Notes that this is still needed. */
+static bool is_spared(struct run *run, const struct grant *grant, const struct basis_loss *loss)
+{
+    struct store *store = run->apply->store;
+    struct movers_work spared;
+    struct name room;
+    const struct slice name = name_of(&room, SPARED, loss->person, slice_str(loss->cause));
+    if (!get(store, name, &spared) || grant->requested_revision > spared.revision)
+        return false;
+    if (spared.round < run->round) {
+        spared.round = run->round;
+        put(store, name, &spared, object_find(&store->objects, OBJECT_MOVER, name)->due_ms);
+    }
+    return true;
+}
+
+/* Ends the grant if this loss's hold was confirmed, or its person admitted. Returns whether it did. */
+static bool end_for(struct run *run, uint32_t slot, const struct grant *grant, const struct basis_loss *loss)
+{
+    struct apply *apply = run->apply;
+    struct movers_work value;
+    struct name room;
+    const struct slice cause = slice_str(loss->cause), reason = slice_str(loss->reason);
+    const struct slice confirmed = name_of(&room, CONFIRMED, cause, (struct slice){0});
+    if (get(apply->store, confirmed, &value)) {
+        end_confirmed(apply, slot, grant, reason, &value);
+        put(apply->store, confirmed, &value, 0);
+        return true;
+    }
+    if (!has(apply->store, ADMITTED, cause, loss->person))
+        return false;
+    transition_end_family(apply, slot, transitions_find(COMMAND_REVOKE_MATCHING, (int)grant->state), reason);
+    run->barriers++;
+    return true;
+}
+
+/* A broker is one person, and the access of many. Those count under a cause of their own, so that nobody keeps a grant
+ * for themselves, or holds those of others, by requesting for puppets. That cause outlasts the hour of the admission. */
+static void pass_to_subject(const struct store *store, const struct grant *grant, struct basis_loss *loss)
+{
+    struct basis_loss passed;
+    if (slice_equal(loss->person, grant->subject) || accounts_same(store, loss->person, grant->subject))
+        return;
+    passed = *loss;
+    passed.person = grant->subject;
+    basis_name_cause(&passed, "by:", loss->person);
+    const struct slice cause = slice_str(passed.cause);
+    if (has(store, ADMITTED, slice_str(loss->cause), loss->person) || holds_people(store, cause, NULL) > 0 ||
+        has(store, CONFIRMED, cause, (struct slice){0}) || has(store, SPARED, passed.person, cause))
+        *loss = passed;
+}
+
+/* Each loss counts by itself: one that is held or dismissed hides no other. */
+static void look_at(struct run *run, uint32_t slot)
+{
+    const struct store *store = run->apply->store;
+    struct grant grant;
+    struct basis_loss losses[BASIS_POLICY + 1];
+    uint32_t n = 0;
+    if (grant_state_is_ended(state_at(store, slot, run->apply->now_ms)))
+        return;
+    run->judged++;
+    slot_read(store, slot, &grant);
+    for (enum basis_part from = BASIS_ROLE;
+         from <= BASIS_POLICY && basis_is_lost(store, &grant, run->apply->now_ms, from, &losses[n], &run->cost);) {
+        struct basis_loss *loss = &losses[n];
+        pass_to_subject(store, &grant, loss);
+        bool is_ours = run->person.len == 0 || slice_equal(loss->person, run->person);
+        bool is_new = n == 0 || strcmp(loss->cause, loss[-1].cause) != 0 || !slice_equal(loss->person, loss[-1].person);
+        from = loss->part + 1;
+        n += is_ours && is_new && !is_spared(run, &grant, loss);
+    }
+    for (uint32_t i = 0; i < n; i++)
+        if (end_for(run, slot, &grant, &losses[i]))
+            return;
+    for (uint32_t i = 0; i < n; i++)
+        list(run, &grant, &losses[i]);
+}
+
+/* The slice's work so far, in plain grants. */
+static uint32_t spent(const struct run *run)
+{
+    return run->judged + run->cost.rules / RULES_PER_GRANT + run->cost.eligibilities / ELIGIBILITIES_PER_GRANT;
+}
+
+static bool has_ended_enough(const struct run *run)
+{
+    return run->apply->outcome->n_events >= run->events_max || run->barriers >= LIMIT_MOVERS_BARRIERS;
+}
+
+/* --- the end of a round ------------------------------------------------------------------------------------------- */
+
+static const char *cause_in_words(struct slice cause)
+{
+    if (slice_starts_with(cause, slice_str("policy:")))
+        return "a newer version of this policy doesn't allow their grants";
+    if (slice_starts_with(cause, slice_str("by:")))
+        return "who requested their grants has lost what allowed that";
+    if (principal_is_group(cause))
+        return "they are no longer in this group";
+    if (slice_equal(cause, slice_str("roles")))
+        return "they no longer have the role requester";
+    if (slice_equal(cause, slice_str("eligibility")))
+        return "their eligibility has ended, or has become narrower";
+    return "they have no groups at all any more: look at the issuer's claim for groups, and at their accounts";
+}
+
+/* Decides about those who are listed under one cause. Returns whether somebody was admitted. */
+static bool settle_cause(struct run *run, struct slice cause)
+{
+    struct apply *apply = run->apply;
+    struct store *store = apply->store;
+    struct name room;
+    struct hold hold;
+    uint32_t first, n = holds_people(store, cause, &first), most = store_lifecycle(store).movers_max;
+    if (run->person.len > 0) {
+        const struct object *own = holds_find_person(store, cause, run->person);
+        if (own == NULL)
+            return false;
+        first = object_lower_bound(&store->objects, OBJECT_HELD, own->name);
+        n = 1;
+    }
+    for (uint32_t i = n; i-- > 0;)
+        if (holds_read_person(object_at(&store->objects, OBJECT_HELD, first + i)).round < run->round) {
+            remove_at(store, OBJECT_HELD, first + i);
+            n--;
+        }
+    uint32_t people = holds_people(store, cause, NULL);
+    const struct slice admitted = name_of(&room, ADMITTED, cause, (struct slice){0});
+    if (holds_find(store, cause, &hold) || people + holds_range(store, OBJECT_MOVER, admitted, NULL) > most ||
+        people + holds_range(store, OBJECT_MOVER, MOVED, NULL) > most * LIMIT_MOVERS_CAUSES ||
+        people + holds_range(store, OBJECT_MOVER, ADMITTED, NULL) > ADMITTED_MAX) {
+        holds_update(apply, HOLD_MOVERS, cause, slice_str(cause_in_words(cause)));
+        return false;
+    }
+    for (uint32_t i = n; i-- > 0;) {
+        const struct held_person person = holds_read_person(object_at(&store->objects, OBJECT_HELD, first + i));
+        const int64_t until_ms = apply->now_ms + LIMIT_MOVERS_WINDOW_MS;
+        put(store, name_of(&room, ADMITTED, cause, person.person), &(struct movers_work){0}, until_ms);
+        put(store, name_of(&room, MOVED, person.person, (struct slice){0}), &(struct movers_work){0}, until_ms);
+        remove_at(store, OBJECT_HELD, first + i);
+    }
+    return n > 0;
+}
+
+/* Returns whether somebody was admitted: then their grants end in another round. */
+static bool settle(struct run *run)
+{
+    struct store *store = run->apply->store;
+    struct name room;
+    struct movers_work spared;
+    bool admitted = false;
+    /* Who has got back what they had lost is spared no longer: the next loss counts. */
+    const struct slice word = run->person.len == 0 ? SPARED : name_of(&room, SPARED, run->person, (struct slice){0});
+    uint32_t first, n = holds_range(store, OBJECT_MOVER, word, &first);
+    while (n-- > 0)
+        if (get(store, object_at(&store->objects, OBJECT_MOVER, first + n)->name, &spared) && spared.round < run->round)
+            remove_at(store, OBJECT_MOVER, first + n);
+    for (first = store->objects.kinds[OBJECT_HELD].n; first > 0;) {
+        struct slice cause = holds_first_word(object_at(&store->objects, OBJECT_HELD, first - 1)->name);
+        cause = slice_of(memcpy(room.room, cause.data, cause.len), cause.len);
+        (void)holds_people(store, cause, &first);
+        if (is_of_movers(cause))
+            admitted = settle_cause(run, cause) || admitted;
+    }
+    return admitted;
+}
+
+static void tell_confirmed(struct apply *apply, enum store_event_type type, struct slice hold,
+                           const struct movers_work *confirmed)
+{
+    const struct bulk_revocation told = {.id = confirmed->revision,
+                                         .hold = hold,
+                                         .by = confirmed->by,
+                                         .reason = confirmed->reason,
+                                         .grants = confirmed->grants};
+    transition_tell(apply, &(struct store_event){.type = type, .bulk_revocation = &told});
+}
+
+/* A confirmation is carried out by the first whole round that began after it. */
+static void finish_confirmed(struct run *run)
+{
+    struct apply *apply = run->apply;
+    struct store *store = apply->store;
+    struct movers_work confirmed;
+    uint32_t first, n = holds_range(store, OBJECT_MOVER, CONFIRMED, &first);
+    while (n-- > 0) {
+        const struct slice name = object_at(&store->objects, OBJECT_MOVER, first + n)->name;
+        if (!get(store, name, &confirmed) || confirmed.round > run->round)
+            continue;
+        barrier_announce(apply, confirmed.revision, slice_str("*"));
+        tell_confirmed(apply, STORE_EVENT_SWEEP_ENDED, behind(name, CONFIRMED), &confirmed);
+        barrier_finish(apply, confirmed.revision, confirmed.grants);
+        remove_at(store, OBJECT_MOVER, first + n);
+    }
+}
+
+/* --- rounds ------------------------------------------------------------------------------------------------------- */
+
+/* Returns false when the slice has ended enough: then the round begins anew with the next one. What is too much for one
+ * slice is left to a round over all grants. */
+static bool look_at_person(struct run *run)
+{
+    const struct store *store = run->apply->store;
+    const struct index_list *own = index_find(store, INDEX_SUBJECT, run->person);
+    if (requests_for_others(store, run->person) || (own != NULL && own->count > LIMIT_BULK_REVOCATION_JUDGED)) {
+        run->work.wanted = true;
+        return true;
+    }
+    do {
+        run->round = ++run->work.round;
+        for (uint32_t slot = own == NULL ? 0 : own->head; slot != 0;
+             slot = index_next(store, INDEX_SUBJECT, own->string, slot)) {
+            if (has_ended_enough(run))
+                return false;
+            if (spent(run) >= LIMIT_BULK_REVOCATION_JUDGED) {
+                run->work.wanted = true;
+                return true;
+            }
+            look_at(run, slot);
+        }
+    } while (settle(run));
+    return true;
+}
+
+/* The first grant of the list that the round has not looked at; 0: there is none. */
+static uint32_t first_left(const struct store *store, const struct index_list *policy, uint64_t after)
+{
+    if (requested(store, policy->tail) <= after)
+        return 0;
+    uint32_t slot = store->movers.next != 0 ? store->movers.next : policy->head;
+    while (requested(store, slot) <= after)
+        slot = index_next(store, INDEX_POLICY, policy->string, slot);
+    return slot;
+}
+
+/* Returns true when all grants that were there at the round's beginning have been looked at. */
+static bool look_at_all(struct run *run, uint32_t count)
+{
+    struct store *store = run->apply->store;
+    struct movers_work *work = &run->work;
+    uint32_t looks = 0, spent_max = spent(run) + (uint32_t)min_i64(2 * count, LIMIT_BULK_REVOCATION_JUDGED);
+    for (const struct index_list *policy = index_policy_from(store, work->policy, false); policy != NULL;
+         policy = index_policy_from(store, work->policy, true)) {
+        if (!slice_equal(store_string(store, policy->string), work->policy)) {
+            work->policy = store_string(store, policy->string);
+            work->after = store->movers.next = 0;
+        }
+        for (uint32_t slot = first_left(store, policy, work->after);
+             slot != 0 && requested(store, slot) <= work->revision; slot = store->movers.next) {
+            if (looks++ == LIMIT_BULK_REVOCATION_LOOKS || spent(run) >= spent_max || has_ended_enough(run))
+                return false;
+            work->after = requested(store, slot);
+            store->movers.next = index_next(store, INDEX_POLICY, policy->string, slot);
+            look_at(run, slot);
+        }
+    }
+    return true;
+}
+
+void movers_advance(struct apply *apply, uint32_t count)
+{
+    struct store *store = apply->store;
+    struct run run = {.apply = apply, .events_max = apply->outcome->n_events + count};
+    struct movers_work *work = &run.work;
+    uint32_t first;
+    if (!store->movers.at_work)
+        return;
+    (void)get(store, WORK, work);
+    /* One person doesn't wait until a round over a million grants is done. */
+    if (holds_range(store, OBJECT_MOVER, QUEUED, &first) > 0) {
+        const struct slice name = object_at(&store->objects, OBJECT_MOVER, first)->name;
+        run.person = behind(name, QUEUED);
+        if (look_at_person(&run))
+            object_remove(&store->objects, &store->sum, OBJECT_MOVER, name);
+    }
+    if (work->walk == 0 && work->wanted) {
+        *work = (struct movers_work){.round = work->round + 1, .walk = work->round + 1, .revision = store->revision};
+        store->movers.next = 0;
+    }
+    run.person = (struct slice){0};
+    run.round = work->walk;
+    /* The barrier of a confirmation also waits for the tasks that have lost their roots. */
+    if (work->walk != 0 && look_at_all(&run, count) &&
+        (movers_confirmed(store, 0) == 0 || tasks_end_stopped(apply, count))) {
+        finish_confirmed(&run);
+        *work = (struct movers_work){.round = work->round, .wanted = settle(&run) || work->wanted};
+    }
+    note_work(store, work);
+    put(store, WORK, work, 0);
+    apply->outcome->revision = 0; /* that of the last event */
+}
+
+void movers_forget(struct store *store, uint32_t slot)
+{
+    if (store->movers.next == slot)
+        store->movers.next = index_next(store, INDEX_POLICY, store_record(store, slot)->policy, slot);
+}
+
+void movers_link(struct store *store)
+{
+    struct movers_work work;
+    (void)get(store, WORK, &work);
+    note_work(store, &work);
+    const struct index_list *policy = work.walk == 0 ? NULL : index_policy_from(store, work.policy, false);
+    if (policy != NULL && slice_equal(store_string(store, policy->string), work.policy))
+        store->movers.next = first_left(store, policy, work.after);
+}
+
+uint32_t movers_confirmed(const struct store *store, uint64_t barrier)
+{
+    struct movers_work confirmed;
+    uint32_t first, found = 0, n = holds_range(store, OBJECT_MOVER, CONFIRMED, &first);
+    while (n-- > 0)
+        found += barrier == 0 || (get(store, object_at(&store->objects, OBJECT_MOVER, first + n)->name, &confirmed) &&
+                                  confirmed.revision == barrier);
+    return found;
+}
+
+/* --- their holds -------------------------------------------------------------------------------------------------- */
+
+static lapse_result check_hold(struct apply *apply, const struct hold *hold)
+{
+    const struct store *store = apply->store;
+    if (apply->command->type == COMMAND_CONFIRM_HOLD && movers_confirmed(store, 0) >= LIMIT_MOVERS_CONFIRMED)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u holds are being carried out, which is the limit; try again in a moment",
+                          LIMIT_MOVERS_CONFIRMED);
+    if (apply->command->type == COMMAND_DISMISS_HOLD &&
+        holds_range(store, OBJECT_MOVER, SPARED, NULL) + holds_people(store, hold->name, NULL) > LIMIT_MOVERS_SPARED)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "more than %u people would keep grants by dismissed holds; put the cause right instead",
+                          LIMIT_MOVERS_SPARED);
+    return lapse_ok();
+}
+
+/* The operator has seen all who were hit so far: the count of this cause begins anew. */
+static void confirm(struct apply *apply, struct slice hold)
+{
+    struct store *store = apply->store;
+    struct movers_work work;
+    struct name room;
+    (void)get(store, WORK, &work);
+    const struct movers_work confirmed = {.round = work.round + 1,
+                                          .revision = store->revision + 1,
+                                          .by = apply->command->principal,
+                                          .reason = apply->command->text};
+    put(store, name_of(&room, CONFIRMED, hold, (struct slice){0}), &confirmed, 0);
+    remove_all(store, name_of(&room, ADMITTED, hold, (struct slice){0}));
+    tell_confirmed(apply, STORE_EVENT_SWEEP_BEGAN, hold, &confirmed);
+    apply->outcome->revision = confirmed.revision;
+    barrier_begin(apply, slice_str("*"), &(struct selector){.kind = SELECT_HOLD, .by = confirmed.by});
+    want_round(store);
+}
+
+/* Only those who are listed are spared, and only the grants that they have now. */
+static void dismiss(struct apply *apply, struct slice hold)
+{
+    struct store *store = apply->store;
+    struct movers_work work;
+    struct name room;
+    uint32_t first, n = holds_people(store, hold, &first);
+    (void)get(store, WORK, &work);
+    const struct movers_work spared = {.round = work.round, .revision = store->revision};
+    for (uint32_t i = 0; i < n; i++) {
+        const struct object *person = object_at(&store->objects, OBJECT_HELD, first + i);
+        const struct slice name = name_of(&room, SPARED, holds_read_person(person).person, hold);
+        const struct object *was = object_find(&store->objects, OBJECT_MOVER, name);
+        put(store, name, &spared, max_i64(person->due_ms, was == NULL ? 0 : was->due_ms));
+    }
+    want_round(store);
+}
+
+const struct hold_module movers_hold_module = {.check = check_hold, .confirm = confirm, .dismiss = dismiss};
+
+/* --- the module --------------------------------------------------------------------------------------------------- */
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct movers_work value = {0};
+    const struct slice word = holds_first_word(object->name);
+    const struct slice rest = word.len < object->name.len ? behind(object->name, word) : (struct slice){0};
+    bool good = movers_work_read(object->value, &value) && value.revision <= store->revision;
+    if (slice_equal(word, ADMITTED) || slice_equal(word, MOVED) || slice_equal(word, SPARED) ||
+        slice_equal(object->name, AGAIN))
+        good = good && object->due_ms > 0;
+    else if (slice_equal(word, QUEUED))
+        good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(rest, "person", NULL));
+    else if (slice_equal(word, CONFIRMED))
+        good = good && object->due_ms == 0 && lapse_is_ok(principal_validate(value.by, "by", NULL));
+    else
+        good = good && object->due_ms == 0 && slice_equal(object->name, WORK);
+    return good ? NULL : "bad work of movers";
+}
+
+static void due(struct apply *apply, const struct object *object)
+{
+    if (slice_equal(object->name, AGAIN))
+        want_round(apply->store);
+    object_remove(&apply->store->objects, &apply->store->sum, OBJECT_MOVER, object->name);
+}
+
+const struct object_module mover_module = {.check = check, .due = due};

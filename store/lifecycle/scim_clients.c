@@ -1,0 +1,169 @@
+/* SCIM senders: who may say that people of one issuer have left.
+ *
+ *   PUT_SCIM_SENDER --> it has a token --PUT_SCIM_SENDER--> a new one, and for a while the old one
+ *                            '--REMOVE_SCIM_SENDER--> removed: no token --all its users and groups are forgotten--> gone */
+#include "base/check.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/lifecycle/leavers.h"
+
+/* How many objects of a removed sender are forgotten in one millisecond. */
+#define FORGOTTEN_AT_ONCE 256u
+
+static struct scim_sender read_sender(const struct object *object)
+{
+    struct scim_sender sender = {0};
+    CHECK(scim_sender_read(object->value, &sender));
+    return sender;
+}
+
+bool scim_senders_find(const struct store *store, struct slice name, struct scim_sender *sender)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_SCIM_SENDER, name);
+    if (object != NULL)
+        *sender = read_sender(object);
+    return object != NULL && !sender->removed;
+}
+
+bool scim_senders_next(const struct store *store, struct slice issuer, uint32_t *at, struct scim_sender *sender)
+{
+    const struct object *object;
+    while ((object = object_at(&store->objects, OBJECT_SCIM_SENDER, (*at)++)) != NULL) {
+        *sender = read_sender(object);
+        if (!sender->removed && slice_equal(sender->issuer, issuer))
+            return true;
+    }
+    return false;
+}
+
+bool scim_senders_of(const struct store *store, struct slice issuer)
+{
+    struct scim_sender sender;
+    return scim_senders_next(store, issuer, &(uint32_t){0}, &sender);
+}
+
+lapse_result scim_senders_validate(const struct command *command, struct lapse_error *error)
+{
+    struct scim_sender sender;
+    if (command->type == COMMAND_REMOVE_SCIM_SENDER)
+        return object_name_validate(command->name, "name", error);
+    lapse_result result = scim_sender_decode(command->value, false, &sender, error);
+    if (lapse_is_ok(result) && (command->count != (sender.issuer.len == 0) || command->until_ms > 0 ||
+                                command->until_ms < (command->count == 0 ? 0 : -LIMIT_SCIM_OVERLAP_MS_MAX)))
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "a new sender has an issuer and no overlap; one that rotates its token has no issuer");
+    return result;
+}
+
+static void put(struct apply *apply, struct scim_sender *sender)
+{
+    struct buf *scratch = &apply->store->scratch;
+    struct wire_writer writer = wire_writer(scratch);
+    sender->put_by = apply->command->principal;
+    sender->put_ms = apply->now_ms;
+    sender->revision = apply->store->revision + 1;
+    buf_clear(scratch);
+    scim_sender_write(&writer, sender);
+    CHECK(!writer.failed);
+    governance_put(
+        apply, STORE_EVENT_SCIM_SENDER_CHANGED,
+        &(struct object){OBJECT_SCIM_SENDER, sender->name, buf_slice(scratch), sender->removed ? apply->now_ms : 0});
+}
+
+/* A token says who sends, so it can't be two senders'. */
+static lapse_result check_token(struct apply *apply, struct slice sha256)
+{
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_SCIM_SENDER, i)) != NULL; i++) {
+        const struct scim_sender other = read_sender(object);
+        if (scim_sender_has_token(&other, sha256, apply->now_ms))
+            return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "this token is in use; draw a new one");
+    }
+    return lapse_ok();
+}
+
+static lapse_result add(struct apply *apply, struct scim_sender *sender)
+{
+    const struct object_table *objects = &apply->store->objects;
+    const struct object *was = object_find(objects, OBJECT_SCIM_SENDER, sender->name);
+    if (was != NULL)
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS,
+                          read_sender(was).removed ? "sender %.*s is still being removed; try again in a moment"
+                                                   : "sender %.*s exists; `lapse scim rotate` gives it a new token",
+                          SHOWN(sender->name));
+    if (object_find(objects, OBJECT_ISSUER, sender->issuer) == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no issuer %.*s; look at `lapse issuer list`",
+                          SHOWN(sender->issuer));
+    if (objects->kinds[OBJECT_SCIM_SENDER].n >= LIMIT_SCIM_SENDERS)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "there are %u senders, which is the limit; remove one", LIMIT_SCIM_SENDERS);
+    lapse_result result = check_token(apply, sender->token_sha256);
+    if (apply_acts(apply, result))
+        put(apply, sender);
+    return result;
+}
+
+lapse_result scim_senders_apply(struct apply *apply)
+{
+    const struct command *command = apply->command;
+    bool removes = command->type == COMMAND_REMOVE_SCIM_SENDER;
+    struct scim_sender asked = {.name = command->name, .removed = true}, was;
+    lapse_result result = removes ? lapse_ok() : scim_sender_decode(command->value, false, &asked, apply_error(apply));
+    CHECK(lapse_is_ok(result));
+    if (!removes && command->count == 0)
+        return add(apply, &asked);
+    if (!scim_senders_find(apply->store, asked.name, &was))
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND, "no sender %.*s; look at `lapse scim list`",
+                          SHOWN(asked.name));
+    if (removes && leavers_are_held(apply->store, asked.name))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "leavers of %.*s are held: confirm or dismiss that first (lapse lifecycle show). To shut "
+                          "the sender out now, rotate its token with --now",
+                          SHOWN(asked.name));
+    if (!removes)
+        result = check_token(apply, asked.token_sha256);
+    if (!apply_acts(apply, result))
+        return result;
+    asked.issuer = was.issuer;
+    if (!removes && command->until_ms != 0) {
+        asked.old_token_sha256 = was.token_sha256;
+        asked.old_until_ms = cluster_time_of_caller(apply, command->until_ms);
+    }
+    put(apply, &asked);
+    return result;
+}
+
+/* --- the module --------------------------------------------------------------------------------------------------- */
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct scim_sender sender;
+    return lapse_is_ok(scim_sender_decode(object->value, true, &sender, NULL)) &&
+                   slice_equal(sender.name, object->name) && sender.revision <= store->revision &&
+                   sender.removed == (object->due_ms != 0)
+               ? NULL
+               : "bad SCIM sender";
+}
+
+/* Nobody is disabled, or leaves a group, because their sender is removed. */
+static void due(struct apply *apply, const struct object *object)
+{
+    static const enum object_kind kinds[] = {OBJECT_SCIM_MEMBER, OBJECT_SCIM_KEY, OBJECT_SCIM_RESOURCE};
+    char room[LIMIT_POLICY + 1];
+    memcpy(room, object->name.data, object->name.len);
+    room[object->name.len] = ' ';
+    const struct slice start = slice_of(room, object->name.len + 1);
+    uint32_t left = FORGOTTEN_AT_ONCE;
+    for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
+        uint32_t first = store_object_from(apply->store, kinds[i], start);
+        /* From the last one on: that moves the fewest in the table. */
+        for (uint32_t n = store_objects_count(apply->store, kinds[i], start); n > 0 && left > 0; n--, left--)
+            scim_forget(apply->store, kinds[i], store_object_at(apply->store, kinds[i], first + n - 1)->name);
+    }
+    if (left > 0)
+        scim_forget(apply->store, OBJECT_SCIM_SENDER, object->name);
+    else
+        governance_touch(apply->store, &(struct object){object->kind, object->name, object->value, apply->now_ms + 1});
+}
+
+const struct object_module scim_sender_module = {.check = check, .due = due};

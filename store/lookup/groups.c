@@ -1,0 +1,205 @@
+/* Groups: which groups somebody is in, as far as that is known, and which groups matter here
+ * (docs/decisions/0053-unknown-groups.md).
+ *
+ *   the caller     by a login           the groups of that login
+ *                  by a certificate     none
+ *   a person whom  has logged in        those that an issuer told last, whether they are logged in now or not
+ *   a command is   a workload, or a certificate's name that is known here: none
+ *   about          has never logged in  unknown, where people can log in; else none, since nobody has any
+ *
+ * Earlier groups, of any of a person's accounts, may still deny something: people could otherwise choose their groups
+ * by the account they log in with. */
+#include "base/check.h"
+#include "proto/model.h"
+#include "proto/policy/issuer.h"
+#include "proto/policy/policy.h"
+#include "store/lookup/accounts_index.h"
+#include "store/lookup/eligibility_index.h"
+#include "store/lifecycle/leavers.h"
+
+/* --- what is known ------------------------------------------------------------------------------------------------ */
+
+/* The groups that an issuer told last; false: none ever did. */
+static bool last_groups(const struct store *store, struct slice name, struct login *room, struct groups *groups)
+{
+    struct account account;
+    if (!store_account_of(store, name, &account))
+        return false;
+    memcpy(room->groups, account.groups, account.n_groups * sizeof room->groups[0]);
+    *groups = (struct groups){.names = room->groups, .n = account.n_groups};
+    return true;
+}
+
+static bool is_among(const struct groups *groups, struct slice name)
+{
+    for (uint32_t i = 0; i < groups->n; i++)
+        if (slice_equal(groups->names[i], name))
+            return true;
+    return false;
+}
+
+bool groups_take(struct slice *groups, uint32_t *n, struct slice group)
+{
+    for (uint32_t i = 0; i < *n; i++)
+        if (slice_equal(groups[i], group)) {
+            memmove(groups + i, groups + i + 1, (--*n - i) * sizeof *groups);
+            return true;
+        }
+    return false;
+}
+
+/* Adds the groups of all accounts that aren't there yet; `with_left`: also those that only a SCIM sender says they have left. If there is no room for them, the person may be in any
+ * group. */
+static void add_past(const struct store *store, struct slice name, bool with_left, struct login *room,
+                     struct groups *groups)
+{
+    const struct object *object = NULL;
+    struct account account;
+    uint32_t sure = groups->n;
+    groups->names = room->groups;
+    while ((object = accounts_index_next(store, name, object)) != NULL) {
+        CHECK(lapse_is_ok(account_decode(object->value, true, &account, NULL)));
+        for (uint32_t i = 0; with_left && i < account.n_left_groups; i++)
+            account.groups[account.n_groups++] = account.left_groups[i];
+        for (uint32_t i = 0; i < account.n_groups; i++)
+            if (is_among(groups, account.groups[i]))
+                continue;
+            else if (groups->n < LIMIT_LOGIN_GROUPS)
+                room->groups[groups->n++] = account.groups[i];
+            else
+                groups->unknown = true;
+    }
+    groups->past = groups->n - sure;
+}
+
+struct principal groups_of_caller(const struct store *store, struct slice name, struct slice key, struct login *room)
+{
+    struct principal principal = {.name = name};
+    if (store_login_of_caller(store, name, key, room))
+        principal.groups = login_groups(room);
+    else
+        room->key = (struct slice){0};
+    add_past(store, name, true, room, &principal.groups);
+    return principal;
+}
+
+static bool people_log_in(const struct store *store)
+{
+    const struct object *object;
+    struct issuer *issuer;
+    bool found = false;
+    for (uint32_t i = 0; !found && (object = object_at(&store->objects, OBJECT_ISSUER, i)) != NULL; i++) {
+        lapse_result result = issuer_decode(object->value, &issuer, NULL);
+        CHECK(lapse_is_ok(result));
+        found = issuer_names_people(issuer);
+        issuer_free(issuer);
+    }
+    return found;
+}
+
+bool groups_are_known(const struct store *store, struct slice name)
+{
+    struct account account;
+    struct login login;
+    return !principal_is_person(name) || store_account_of(store, name, &account) ||
+           store_login(store, name, (struct slice){0}, &login) || roles_certificate_ends_ms(&store->roles, name) > 0 ||
+           !slice_equal(accounts_person(store, name), name) || !people_log_in(store);
+}
+
+void groups_arrive(struct apply *apply, struct slice name)
+{
+    const struct index_list *list =
+        groups_are_known(apply->store, name) ? NULL : index_find(apply->store, INDEX_SUBJECT, name);
+    apply->arrived = list == NULL ? 0 : list->string;
+}
+
+static struct groups known_groups(const struct store *store, struct slice name, bool with_left, struct login *room)
+{
+    struct groups groups = {0};
+    if (last_groups(store, name, room, &groups)) {
+        add_past(store, name, with_left, room, &groups);
+        return groups;
+    }
+    if (store_login(store, name, (struct slice){0}, room))
+        return login_groups(room);
+    return (struct groups){.unknown = !groups_are_known(store, name)};
+}
+
+struct groups groups_of(const struct store *store, struct slice name, struct login *room)
+{
+    return known_groups(store, name, true, room);
+}
+
+struct groups groups_not_left(const struct store *store, struct slice name, struct login *room)
+{
+    return known_groups(store, name, false, room);
+}
+
+/* With more logins than these a workload may be in any group. */
+#define LOGINS_LOOKED_AT 256u
+
+struct groups groups_of_token_holder(const struct store *store, struct slice name, struct login *room)
+{
+    struct groups groups =
+        principal_is_person(name) ? groups_of(store, name, room) : (struct groups){.names = room->groups};
+    char start[LOGIN_NAME_SIZE];
+    const uint8_t no_key[LOGIN_KEY_BYTES] = {0};
+    /* A workload's groups are those of all its logins that are remembered, ended ones too. */
+    const uint32_t first =
+        store_object_from(store, OBJECT_LOGIN, login_name(name, slice_of(no_key, sizeof no_key), start));
+    const uint32_t n =
+        principal_is_person(name) ? 0 : store_objects_count(store, OBJECT_LOGIN, slice_of(start, name.len + 1));
+    groups.unknown = groups.unknown || n > LOGINS_LOOKED_AT;
+    for (uint32_t i = 0; i < n && !groups.unknown; i++) {
+        const struct login login = logins_read(store_object_at(store, OBJECT_LOGIN, first + i));
+        for (uint32_t g = 0; g < login.n_groups; g++)
+            if (is_among(&groups, login.groups[g]))
+                continue;
+            else if (groups.n < LIMIT_LOGIN_GROUPS)
+                room->groups[groups.n++] = login.groups[g];
+            else
+                groups.unknown = true;
+    }
+    groups.past = groups.n;
+    return groups;
+}
+
+/* --- which matter ------------------------------------------------------------------------------------------------- */
+
+struct naming {
+    const struct slice *groups;
+    uint32_t n;
+    bool *named;
+};
+
+/* For a prefix, one group that it matches is enough. */
+static void name_groups(void *arg, struct slice pattern)
+{
+    struct naming *naming = arg;
+    uint32_t first = naming->n;
+    for (uint32_t i = 0; principal_is_group(pattern) && i < naming->n; i++)
+        if (principal_matches(pattern, naming->groups[i])) {
+            if (naming->named[i])
+                return;
+            first = first == naming->n ? i : first;
+        }
+    if (first < naming->n)
+        naming->named[first] = true;
+}
+
+static void name_member(void *arg, const struct object *object, const struct eligibility *eligibility)
+{
+    (void)object;
+    name_groups(arg, eligibility->member);
+}
+
+void store_groups_named(const struct store *store, const struct slice *groups, uint32_t n, bool *named)
+{
+    struct naming naming = {groups, n, named};
+    memset(named, 0, n * sizeof *named);
+    for (uint32_t i = 0; i < store->roles.n; i++)
+        name_groups(&naming, role_member(&store->roles.entries[i]));
+    policies_each_person(store, name_groups, &naming);
+    for (uint32_t i = 0; i < n; i++)
+        eligibility_each_of(store, groups[i], name_member, &naming);
+}

@@ -1,0 +1,314 @@
+/* Role grants: approver, operator or auditor for a few hours, by a grant on lapse/roles/NAME.
+ *
+ * Which requests become such grants, the policy engine decides (proto/policy/policy_decide.c). The live ones are listed
+ * here by subject, so that asking for somebody's roles costs one comparison while there are none, and a binary search
+ * otherwise. The role itself is kept nowhere: it holds exactly while the grant allows.
+ *
+ * Who has a role this way may do the day's work, but nothing that decides who has power tomorrow. role_grants_permit()
+ * lists what they may do: a new command is closed to them until it is named there. */
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/grant/lock.h"
+#include "proto/model.h"
+#include "proto/policy/policy.h"
+#include "proto/policy/review.h"
+#include "store/lookup/eligibility_index.h"
+#include "store/lookup/limits.h"
+#include "store/policy/power.h"
+
+/* --- the list ----------------------------------------------------------------------------------------------------- */
+
+static uint32_t role_of(const struct store *store, uint32_t slot)
+{
+    return power_role_of(store_string(store, store_record(store, slot)->resource));
+}
+
+static struct slice subject_at(const struct store *store, uint32_t i)
+{
+    return store_string(store, store_record(store, store->role_grants.slots[i])->subject);
+}
+
+/* The place of the first grant whose subject is not less than this one. */
+static uint32_t first_of(const struct store *store, struct slice subject)
+{
+    uint32_t low = 0, high = store->role_grants.n;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (slice_compare(subject_at(store, middle), subject) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool is_of(const struct store *store, uint32_t i, struct slice subject)
+{
+    return i < store->role_grants.n && slice_equal(subject_at(store, i), subject);
+}
+
+void role_grants_mark(struct store *store, uint32_t slot, bool live)
+{
+    struct role_grants *list = &store->role_grants;
+    const struct record *record = store_record(store, slot);
+    if (role_of(store, slot) == 0)
+        return;
+    uint32_t at = first_of(store, store_string(store, record->subject));
+    if (live) {
+        ARRAY_GROW(list->slots, list->n, list->capacity);
+        memmove(list->slots + at + 1, list->slots + at, (list->n++ - at) * sizeof list->slots[0]);
+        list->slots[at] = slot;
+        return;
+    }
+    while (at < list->n && list->slots[at] != slot)
+        at++;
+    CHECK(at < list->n);
+    memmove(list->slots + at, list->slots + at + 1, (--list->n - at) * sizeof list->slots[0]);
+}
+
+void role_grants_link(struct store *store)
+{
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1) {
+        const struct index_list *list = index_find(store, INDEX_RESOURCE, power_resource_of(role));
+        for (uint32_t slot = list == NULL ? 0 : list->head; slot != 0;
+             slot = index_next(store, INDEX_RESOURCE, list->string, slot))
+            if (!grant_state_is_ended((enum grant_state)store_record(store, slot)->state))
+                role_grants_mark(store, slot, true);
+    }
+}
+
+lapse_result role_grants_check_room(struct apply *apply, const struct grant *terms)
+{
+    const struct store *store = apply->store;
+    if (power_role_of(terms->resource) == 0)
+        return lapse_ok();
+    if (is_of(store, first_of(store, terms->subject) + LIMIT_ROLE_GRANTS_PER_SUBJECT - 1, terms->subject))
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%.*s has %u grants and open requests for roles, which is the limit; end or cancel one",
+                          SHOWN(terms->subject), LIMIT_ROLE_GRANTS_PER_SUBJECT);
+    if (store->role_grants.n >= LIMIT_ROLE_GRANTS)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u grants and open requests for roles exist, which is the limit; end or deny some",
+                          LIMIT_ROLE_GRANTS);
+    return lapse_ok();
+}
+
+uint32_t role_grants_roles(const struct store *store, struct slice principal, int64_t now_ms, int64_t *until_ms)
+{
+    uint32_t roles = 0;
+    for (uint32_t i = first_of(store, principal); is_of(store, i, principal); i++) {
+        uint32_t slot = store->role_grants.slots[i];
+        const struct record *record = store_record(store, slot);
+        const struct grant_query query = {.subject = principal, .resource = store_string(store, record->resource)};
+        if (state_at(store, slot, now_ms) != GRANT_ACTIVE || locks_deny(store, &query, now_ms))
+            continue;
+        int64_t deadline_ms = (int64_t)u48_get(record->deadline_ms);
+        if (until_ms != NULL)
+            *until_ms = roles == 0 ? deadline_ms : min_i64(*until_ms, deadline_ms);
+        roles |= role_of(store, slot);
+    }
+    return roles;
+}
+
+/* --- what their holders may not do -------------------------------------------------------------------------------- */
+
+/* Bound to exactly one of the person's names: what an offboarding takes. */
+static uint32_t own_roles_of(const struct store *store, struct slice name)
+{
+    const struct slice person = accounts_person(store, name);
+    const struct object *at = NULL;
+    uint32_t roles = roles_bound(&store->roles, person);
+    while (accounts_next_name(store, person, &at, &name))
+        roles |= roles_bound(&store->roles, name);
+    return roles;
+}
+
+/* Whether one of the person's names has a role grant, or has asked for one. */
+static bool has_role_grant(const struct store *store, struct slice name)
+{
+    const struct slice person = accounts_person(store, name);
+    const struct object *at = NULL;
+    bool has = is_of(store, first_of(store, person), person);
+    while (!has && accounts_next_name(store, person, &at, &name))
+        has = is_of(store, first_of(store, name), name);
+    return has;
+}
+
+/* By any of the person's names, and by the groups in which they were seen last. Whether they are locked or not. */
+static uint32_t standing_power_of(const struct store *store, struct slice name)
+{
+    const struct slice person = accounts_person(store, name);
+    const struct object *at = NULL;
+    struct login login;
+    const struct groups groups = groups_of(store, person, &login);
+    uint32_t roles = roles_of(&store->roles, person);
+    for (uint32_t i = 0; i < groups.n; i++)
+        roles |= roles_of(&store->roles, groups.names[i]);
+    while (accounts_next_name(store, person, &at, &name))
+        roles |= roles_of(&store->roles, name);
+    return roles & POWER_ROLES;
+}
+
+/* Whether lifting the lock of this name, or giving it an earlier end, could give power back. */
+static bool lock_holds_power(const struct store *store, struct slice name)
+{
+    const struct object *object = object_find(&store->objects, OBJECT_LOCK, name);
+    struct lock lock;
+    if (object == NULL || !lapse_is_ok(lock_decode(object->value, &lock, NULL)))
+        return false;
+    if (lock.kind == LOCK_SUBJECT)
+        return standing_power_of(store, lock.target) != 0 || has_role_grant(store, lock.target);
+    return lock.kind == LOCK_RESOURCE && power_overlaps(lock.target);
+}
+
+/* A deny rule for more than the roles may be what keeps somebody from them. */
+static bool decides_power(const struct policy *policy)
+{
+    bool decides = false;
+    for (uint32_t r = 0; policy != NULL && r < policy->n_rules; r++)
+        for (uint32_t i = 0; i < policy->rules[r].resources.n; i++) {
+            struct slice resource = policy->rules[r].resources.items[i];
+            decides = decides || (policy->rules[r].deny ? power_overlaps(resource) : power_role_of(resource) != 0);
+        }
+    return decides;
+}
+
+/* Whether the policy, which may be NULL, has exactly this rule. */
+static bool has_rule(const struct policy *policy, const struct policy_rule *rule)
+{
+    for (uint32_t i = 0; policy != NULL && i < policy->n_rules; i++) {
+        if (!slice_equal(policy->rules[i].name, rule->name))
+            continue;
+        struct buf both;
+        buf_init(&both, 2 * LIMIT_OBJECT_BYTES);
+        struct wire_writer writer = wire_writer(&both);
+        policy_rule_write(&writer, rule);
+        const size_t len = both.len;
+        policy_rule_write(&writer, &policy->rules[i]);
+        bool same = !writer.failed && slice_equal(slice_of(both.data, len), slice_of(both.data + len, both.len - len));
+        buf_free(&both);
+        return same;
+    }
+    return false;
+}
+
+/* A policy stays when its author's role has ended. Nobody knows whether a pattern in it is the author, so whatever it
+ * newly allows must take a second person. */
+static const char *find_obstacle_in_policy(const struct store *store, const struct command *command)
+{
+    struct policy *policy = NULL, *was = NULL;
+    const char *obstacle = NULL;
+    if (command->type == COMMAND_APPLY_POLICY)
+        CHECK(lapse_is_ok(policy_decode(command->value, &policy, NULL)));
+    const struct object *object =
+        object_find(&store->objects, OBJECT_POLICY, policy != NULL ? policy->name : command->name);
+    if (object != NULL)
+        CHECK(lapse_is_ok(policy_decode(object->value, &was, NULL)));
+    if (decides_power(was) || decides_power(policy))
+        obstacle = "change a policy that allows or denies a role";
+    for (uint32_t i = 0; obstacle == NULL && policy != NULL && i < policy->n_rules; i++)
+        if ((policy->rules[i].automatic || policy->rules[i].self_approval) && !has_rule(was, &policy->rules[i]))
+            obstacle = "add or change a rule that gives access without another person's approval";
+    policy_free(policy);
+    policy_free(was);
+    return obstacle;
+}
+
+static bool reviews_role(const struct store *store, struct grant_id grant)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    struct review review;
+    grant_id_format(grant, id);
+    const struct object *object = object_find(&store->objects, OBJECT_REVIEW, slice_str(id));
+    return object != NULL && review_decode(object->value, &review) == NULL && power_role_of(review.resource) != 0;
+}
+
+static bool names_role(const struct eligibility *eligibility)
+{
+    for (uint32_t i = 0; i < eligibility->n_resources; i++)
+        if (power_role_of(eligibility->resources[i]) != 0)
+            return true;
+    return false;
+}
+
+static bool changes_eligibility_for_power(const struct store *store, const struct command *command)
+{
+    struct eligibility put = {.name = command->name}, was = {0};
+    if (command->type == COMMAND_PUT_ELIGIBILITY)
+        CHECK(lapse_is_ok(eligibility_decode(command->value, false, &put, NULL)));
+    const struct object *object = object_find(&store->objects, OBJECT_ELIGIBILITY, put.name);
+    if (object != NULL)
+        was = eligibility_of(object);
+    return names_role(&put) || names_role(&was);
+}
+
+#define LIFTS_LOCK "lift or change a lock that keeps somebody from a role"
+#define SHUTS_OUT "shut a standing operator out"
+
+/* What the command would do that takes a standing role; NULL: nothing. Its form has been checked. */
+static const char *find_obstacle(const struct store *store, const struct command *command, uint32_t slot)
+{
+    struct lock lock;
+    char name[LOCK_NAME_SIZE];
+    struct slice subject = command->member;
+    switch (command->type) {
+    case COMMAND_DENY:
+    case COMMAND_CANCEL:
+    case COMMAND_REVOKE:
+    case COMMAND_REVOKE_MATCHING:
+    case COMMAND_END_SESSION:
+    case COMMAND_PREFER_LEADER:
+    case COMMAND_RESOLVE_EXPOSURE:
+    case COMMAND_APPLY_CHANGES: /* each of its items is asked about */
+        return NULL;
+    case COMMAND_CLOSE_REVIEW:
+        return reviews_role(store, command->grant) ? "review how somebody took a role" : NULL;
+    case COMMAND_APPROVE: /* neither their own next term, nor that of who approves theirs */
+        return role_of(store, slot) != 0 ? "approve a request for a role" : NULL;
+    case COMMAND_SET_ROLES:
+        return ((command->roles | roles_bound(&store->roles, subject)) & ~(uint32_t)ROLE_REQUESTER) != 0
+                   ? "give or take another role than requester"
+                   : NULL;
+    case COMMAND_APPLY_POLICY:
+    case COMMAND_REMOVE_POLICY:
+        return find_obstacle_in_policy(store, command);
+    case COMMAND_PUT_ELIGIBILITY:
+    case COMMAND_REMOVE_ELIGIBILITY:
+    case COMMAND_CERTIFY:
+        return changes_eligibility_for_power(store, command) ? "change who is eligible for a role" : NULL;
+    case COMMAND_UNLOCK:
+        return lock_holds_power(store, command->name) ? LIFTS_LOCK : NULL;
+    case COMMAND_LOCK:
+        CHECK(lapse_is_ok(lock_decode(command->value, &lock, NULL)));
+        if (lock_holds_power(store, lock_name(lock.kind, lock.target, name)))
+            return LIFTS_LOCK;
+        if (lock.kind != LOCK_SUBJECT)
+            return NULL;
+        subject = lock.target;
+        break;
+    case COMMAND_OFFBOARD:
+        if ((standing_power_of(store, subject) & ROLE_OPERATOR) == 0 &&
+            (own_roles_of(store, subject) & ~(uint32_t)ROLE_REQUESTER) != 0)
+            return "offboard somebody with another role than requester (lock them now)";
+        break;
+    case COMMAND_LOG_OUT:
+        subject = logins_subject_of(command);
+        break;
+    default:
+        return "do this";
+    }
+    return subject.len <= LIMIT_PRINCIPAL && (standing_power_of(store, subject) & ROLE_OPERATOR) != 0 ? SHUTS_OUT
+                                                                                                      : NULL;
+}
+
+lapse_result role_grants_permit(const struct store *store, const struct command *command, uint32_t slot,
+                                struct lapse_error *error)
+{
+    const char *obstacle = find_obstacle(store, command, slot);
+    const bool approves = command->type == COMMAND_APPROVE || command->type == COMMAND_CLOSE_REVIEW;
+    const char *role = approves ? "approver" : "operator";
+    if (obstacle == NULL)
+        return lapse_ok();
+    return lapse_fail(error, LAPSE_PERMISSION_DENIED, "%.*s is a temporary %s, and may not %s: ask a standing %s",
+                      SHOWN(command->principal), role, obstacle, role);
+}

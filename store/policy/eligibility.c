@@ -1,0 +1,368 @@
+/* Eligibility: a standing permission to *request*, with an end of its own. A rule that says `eligibility` asks for
+ * one.
+ *
+ *   PUT --> there --> CERTIFY: another end      it ends: REMOVED, EXPIRED, NOT_CERTIFIED (campaigns.c), OFFBOARDED
+ *
+ * Nobody prolongs their own eligibility, neither by CERTIFY nor by putting another in its place. Nobody makes
+ * themselves eligible: a prefix may match the operator who put it, but they can't use it until somebody else has
+ * certified it. It ends at its time, also while its ADVANCE is still to come. */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "proto/grant/identifiers.h"
+#include "proto/policy/policy.h"
+#include "store/policy/campaigns.h"
+#include "store/lookup/eligibility_index.h"
+#include "store/lookup/limits.h"
+#include "store/policy/power.h"
+#include "store/grants/transition.h"
+#include "store/limits.h"
+
+/* The object for an eligibility; its bytes lie in store->scratch. */
+static struct object object_of(struct store *store, const struct eligibility *eligibility)
+{
+    buf_clear(&store->scratch);
+    lapse_result result = eligibility_encode(eligibility, &store->scratch);
+    CHECK(lapse_is_ok(result));
+    return (struct object){.kind = OBJECT_ELIGIBILITY,
+                           .name = eligibility->name,
+                           .value = buf_slice(&store->scratch),
+                           .due_ms = eligibility->expires_ms};
+}
+
+static bool is_over(const struct store *store, const struct eligibility *eligibility, int64_t now_ms)
+{
+    return now_ms >= eligibility->expires_ms || campaigns_have_ended(store, eligibility, now_ms);
+}
+
+/* --- form --------------------------------------------------------------------------------------------------------- */
+
+lapse_result eligibility_validate(const struct command *command, struct lapse_error *error)
+{
+    struct eligibility eligibility;
+    struct campaign campaign;
+    switch (command->type) {
+    case COMMAND_PUT_ELIGIBILITY:
+        return eligibility_decode(command->value, false, &eligibility, error);
+    case COMMAND_START_CAMPAIGN:
+        return campaign_decode(command->value, false, &campaign, error);
+    case COMMAND_CERTIFY:
+        if (command->until_ms == 0)
+            return lapse_fail(error, LAPSE_INVALID_ARGUMENT, "expires_ms is missing; say until when it is needed");
+        return object_name_validate(command->name, "name", error);
+    default:
+        return object_name_validate(command->name, "name", error);
+    }
+}
+
+/* --- commands ----------------------------------------------------------------------------------------------------- */
+
+static lapse_result check_end(struct apply *apply, int64_t expires_ms)
+{
+    if (expires_ms <= apply->now_ms)
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE, "expires_ms has passed already; name a later end");
+    if (expires_ms > apply->now_ms + LIMIT_ELIGIBILITY_MS_MAX)
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
+                          "expires_ms is more than %lld days away; certify it again when its end is near",
+                          (long long)(LIMIT_ELIGIBILITY_MS_MAX / 86400000));
+    return lapse_ok();
+}
+
+struct usage_count {
+    struct slice member, name;
+    uint32_t n;
+};
+
+static void count_other(void *arg, const struct object *object, const struct eligibility *eligibility)
+{
+    struct usage_count *count = arg;
+    count->n += slice_equal(eligibility->member, count->member) && !slice_equal(object->name, count->name);
+}
+
+static bool is_prefix(struct slice member)
+{
+    return member.data[member.len - 1] == '*';
+}
+
+static lapse_result check_room(struct apply *apply, const struct eligibility *eligibility, bool replaces)
+{
+    const struct store *store = apply->store;
+    struct usage_count count = {eligibility->member, eligibility->name, 0};
+    if (!replaces && store->objects.kinds[OBJECT_ELIGIBILITY].n == LIMIT_ELIGIBILITIES)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "there are %u eligibilities, which is the limit; remove some, or use prefixes",
+                          LIMIT_ELIGIBILITIES);
+    if (!is_prefix(eligibility->member))
+        eligibility_each_of(store, eligibility->member, count_other, &count);
+    if (count.n >= LIMIT_ELIGIBILITIES_PER_MEMBER)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "this member has %u eligibilities, which is the limit; remove some, or join their resources",
+                          LIMIT_ELIGIBILITIES_PER_MEMBER);
+    return lapse_ok();
+}
+
+bool eligibility_is_own(const struct apply *apply, struct slice member)
+{
+    const struct store *store = apply->store;
+    struct slice name = apply->command->principal, person = accounts_person(store, name);
+    struct login login;
+    const struct object *at = NULL;
+    struct principal caller = groups_of_caller(store, name, apply->command->login, &login);
+    bool own = principal_may_be_in(member, &caller);
+    if (!own && !slice_equal(name, person)) {
+        caller = groups_of_caller(store, person, (struct slice){0}, &login);
+        own = principal_may_be_in(member, &caller);
+    }
+    while (!own && accounts_next_name(store, person, &at, &name))
+        own = principal_matches(member, name);
+    return own;
+}
+
+/* `was`: the eligibility that this one replaces; NULL: none. */
+static lapse_result check_own(struct apply *apply, const struct eligibility *eligibility, const struct eligibility *was)
+{
+    if (!is_prefix(eligibility->member) && accounts_same(apply->store, eligibility->member, apply->command->principal))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "nobody makes themselves eligible; ask another operator");
+    bool own =
+        was != NULL && (eligibility_is_own(apply, was->member) || eligibility_is_own(apply, eligibility->member));
+    if (own && eligibility->expires_ms > was->expires_ms)
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "nobody prolongs their own eligibility; ask another operator");
+    return lapse_ok();
+}
+
+static lapse_result check_put(struct apply *apply, const struct eligibility *eligibility)
+{
+    const struct object *object = object_find(&apply->store->objects, OBJECT_ELIGIBILITY, eligibility->name);
+    struct eligibility was;
+    if (object != NULL)
+        was = eligibility_of(object);
+    lapse_result result = check_end(apply, eligibility->expires_ms);
+    if (lapse_is_ok(result))
+        result = check_own(apply, eligibility, object != NULL ? &was : NULL);
+    if (lapse_is_ok(result))
+        result = check_room(apply, eligibility, object != NULL);
+    return result;
+}
+
+static lapse_result put(struct apply *apply)
+{
+    struct store *store = apply->store;
+    struct eligibility eligibility;
+    lapse_result result = eligibility_decode(apply->command->value, false, &eligibility, apply_error(apply));
+    if (!lapse_is_ok(result))
+        return result;
+    eligibility.expires_ms = time_of_caller(eligibility.expires_ms, apply->now_ms);
+    result = check_put(apply, &eligibility);
+    if (!apply_acts(apply, result))
+        return result;
+    const struct object *was = object_find(&store->objects, OBJECT_ELIGIBILITY, eligibility.name);
+    if (was != NULL)
+        movers_lost(apply, eligibility_of(was).member);
+    movers_lost(apply, eligibility.member);
+    eligibility.put_by = apply->command->principal;
+    eligibility.put_ms = apply->now_ms;
+    eligibility.revision = store->revision + 1;
+    const struct object object = object_of(store, &eligibility);
+    governance_put(apply, STORE_EVENT_ELIGIBILITY_PUT, &object);
+    return lapse_ok();
+}
+
+/* The eligibility that the command names, if it hasn't ended. */
+static lapse_result find(struct apply *apply, const struct object **out)
+{
+    const struct object *object = object_find(&apply->store->objects, OBJECT_ELIGIBILITY, apply->command->name);
+    if (object == NULL)
+        return lapse_fail(apply_error(apply), LAPSE_NOT_FOUND,
+                          "no eligibility of this name; look at the list of eligibilities");
+    const struct eligibility eligibility = eligibility_of(object);
+    if (is_over(apply->store, &eligibility, apply->now_ms))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION, "this eligibility has ended; put a new one");
+    *out = object;
+    return lapse_ok();
+}
+
+static lapse_result certify(struct apply *apply)
+{
+    struct store *store = apply->store;
+    const struct command *command = apply->command;
+    const struct object *object;
+    int64_t expires_ms = time_of_caller(command->until_ms, apply->now_ms);
+    lapse_result result = find(apply, &object);
+    if (lapse_is_ok(result))
+        result = check_end(apply, expires_ms);
+    if (!lapse_is_ok(result))
+        return result;
+    struct eligibility eligibility = eligibility_of(object);
+    if (eligibility_is_own(apply, eligibility.member))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "nobody certifies their own eligibility; ask an operator whom it doesn't take in");
+    if (!apply_acts(apply, result))
+        return result;
+    movers_lost(apply, eligibility.member);
+    eligibility.expires_ms = expires_ms;
+    eligibility.certified_by = command->principal;
+    eligibility.certified_ms = apply->now_ms;
+    eligibility.revision = store->revision + 1;
+    if (command->text.len > 0)
+        eligibility.reason = command->text;
+    const struct object certified = object_of(store, &eligibility);
+    governance_put(apply, STORE_EVENT_ELIGIBILITY_CERTIFIED, &certified);
+    return lapse_ok();
+}
+
+void eligibility_end(struct apply *apply, const struct object *object, const char *ended, struct slice reason)
+{
+    struct eligibility eligibility = eligibility_of(object);
+    movers_lost(apply, eligibility.member);
+    eligibility.ended = slice_str(ended);
+    if (reason.len > 0)
+        eligibility.reason = reason;
+    const struct object last = object_of(apply->store, &eligibility);
+    governance_remove(apply, STORE_EVENT_ELIGIBILITY_ENDED, OBJECT_ELIGIBILITY, object->name, &last);
+}
+
+static lapse_result remove_one(struct apply *apply)
+{
+    const struct object *object;
+    lapse_result result = find(apply, &object);
+    if (apply_acts(apply, result))
+        eligibility_end(apply, object, "REMOVED", apply->command->text);
+    return result;
+}
+
+lapse_result eligibility_apply(struct apply *apply)
+{
+    switch (apply->command->type) {
+    case COMMAND_PUT_ELIGIBILITY:
+        return put(apply);
+    case COMMAND_REMOVE_ELIGIBILITY:
+        return remove_one(apply);
+    case COMMAND_CERTIFY:
+        return certify(apply);
+    case COMMAND_START_CAMPAIGN:
+        return campaign_start(apply);
+    default:
+        CHECK(apply->command->type == COMMAND_CLOSE_CAMPAIGN);
+        return campaign_close(apply);
+    }
+}
+
+/* --- what others ask ---------------------------------------------------------------------------------------------- */
+
+struct wanted {
+    const struct store *store;
+    struct slice requester;
+    const struct grant *terms;
+    int64_t now_ms;
+    const struct object *best;
+    uint32_t looked;
+};
+
+/* Whether this principal was the last to put or certify it. */
+static bool is_by(const struct store *store, const struct eligibility *eligibility, struct slice principal)
+{
+    return accounts_same(store, eligibility->certified_ms > 0 ? eligibility->certified_by : eligibility->put_by,
+                         principal);
+}
+
+/* As in a policy's rule, a pattern never stands for a role. */
+static bool names_resource(const struct eligibility *eligibility, struct slice resource)
+{
+    bool named = power_role_of(resource) == 0;
+    for (uint32_t i = 0; i < eligibility->n_resources && !named; i++)
+        named = slice_equal(eligibility->resources[i], resource);
+    return named;
+}
+
+/* Of several, the first by name: all nodes must count the use of the same one. */
+static void consider(void *arg, const struct object *object, const struct eligibility *eligibility)
+{
+    struct wanted *wanted = arg;
+    const struct grant *terms = wanted->terms;
+    wanted->looked++;
+    if (wanted->best != NULL && slice_compare(wanted->best->name, object->name) <= 0)
+        return;
+    if (eligibility_covers(eligibility, terms->resource, terms->actions, terms->n_actions) &&
+        names_resource(eligibility, terms->resource) && !is_by(wanted->store, eligibility, wanted->requester) &&
+        !is_over(wanted->store, eligibility, wanted->now_ms))
+        wanted->best = object;
+}
+
+struct slice eligibility_find(const struct store *store, const struct principal *requester, const struct grant *terms,
+                              int64_t now_ms, uint32_t *looked)
+{
+    struct wanted wanted = {store, requester->name, terms, now_ms, NULL, 0};
+    eligibility_each_of(store, requester->name, consider, &wanted);
+    for (uint32_t i = 0; i < requester->groups.n - requester->groups.past; i++)
+        eligibility_each_of(store, requester->groups.names[i], consider, &wanted);
+    if (looked != NULL)
+        *looked += wanted.looked;
+    return wanted.best == NULL ? (struct slice){0} : wanted.best->name;
+}
+
+void eligibility_used(struct apply *apply, struct slice name)
+{
+    struct store *store = apply->store;
+    const struct object *object = object_find(&store->objects, OBJECT_ELIGIBILITY, name);
+    CHECK(object != NULL);
+    struct eligibility eligibility = eligibility_of(object);
+    eligibility.used_ms = apply->now_ms;
+    eligibility.uses++;
+    const struct object used = object_of(store, &eligibility);
+    governance_touch(store, &used);
+}
+
+struct collection {
+    struct slice principal;
+    const struct object **objects;
+    uint32_t n, capacity;
+};
+
+/* A prefix may match others, too: it stays. */
+static void collect(void *arg, const struct object *object, const struct eligibility *eligibility)
+{
+    struct collection *collection = arg;
+    if (!slice_equal(eligibility->member, collection->principal))
+        return;
+    ARRAY_GROW(collection->objects, collection->n, collection->capacity);
+    collection->objects[collection->n++] = object;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    const struct object *const *x = a, *const *y = b;
+    return slice_compare((*x)->name, (*y)->name);
+}
+
+uint32_t eligibility_remove_all(struct apply *apply, struct slice principal)
+{
+    struct collection collection = {.principal = principal};
+    eligibility_each_of(apply->store, principal, collect, &collection);
+    if (collection.n > 0)
+        qsort(collection.objects, collection.n, sizeof collection.objects[0], compare_names);
+    for (uint32_t i = 0; i < collection.n; i++)
+        eligibility_end(apply, collection.objects[i], "OFFBOARDED", apply->command->text);
+    free(collection.objects);
+    return collection.n;
+}
+
+/* --- its module --------------------------------------------------------------------------------------------------- */
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct eligibility eligibility;
+    if (!lapse_is_ok(eligibility_decode(object->value, true, &eligibility, NULL)) ||
+        !slice_equal(eligibility.name, object->name) || eligibility.expires_ms != object->due_ms)
+        return "bad eligibility";
+    return eligibility.revision > store->revision ? "an eligibility from the future" : NULL;
+}
+
+static void due(struct apply *apply, const struct object *object)
+{
+    eligibility_end(apply, object, "EXPIRED", (struct slice){0});
+}
+
+const struct object_module eligibility_module = {
+    .check = check, .on_put = eligibility_index_add, .on_remove = eligibility_index_remove, .due = due};

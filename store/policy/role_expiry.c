@@ -1,0 +1,374 @@
+/* Terms: each standing binding of approver, operator or auditor has an owner and an end.
+ *
+ *   bound --> in force --its end, or a campaign's--> lapsed: the binding keeps its other roles
+ *               ^  |                            \
+ *               '--' certified by somebody else  '-> kept, a day at a time, while it is the last way in
+ *
+ * A *way in* is an operator's binding that the cluster can count on: by a whole name (a group or a prefix may be
+ * empty), not brief, of somebody who isn't locked. No command takes the last one away. An end takes one away only while
+ * another one is not over itself: of several that end together nobody knows which one still works.
+ *
+ * A term is an object with the name of its member. It changes with its binding, and one event tells of both. */
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/lookup/accounts_index.h"
+#include "store/policy/campaigns.h"
+#include "store/lookup/limits.h"
+#include "store/policy/power.h"
+
+static struct role_term term_of(const struct object *object)
+{
+    struct role_term term = {0};
+    CHECK(role_term_read(object->value, &term));
+    return term;
+}
+
+static const struct object *find(const struct store *store, struct slice member)
+{
+    return object_find(&store->objects, OBJECT_ROLE_TERM, member);
+}
+
+static int64_t due_ms_of(const struct role_term *term)
+{
+    return term->kept_until_ms != 0 ? term->kept_until_ms : term->ends_ms;
+}
+
+/* Its bytes lie in store->scratch. */
+static struct object object_of(struct store *store, const struct role_term *term)
+{
+    struct wire_writer writer = wire_writer(&store->scratch);
+    buf_clear(&store->scratch);
+    role_term_write(&writer, term);
+    CHECK(!writer.failed);
+    return (struct object){OBJECT_ROLE_TERM, term->member, buf_slice(&store->scratch), due_ms_of(term)};
+}
+
+struct eligibility role_term_as_eligibility(const struct object *object)
+{
+    const struct role_term term = term_of(object);
+    struct eligibility seen = {.member = term.member, .revision = term.revision};
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
+        for (uint32_t i = 0; i < term.n_roles; i++)
+            if (slice_equal(term.roles[i], slice_str(role_name(role))))
+                seen.resources[seen.n_resources++] = power_resource_of(role);
+    return seen;
+}
+
+static bool is_due(const struct store *store, const struct object *object, int64_t now_ms)
+{
+    const struct eligibility seen = role_term_as_eligibility(object);
+    return now_ms >= object->due_ms || campaigns_have_ended(store, &seen, now_ms);
+}
+
+/* --- the last way in ---------------------------------------------------------------------------------------------- */
+
+static bool is_lasting_operator(const struct store *store, struct slice member)
+{
+    const struct object *object = find(store, member);
+    return (roles_bound(&store->roles, member) & ROLE_OPERATOR) != 0 && (object == NULL || !term_of(object).brief);
+}
+
+static bool is_way_in(const struct store *store, struct slice member, int64_t now_ms)
+{
+    return is_lasting_operator(store, member) && member.data[member.len - 1] != '*' && !principal_is_group(member) &&
+           locks_of_principal(store, member, now_ms) == NULL;
+}
+
+/* Whether the way in `name` is reason enough to let `member` lapse, which no operator decides. */
+static bool can_take_over(const struct store *store, struct slice name, struct slice member, int64_t now_ms)
+{
+    const struct object *account = NULL, *term = find(store, name);
+    if (term != NULL && (term_of(term).kept_until_ms != 0 || is_due(store, term, now_ms)))
+        return false;
+    /* An offline certificate is for the day when nobody can log in: only another one can take its place. */
+    if (roles_certificate_ends_ms(&store->roles, member) > now_ms &&
+        roles_certificate_ends_ms(&store->roles, name) <= now_ms)
+        return false;
+    /* A workload, such as the one that makes backups, certifies nobody. */
+    if (principal_is_person(member) && !principal_is_person(name))
+        return false;
+    /* A SCIM sender says that they have left, although they aren't disabled yet. */
+    while ((account = accounts_index_next(store, accounts_person(store, name), account)) != NULL)
+        if (object_find(&store->objects, OBJECT_LEAVER, account->name) != NULL)
+            return false;
+    return true;
+}
+
+enum other { OTHER_BINDING, OTHER_PERSON, OTHER_NOT_OVER };
+
+/* Whether there is a way in beside `member`. An empty member stands for nobody. */
+static bool has_way_in(const struct store *store, struct slice member, enum other other, int64_t now_ms)
+{
+    for (uint32_t i = 0; i < store->roles.n; i++) {
+        const struct slice name = role_member(&store->roles.entries[i]);
+        if ((store->roles.entries[i].roles & ROLE_OPERATOR) == 0 || slice_equal(name, member) ||
+            (other == OTHER_PERSON && slice_equal(accounts_person(store, name), member)) ||
+            !is_way_in(store, name, now_ms))
+            continue;
+        if (other != OTHER_NOT_OVER || can_take_over(store, name, member, now_ms))
+            return true;
+    }
+    return false;
+}
+
+/* If the first operator is a group or a prefix, no named operator may exist. Such bindings are then kept. */
+static bool is_kept(const struct store *store, struct slice member, int64_t now_ms)
+{
+    return is_lasting_operator(store, member) &&
+           !has_way_in(store, member, is_way_in(store, member, now_ms) ? OTHER_NOT_OVER : OTHER_BINDING, now_ms);
+}
+
+bool role_terms_leave_way_in(const struct store *store, struct slice person, int64_t now_ms)
+{
+    return has_way_in(store, person, OTHER_PERSON, now_ms);
+}
+
+static lapse_result refuse_last(struct apply *apply, struct slice member)
+{
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "%.*s is the last operator (a group, a prefix, one who is locked or has the role for less than "
+                      "%lld days doesn't count); bind another one first",
+                      SHOWN(member), (long long)(LIMIT_ROLE_TERM_BRIEF_MS / 86400000));
+}
+
+lapse_result role_terms_permit_lock(struct apply *apply, struct slice person)
+{
+    const struct store *store = apply->store;
+    if (role_terms_leave_way_in(store, person, apply->now_ms) ||
+        !has_way_in(store, (struct slice){0}, OTHER_BINDING, apply->now_ms))
+        return lapse_ok();
+    return refuse_last(apply, person);
+}
+
+bool role_terms_hold(const struct store *store, struct slice member, int64_t now_ms)
+{
+    const struct object *object = find(store, member);
+    return object == NULL || !is_due(store, object, now_ms) || is_kept(store, member, now_ms);
+}
+
+/* --- binding ------------------------------------------------------------------------------------------------------ */
+
+/* The term of a binding that has power; NULL otherwise. */
+static const struct object *find_in_force(const struct store *store, struct slice member)
+{
+    return (roles_bound(&store->roles, member) & POWER_ROLES) != 0 ? find(store, member) : NULL;
+}
+
+/* The end that the command names; 0: none. */
+static int64_t end_asked(const struct apply *apply)
+{
+    const struct command *command = apply->command;
+    return command->type == COMMAND_SET_ROLE_TERM ? cluster_time_of_caller(apply, command->until_ms) : 0;
+}
+
+static bool is_brief(const struct apply *apply, int64_t ends_ms)
+{
+    return ends_ms < cluster_time_after(apply->store, apply->now_ms, LIMIT_ROLE_TERM_BRIEF_MS);
+}
+
+static lapse_result check_term(struct apply *apply, uint32_t roles, int64_t ends_ms)
+{
+    const struct slice member = apply->command->member;
+    const struct object *was = find_in_force(apply->store, member);
+    if ((roles & POWER_ROLES) == 0)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "only the roles approver, operator and auditor have an owner and an end: give %.*s one of "
+                          "them, or leave these out",
+                          SHOWN(member));
+    if (ends_ms != 0 && (ends_ms <= apply->now_ms || ends_ms > apply->now_ms + LIMIT_ROLE_TERM_MS_MAX))
+        return lapse_fail(apply_error(apply), LAPSE_OUT_OF_RANGE,
+                          "the end must be within the next %lld days; certify the roles again when it is near",
+                          (long long)(LIMIT_ROLE_TERM_MS_MAX / 86400000));
+    if (was != NULL && ends_ms > term_of(was).ends_ms && eligibility_is_own(apply, member))
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "nobody prolongs or certifies their own roles; ask an operator who isn't among %.*s",
+                          SHOWN(member));
+    return lapse_ok();
+}
+
+lapse_result role_terms_check(struct apply *apply, uint32_t roles)
+{
+    const struct store *store = apply->store;
+    const struct slice member = apply->command->member;
+    const int64_t ends_ms = end_asked(apply);
+    lapse_result result =
+        apply->command->type == COMMAND_SET_ROLE_TERM ? check_term(apply, roles, ends_ms) : lapse_ok();
+    bool stays = (roles & ROLE_OPERATOR) != 0 && (ends_ms == 0 || !is_brief(apply, ends_ms));
+    if (!lapse_is_ok(result) || stays || !is_lasting_operator(store, member) ||
+        has_way_in(store, member, OTHER_BINDING, apply->now_ms))
+        return result;
+    return refuse_last(apply, member);
+}
+
+/* The caller answers for the term from now on. Where the cluster itself binds, the member does. */
+static void set_end(const struct apply *apply, struct role_term *term, int64_t ends_ms)
+{
+    term->ends_ms = ends_ms;
+    term->brief = is_brief(apply, ends_ms);
+    term->set_by = apply->command->principal;
+    term->set_ms = apply->now_ms;
+    term->revision = apply->store->revision + 1;
+    term->kept_until_ms = 0;
+    if (term->owner.len == 0)
+        term->owner = term->set_by.len > 0 ? term->set_by : term->member;
+}
+
+static void name_roles(struct role_term *term, uint32_t roles)
+{
+    term->n_roles = 0;
+    for (uint32_t role = ROLE_APPROVER; role <= ROLE_AUDITOR; role <<= 1)
+        if ((roles & role) != 0)
+            term->roles[term->n_roles++] = slice_str(role_name(role));
+}
+
+static struct role_term default_term(const struct apply *apply, struct slice member)
+{
+    struct role_term term = {.member = member, .since_ms = apply->now_ms};
+    set_end(apply, &term, min_i64(apply->now_ms + LIMIT_ROLE_TERM_MS_DEFAULT, LIMIT_TIME_MS_MAX));
+    return term;
+}
+
+/* What the command doesn't name stays as it was: a script that sets the same roles every night prolongs nothing. */
+static struct role_term next_term(const struct apply *apply, struct slice member, const struct object *was)
+{
+    const struct command *command = apply->command;
+    struct role_term term = was != NULL ? term_of(was) : default_term(apply, member);
+    const uint64_t certified = term.revision;
+    term.member = member;
+    if (command->type != COMMAND_SET_ROLE_TERM)
+        return term;
+    term.owner = command->name.len > 0 ? command->name : term.owner;
+    term.reason = command->text.len > 0 ? command->text : term.reason;
+    if (command->until_ms != 0)
+        set_end(apply, &term, end_asked(apply));
+    if (was != NULL && eligibility_is_own(apply, member)) /* an earlier end is no certification */
+        term.revision = certified;
+    return term;
+}
+
+static void tell(struct apply *apply, enum store_event_type type, struct slice member, const struct object *term)
+{
+    const struct roles *roles = &apply->store->roles;
+    transition_tell(apply, &(struct store_event){.type = type,
+                                                 .member = member,
+                                                 .roles = roles_bound(roles, member),
+                                                 .scope = roles_scope(roles, member),
+                                                 .object = term});
+}
+
+static const struct object *put(struct store *store, struct role_term *term)
+{
+    char room[LIMIT_PRINCIPAL + 1];
+    CHECK(slice_to_cstr(term->member, room, sizeof room)); /* it may lie in the object that is replaced */
+    term->member = slice_str(room);
+    name_roles(term, roles_bound(&store->roles, term->member));
+    const struct object object = object_of(store, term);
+    governance_touch(store, &object);
+    return find(store, object.name);
+}
+
+/* Binds; `ended` says why, if the binding loses its power by that. */
+static void bind(struct apply *apply, enum store_event_type type, struct slice name, uint32_t roles, struct slice scope,
+                 const char *ended)
+{
+    struct store *store = apply->store;
+    char member_room[LIMIT_PRINCIPAL + 1], scope_room[LIMIT_SCOPE_PATTERNS * (LIMIT_RESOURCE + 1)];
+    /* Both may lie in what is replaced. */
+    CHECK(slice_to_cstr(name, member_room, sizeof member_room) && slice_to_cstr(scope, scope_room, sizeof scope_room));
+    const struct slice member = slice_str(member_room);
+    const struct object *was = find_in_force(store, member);
+    if (((roles_bound(&store->roles, member) ^ roles) & ROLE_REQUESTER) != 0)
+        movers_lost(apply, member);
+    roles_set(&store->roles, member, roles, slice_str(scope_room), &store->sum);
+    if ((roles & POWER_ROLES) != 0 && type != STORE_EVENT_INITIALIZED) {
+        struct role_term term = next_term(apply, member, was);
+        if ((roles & ROLE_OPERATOR) == 0) /* Only the last operator's binding is kept past its expiry. */
+            term.kept_until_ms = 0;
+        tell(apply, type, member, put(store, &term));
+    } else if ((was = find(store, member)) != NULL) {
+        struct role_term term = term_of(was);
+        term.ended = slice_str(ended);
+        const struct object last = object_of(store, &term);
+        tell(apply, type, member, &last);
+        object_remove(&store->objects, &store->sum, OBJECT_ROLE_TERM, member);
+    } else {
+        tell(apply, type, member, NULL);
+    }
+}
+
+void role_terms_bind(struct apply *apply, enum store_event_type type, struct slice member, uint32_t roles,
+                     struct slice scope)
+{
+    bind(apply, type, member, roles, scope, apply->command->type == COMMAND_OFFBOARD ? "OFFBOARDED" : "REMOVED");
+}
+
+void role_terms_renew(struct apply *apply, struct slice member)
+{
+    if ((roles_bound(&apply->store->roles, member) & POWER_ROLES) == 0)
+        return;
+    struct role_term term = default_term(apply, member);
+    tell(apply, STORE_EVENT_ROLES_CHANGED, member, put(apply->store, &term));
+}
+
+void role_terms_begin(struct apply *apply, struct slice except)
+{
+    const struct roles *roles = &apply->store->roles;
+    for (uint32_t i = 0; i < roles->n; i++) {
+        const struct slice member = role_member(&roles->entries[i]);
+        if ((roles->entries[i].roles & POWER_ROLES) != 0 && !slice_equal(member, except) &&
+            find(apply->store, member) == NULL)
+            role_terms_renew(apply, member);
+    }
+}
+
+/* --- its end ------------------------------------------------------------------------------------------------------ */
+
+bool role_term_end(struct apply *apply, const struct object *object, const char *ended)
+{
+    struct store *store = apply->store;
+    struct role_term term = term_of(object);
+    if (!is_kept(store, term.member, apply->now_ms)) {
+        bind(apply, STORE_EVENT_ROLES_CHANGED, term.member, roles_bound(&store->roles, term.member) & ~POWER_ROLES,
+             roles_scope(&store->roles, term.member), ended);
+        return true;
+    }
+    term.ends_ms = min_i64(term.ends_ms, apply->now_ms);
+    term.kept_until_ms = apply->now_ms + LIMIT_ROLE_TERM_KEPT_MS;
+    term.revision = store->revision + 1;
+    object = put(store, &term);
+    tell(apply, STORE_EVENT_ROLES_CHANGED, object->name, object);
+    return false;
+}
+
+static void due(struct apply *apply, const struct object *object)
+{
+    (void)role_term_end(apply, object, "EXPIRED");
+}
+
+void store_power_counts(const struct store *store, int64_t now_ms, struct store_power_counts *counts)
+{
+    const struct object *object;
+    *counts = (struct store_power_counts){0};
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_ROLE_TERM, i)) != NULL; i++) {
+        const struct role_term term = term_of(object);
+        if (term.kept_until_ms != 0)
+            counts->kept++;
+        else if (!term.brief && is_due(store, object, now_ms + LIMIT_ROLE_TERM_WARN_MS))
+            counts->ending++;
+    }
+    for (uint32_t i = 0; i < store->role_grants.n; i++)
+        counts->temporary += state_at(store, store->role_grants.slots[i], now_ms) == GRANT_ACTIVE;
+}
+
+static const char *check(const struct store *store, const struct object *object)
+{
+    struct role_term term = {0};
+    if (!role_term_read(object->value, &term) || !slice_equal(term.member, object->name) ||
+        !lapse_is_ok(member_validate(term.member, NULL)) || term.ends_ms <= 0 || due_ms_of(&term) != object->due_ms)
+        return "bad term of a role binding";
+    return term.revision > store->revision ? "a term from the future" : NULL;
+}
+
+const struct object_module role_term_module = {.check = check, .due = due};

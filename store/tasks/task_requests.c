@@ -1,0 +1,383 @@
+/* What a task means for the requests, approvals and uses in it.
+ *
+ *   its parent, what it extends, its token, what it names ---+--> within that task: budget? refused before? --> held
+ *   else an active task that the requester carries ----------'
+ *   else, during a pause: refused, or a new task that is held
+ *   else, under a rule with a budget: a new task
+ *
+ * Names carry tasks, not keys: an agent can have a new key whenever it likes. */
+#include "store/tasks/tasks.h"
+#include "store/limits.h"
+
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/policy/policy.h"
+#include "proto/policy/power.h"
+
+/* --- which task --------------------------------------------------------------------------------------------------- */
+
+/* That of the grant that the request derives from or extends, or whose token was shown to a door; zero: none. */
+static struct grant_id task_above(const struct apply *apply, struct grant *terms)
+{
+    const struct store *store = apply->store;
+    const bool extends = !grant_id_is_zero(terms->extends);
+    const struct grant_id id = extends ? terms->extends : terms->parent;
+    struct grant above;
+    if (store->objects.kinds[OBJECT_TASK].n == 0)
+        return (struct grant_id){{0}};
+    const uint32_t slot = grant_id_is_zero(id) ? apply->token_slot : slot_find(store, id);
+    if (slot == 0)
+        return (struct grant_id){{0}};
+    slot_read_shared(store, slot, &above);
+    terms->task_root = extends && above.task_root;
+    return above.task_id;
+}
+
+/* A workload always does. A person does at a door for agents, and has other business elsewhere. */
+static bool acts_as_agent(const struct apply *apply)
+{
+    return !principal_is_person(apply->command->principal) || apply->command->terms.through.len > 0;
+}
+
+/* An active task comes before a pause, and the caller's own before one that it helps in: others choose those. Among
+ * equals the oldest active one counts, or the last pause. */
+static void find_carried(struct apply *apply, struct task_request *request)
+{
+    const struct slice caller = apply->command->principal;
+    const bool is_agent = acts_as_agent(apply);
+    struct task task;
+    int best = 0;
+    for (uint32_t at = 0; tasks_next_carried(apply->store, caller, &at, &task);) {
+        bool active = tasks_state_at(apply->store, &task, apply->now_ms) == TASK_ACTIVE;
+        const bool is_own = slice_equal(task.agent, caller);
+        const int rank = 2 * active + is_own;
+        if (active ? rank <= best : (rank < best || apply->now_ms >= tasks_paused_until(&task)))
+            continue;
+        best = rank;
+        request->task = task;
+        request->relation = !active ? TASK_PAUSED : is_agent ? TASK_WITHIN : TASK_PERHAPS;
+        if (active && is_own)
+            return;
+    }
+}
+
+lapse_result task_request_find(struct apply *apply, struct grant *terms, struct task_request *request)
+{
+    const struct slice caller = apply->command->principal;
+    const struct grant_id named = terms->task_id, above = task_above(apply, terms);
+    request->relation = TASK_NONE;
+    request->held_reason[0] = '\0';
+    if (!grant_id_is_zero(above) && !grant_id_is_zero(named) && grant_id_compare(above, named) != 0)
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "the grant that this derives from belongs to another task; name no task");
+    if (!grant_id_is_zero(above)) {
+        terms->task_id = above;
+    } else if (grant_id_is_zero(named)) {
+        find_carried(apply, request);
+        if (request->relation == TASK_WITHIN)
+            terms->task_id = request->task.id;
+        return lapse_ok();
+    } else if (!tasks_find(apply->store, named, &request->task) ||
+               !tasks_involve(apply->store, &request->task, caller)) {
+        return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                          "%.*s has no task with that id; look at `lapse task list`", SHOWN(caller));
+    }
+    request->relation = TASK_WITHIN;
+    return tasks_find_active(apply, terms->task_id, &request->task);
+}
+
+void task_request_refused(struct apply *apply, const struct grant *terms, struct task_request *request)
+{
+    const struct task_refusal refusal = {.subject = terms->subject,
+                                         .resource = terms->resource,
+                                         .reason = task_text(slice_str(apply_error(apply)->message)),
+                                         .time_ms = apply->now_ms};
+    /* Anybody can name a grant of the task as a parent. */
+    apply->records_refusal = request->relation == TASK_WITHIN &&
+                             tasks_involve(apply->store, &request->task, apply->command->principal) &&
+                             tasks_would_record(&request->task, &refusal);
+    if (apply->records_refusal && !apply->asks)
+        tasks_record(apply, &request->task, &refusal);
+}
+
+/* --- what it may have there --------------------------------------------------------------------------------------- */
+
+static void hold(struct grant *terms, struct task_request *request)
+{
+    terms->held = true;
+    terms->automatic = terms->self_approval = false;
+    terms->held_reason = slice_str(request->held_reason);
+}
+
+static void hold_after_refusals(const struct store *store, struct grant *terms, struct task_request *request)
+{
+    const struct task *task = &request->task;
+    if (task->held_reason.len > 0) {
+        CHECK(slice_to_cstr(task->held_reason, request->held_reason, sizeof request->held_reason));
+        hold(terms, request);
+        return;
+    }
+    for (uint32_t i = task->n_refusals; i-- > 0;) {
+        const struct task_refusal *refusal = &task->refusals[i];
+        const bool again = resource_overlaps(refusal->resource, terms->resource);
+        if (!again && policies_purposes_differ(store, refusal->resource, terms->resource))
+            continue;
+        (void)snprintf(request->held_reason, sizeof request->held_reason, "%.*s was refused in its task%s%.*s, and %s",
+                       SHOWN(refusal->resource), refusal->by.len > 0 ? " by " : "", SHOWN(refusal->by),
+                       again ? "this asks for it again" : "this may serve the same purpose");
+        hold(terms, request);
+        if (again)
+            return;
+    }
+}
+
+/* Its first decision starts a task, with the budget of its rule. So no other rule makes that decision by itself. */
+static lapse_result check_started(struct apply *apply, struct grant *terms, struct task_request *request,
+                                  bool has_budget)
+{
+    const struct task *task = &request->task;
+    char id[GRANT_ID_TEXT_SIZE];
+    if (task->started_ms > 0 || (slice_equal(task->policy, terms->policy) && slice_equal(task->rule, terms->rule)))
+        return lapse_ok();
+    grant_id_format(task->id, id);
+    if (!has_budget)
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "task %s is not approved; wait for its first request, or make that again", id);
+    (void)snprintf(request->held_reason, sizeof request->held_reason,
+                   "its task %s is not approved, and this would start it with the budget of rule %.*s", id,
+                   SHOWN(task->rule));
+    hold(terms, request);
+    return lapse_ok();
+}
+
+static lapse_result spent(struct apply *apply, const struct task *task, uint32_t budget, const char *what,
+                          enum lapse_code code)
+{
+    char id[GRANT_ID_TEXT_SIZE];
+    grant_id_format(task->id, id);
+    return lapse_fail(apply_error(apply), code,
+                      "task %s has a budget of %u %s, which doesn't allow this; stop, and tell whoever gave the task",
+                      id, budget, what);
+}
+
+static lapse_result check_budget(struct apply *apply, const struct grant *terms, struct task_request *request)
+{
+    const struct task *task = &request->task;
+    const struct task_budget *budget = &task->budget;
+    request->new_helper =
+        !slice_equal(terms->subject, task->agent) && !tasks_have_member(apply->store, task->id, terms->subject);
+    if (budget->uses > 0 && task->uses == budget->uses)
+        return spent(apply, task, budget->uses, "uses", LAPSE_RESOURCE_EXHAUSTED);
+    if (budget->requests > 0 && task->requests >= budget->requests)
+        return spent(apply, task, budget->requests, "requests", LAPSE_RESOURCE_EXHAUSTED);
+    if (request->new_helper && task->helpers >= budget->helpers)
+        return spent(apply, task, budget->helpers, "helpers", LAPSE_RESOURCE_EXHAUSTED);
+    if (task_grants_live(apply->store, task->id, NULL) == LIMIT_TASK_GRANTS)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u grants of this task are live, which is the limit; end some that aren't needed",
+                          LIMIT_TASK_GRANTS);
+    return request->new_helper ? tasks_check_room(apply, task, terms->subject, false) : lapse_ok();
+}
+
+/* An agent gets nothing outside of a task. It may ask an approver for a new one, but not as a helper, and not by a login
+ * that was there before the end. People always may. */
+static lapse_result check_pause(struct apply *apply, bool begins, struct task_request *request)
+{
+    const struct command *command = apply->command;
+    const struct task *ended = &request->task;
+    struct login login;
+    struct task unused;
+    char id[GRANT_ID_TEXT_SIZE];
+    bool old_login = store_login_of_caller(apply->store, command->principal, command->login, &login) &&
+                     (ended->ended_ms == 0 || login.began_ms <= ended->ended_ms);
+    if (begins
+            ? !principal_is_person(command->principal) && (old_login || !slice_equal(ended->agent, command->principal))
+            : acts_as_agent(apply))
+        return tasks_find_active(apply, ended->id, &unused);
+    grant_id_format(ended->id, id);
+    if (begins)
+        (void)snprintf(request->held_reason, sizeof request->held_reason,
+                       "the task %s of %.*s has just ended, and this would give it a new budget", id,
+                       SHOWN(command->principal));
+    return lapse_ok();
+}
+
+static lapse_result begin(struct apply *apply, struct grant *terms, struct task_request *request)
+{
+    const struct command *command = apply->command;
+    struct task before;
+    if (tasks_find(apply->store, command->grant, &before))
+        return lapse_fail(apply_error(apply), LAPSE_ALREADY_EXISTS, "a task has that id; request with a new one");
+    if (!grant_id_is_zero(terms->extends)) /* the task's end would leave the earlier grant */
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "that grant has no task, and rule %.*s begins one; request a new one", SHOWN(terms->rule));
+    if (request->held_reason[0] != '\0')
+        hold(terms, request);
+    request->relation = TASK_BEGINS;
+    terms->task_id = command->grant;
+    terms->task_root = true;
+    /* Who passes on a grant of their own is the agent: otherwise each helper would get a budget. */
+    request->task = (struct task){.id = command->grant,
+                                  .state = TASK_ACTIVE,
+                                  .agent = grant_id_is_zero(terms->parent) ? terms->subject : command->principal,
+                                  .requester = command->principal,
+                                  .responsible = terms->responsible,
+                                  .description = task_text(terms->task.len > 0 ? terms->task : terms->justification),
+                                  .policy = terms->policy,
+                                  .rule = terms->rule,
+                                  .budget = apply->rule->budget,
+                                  .began_ms = apply->now_ms,
+                                  .deadline_ms = pending_until_ms(terms, apply->now_ms),
+                                  .scope = terms->resource,
+                                  .held_reason = terms->held_reason};
+    return tasks_check_room(apply, &request->task, request->task.agent, true);
+}
+
+lapse_result task_request_decide(struct apply *apply, struct grant *terms, struct task_request *request)
+{
+    const struct policy_rule *rule = apply->rule;
+    const bool has_budget = rule != NULL && rule->budget.time_ms > 0, needs_task = rule != NULL && rule->in_task;
+    lapse_result result = request->relation == TASK_PAUSED ? check_pause(apply, has_budget, request) : lapse_ok();
+    if (!lapse_is_ok(result))
+        return result;
+    if (request->relation == TASK_WITHIN || (request->relation == TASK_PERHAPS && (has_budget || needs_task))) {
+        request->relation = TASK_WITHIN;
+        terms->task_id = request->task.id;
+        result = check_started(apply, terms, request, has_budget);
+        hold_after_refusals(apply->store, terms, request);
+    } else if (has_budget) {
+        result = begin(apply, terms, request);
+    } else {
+        request->relation = TASK_NONE;
+        if (!needs_task)
+            return lapse_ok();
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "policy %.*s, rule %.*s: only within a task; begin one under a rule that has a budget",
+                          SHOWN(terms->policy), SHOWN(terms->rule));
+    }
+    /* Doors report the uses of those grants only that have a maximum. No door uses a role. */
+    const uint32_t uses = request->task.budget.uses;
+    if (uses > 0 && (terms->max_uses == 0 || terms->max_uses > uses) && power_role_of(terms->resource) == 0)
+        terms->max_uses = uses;
+    return lapse_is_ok(result) ? check_budget(apply, terms, request) : result;
+}
+
+/* The narrowest path or subtree that covers both. */
+static struct slice widen(struct slice scope, struct slice resource, char room[LIMIT_RESOURCE])
+{
+    size_t common = 0;
+    if (resource_covers(scope, resource))
+        return scope;
+    for (size_t i = 0; i < scope.len && i < resource.len && scope.data[i] == resource.data[i]; i++)
+        if (scope.data[i] == '/')
+            common = i + 1;
+    memcpy(room, scope.data, common);
+    room[common] = '*';
+    return slice_of(room, common + 1);
+}
+
+void task_request_carry_out(struct apply *apply, const struct grant *terms, struct task_request *request)
+{
+    struct task *task = &request->task;
+    char scope[LIMIT_RESOURCE];
+    if (request->relation == TASK_NONE)
+        return;
+    task->helpers += request->new_helper;
+    if (request->relation == TASK_BEGINS) {
+        tasks_begin(apply, task);
+    } else {
+        task->requests += task->requests < UINT32_MAX;
+        task->scope = widen(task->scope, terms->resource, scope);
+        tasks_update(apply->store, task);
+    }
+    if (request->new_helper)
+        tasks_put_member(apply->store, task->id, terms->subject, false);
+}
+
+/* --- decisions ---------------------------------------------------------------------------------------------------- */
+
+lapse_result tasks_cut_deadline(struct apply *apply, const struct grant *terms, int64_t start_ms, int64_t *deadline_ms)
+{
+    struct task task = {.started_ms = 0};
+    struct grant extended = {.deadline_ms = 0};
+    if (grant_id_is_zero(terms->task_id))
+        return lapse_ok();
+    if (apply->command->type == COMMAND_REQUEST && grant_id_compare(terms->task_id, apply->command->grant) == 0 &&
+        !tasks_find(apply->store, terms->task_id, &task)) {
+        task.budget = apply->rule->budget; /* this command begins it */
+    } else {
+        lapse_result result = tasks_find_active(apply, terms->task_id, &task);
+        if (!lapse_is_ok(result))
+            return result;
+    }
+    const int64_t last_ms =
+        task.started_ms > 0 ? task.deadline_ms : cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);
+    if (!grant_id_is_zero(terms->extends))
+        (void)store_get(apply->store, terms->extends, &extended);
+    if (last_ms <= max_i64(start_ms, extended.deadline_ms))
+        return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                          "its task's time is over before this would give any; ask for an earlier time, or stop");
+    *deadline_ms = min_i64(*deadline_ms, last_ms);
+    return lapse_ok();
+}
+
+void tasks_start(struct apply *apply, uint32_t slot)
+{
+    struct grant terms;
+    struct task task;
+    if (apply->store->task_grants.n == 0)
+        return;
+    slot_read_shared(apply->store, slot, &terms);
+    if (!tasks_find(apply->store, terms.task_id, &task))
+        return;
+    tasks_put_member(apply->store, task.id, store_string(apply->store, store_record(apply->store, slot)->subject),
+                     true);
+    if (task.started_ms > 0)
+        return;
+    task.started_ms = apply->now_ms;
+    task.deadline_ms = cluster_time_after(apply->store, apply->now_ms, task.budget.time_ms);
+    if (task.refused <= LIMIT_TASK_REFUSALS) /* it was held for the pause, if at all, and an approver has agreed */
+        task.held_reason = (struct slice){0};
+    tasks_update(apply->store, &task);
+}
+
+lapse_result tasks_permit_approval(struct apply *apply, const struct grant *grant)
+{
+    const struct slice approver = apply->command->principal;
+    struct task task;
+    if (!tasks_find(apply->store, grant->task_id, &task) || !tasks_involve(apply->store, &task, approver))
+        return lapse_ok();
+    /* Who began the task may hold its agent's token, and so may have asked. */
+    if (grant->self_approval &&
+        (slice_equal(grant->requester, approver) || accounts_same(apply->store, task.requester, approver)))
+        return lapse_ok();
+    return lapse_fail(apply_error(apply), LAPSE_PERMISSION_DENIED,
+                      "%.*s works in the same task, and so doesn't approve this; ask another approver",
+                      SHOWN(approver));
+}
+
+/* --- uses --------------------------------------------------------------------------------------------------------- */
+
+bool tasks_used_up(const struct store *store, const struct grant *terms)
+{
+    struct task task;
+    return tasks_find(store, terms->task_id, &task) && task.budget.uses > 0 && task.uses == task.budget.uses;
+}
+
+lapse_result tasks_spend(struct apply *apply, const struct grant *terms, uint32_t count)
+{
+    struct task task;
+    if (grant_id_is_zero(terms->task_id))
+        return lapse_ok();
+    lapse_result result = tasks_find_active(apply, terms->task_id, &task);
+    if (!lapse_is_ok(result) || task.budget.uses == 0)
+        return result;
+    if (count > task.budget.uses - task.uses)
+        return spent(apply, &task, task.budget.uses, "uses", LAPSE_FAILED_PRECONDITION);
+    task.uses += count;
+    if (apply_acts(apply, result))
+        tasks_update(apply->store, &task);
+    return result;
+}

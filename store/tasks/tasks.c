@@ -1,0 +1,628 @@
+/* Tasks as objects: who carries them, what was refused in them, and how they end.
+ *
+ * A task whose root was revoked by another command than its own end is *stopped*: it has its last state and no
+ * `ended_ms`, and is due at once. That command may be in the middle of a barrier's events, so the end is emitted and the
+ * other grants are revoked afterwards. A command with a barrier does that before it finishes the barrier
+ * (tasks_end_stopped), which therefore waits for those grants too. Otherwise the next ADVANCE does it. */
+#include "store/tasks/tasks.h"
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "proto/command/filter.h"
+#include "proto/grant/identifiers.h"
+#include "proto/model.h"
+#include "store/grants/bulk_revocations.h"
+#include "store/enforcement/limits.h"
+#include "store/lookup/extensions.h"
+#include "store/lookup/limits.h"
+#include "store/limits.h"
+#include "store/memory/pair.h"
+
+#define ID_LEN (GRANT_ID_TEXT_SIZE - 1)
+#define NAME_SIZE (1 + LIMIT_PRINCIPAL + 1 + GRANT_ID_TEXT_SIZE)
+_Static_assert(NAME_SIZE <= LIMIT_OBJECT_NAME, "each name fits");
+
+/* The value of an OBJECT_TASK_CARRIED whose member has been given nothing yet. */
+#define ONLY_ASKED "?"
+
+static const char *const state_names[] = {[TASK_ACTIVE] = "is active",
+                                          [TASK_EXPIRED] = "has had its time",
+                                          [TASK_REVOKED] = "was revoked",
+                                          [TASK_COMPLETED] = "was completed"};
+
+/* --- the object --------------------------------------------------------------------------------------------------- */
+
+static struct slice id_text(struct grant_id id, char text[GRANT_ID_TEXT_SIZE])
+{
+    grant_id_format(id, text);
+    return slice_of(text, ID_LEN);
+}
+
+static struct task read_task(const struct object *object)
+{
+    struct task task = {.state = 0};
+    bool read = task_read(object->value, &task);
+    CHECK(read);
+    return task;
+}
+
+bool tasks_find(const struct store *store, struct grant_id id, struct task *task)
+{
+    char text[GRANT_ID_TEXT_SIZE];
+    if (store->objects.kinds[OBJECT_TASK].n == 0 || grant_id_is_zero(id))
+        return false;
+    const struct object *object = object_find(&store->objects, OBJECT_TASK, id_text(id, text));
+    if (object != NULL)
+        *task = read_task(object);
+    return object != NULL;
+}
+
+enum task_state tasks_state_at(const struct store *store, const struct task *task, int64_t now_ms)
+{
+    if (task->state != TASK_ACTIVE)
+        return task->state;
+    if (now_ms >= task->deadline_ms)
+        return TASK_EXPIRED;
+    /* A revocation of many may have taken the root, and not have reached it yet. */
+    uint32_t root = slot_find(store, task->id);
+    return root != 0 && state_at(store, root, now_ms) == GRANT_REVOKED ? TASK_REVOKED : TASK_ACTIVE;
+}
+
+lapse_result tasks_find_active(struct apply *apply, struct grant_id id, struct task *task)
+{
+    char text[GRANT_ID_TEXT_SIZE];
+    bool found = tasks_find(apply->store, id, task);
+    enum task_state state = found ? tasks_state_at(apply->store, task, apply->now_ms) : TASK_EXPIRED;
+    if (state == TASK_ACTIVE)
+        return lapse_ok();
+    grant_id_format(id, text);
+    return lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                      "task %s %s: nothing more is done in it; stop, and tell whoever gave the task", text,
+                      found ? state_names[state] : "is not here");
+}
+
+int64_t tasks_paused_until(const struct task *task)
+{
+    int64_t pause_ms = task->budget.pause_ms > 0 ? task->budget.pause_ms : LIMIT_TASK_PAUSE_MS_DEFAULT;
+    return (task->ended_ms > 0 ? task->ended_ms : task->deadline_ms) + pause_ms;
+}
+
+static int64_t kept_until(const struct task *task)
+{
+    return max_i64(tasks_paused_until(task), task->ended_ms + LIMIT_TASK_KEPT_MS);
+}
+
+/* When it is looked at next, unless its pause is over. */
+static int64_t due_of(const struct task *task)
+{
+    if (task->state == TASK_ACTIVE)
+        return task->deadline_ms;
+    return task->ended_ms == 0 ? task->began_ms : tasks_paused_until(task);
+}
+
+/* `apply` NULL: without an event. It has a buffer of its own, since its callers' callers use store->scratch. */
+static void put(struct store *store, struct apply *apply, enum store_event_type type, const struct task *task)
+{
+    char text[GRANT_ID_TEXT_SIZE];
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    struct wire_writer writer = wire_writer(&bytes);
+    task_write(&writer, task);
+    CHECK(!writer.failed);
+    const struct object object = {OBJECT_TASK, id_text(task->id, text), buf_slice(&bytes), due_of(task)};
+    if (apply != NULL)
+        governance_put(apply, type, &object);
+    else
+        governance_touch(store, &object);
+    buf_free(&bytes);
+}
+
+void tasks_update(struct store *store, const struct task *task)
+{
+    put(store, NULL, 0, task);
+}
+
+/* --- members ------------------------------------------------------------------------------------------------------ */
+
+/* "FIRST SECOND". With an empty second part it is what all names of the first one begin with. */
+static struct slice join(struct slice first, struct slice second, char *name)
+{
+    memcpy(name, first.data, first.len);
+    name[first.len] = ' ';
+    if (second.len > 0)
+        memcpy(name + first.len + 1, second.data, second.len);
+    return slice_of(name, first.len + 1 + second.len);
+}
+
+/* " REQUESTER TASK": these are only counted. */
+static struct slice requested_name(struct slice requester, struct slice id, char name[NAME_SIZE])
+{
+    name[0] = ' ';
+    return slice_of(name, 1 + join(requester, id, name + 1).len);
+}
+
+/* Object `i` of those whose names begin with `first` and a blank, or NULL. `*second` is the rest of its name. */
+static const struct object *second_at(const struct store *store, enum object_kind kind, struct slice first, uint32_t i,
+                                      struct slice *second)
+{
+    char name[NAME_SIZE];
+    const struct slice start = join(first, (struct slice){0}, name);
+    const struct object *object =
+        object_at(&store->objects, kind, object_lower_bound(&store->objects, kind, start) + i);
+    if (object == NULL || !slice_starts_with(object->name, start))
+        return NULL;
+    *second = slice_of(object->name.data + start.len, object->name.len - start.len);
+    return object;
+}
+
+bool tasks_have_member(const struct store *store, struct grant_id id, struct slice principal)
+{
+    char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
+    return object_find(&store->objects, OBJECT_TASK_MEMBER, join(id_text(id, text), principal, name)) != NULL;
+}
+
+bool tasks_involve(const struct store *store, const struct task *task, struct slice principal)
+{
+    return accounts_same(store, task->agent, principal) || accounts_same(store, task->requester, principal) ||
+           tasks_have_member(store, task->id, principal);
+}
+
+bool tasks_next_carried(const struct store *store, struct slice principal, uint32_t *at, struct task *task)
+{
+    const struct object *carried;
+    struct slice id;
+    while (store->objects.kinds[OBJECT_TASK].n > 0 &&
+           (carried = second_at(store, OBJECT_TASK_CARRIED, principal, (*at)++, &id)) != NULL)
+        if (carried->value.len == 0) {
+            *task = read_task(object_find(&store->objects, OBJECT_TASK, id));
+            return true;
+        }
+    return false;
+}
+
+bool store_task_concerns(const struct store *store, const struct object *object, struct slice principal)
+{
+    const struct task task = read_task(object);
+    return tasks_involve(store, &task, principal) ||
+           (task.responsible.len > 0 && accounts_same(store, task.responsible, principal));
+}
+
+lapse_result tasks_check_room(struct apply *apply, const struct task *task, struct slice member, bool begins)
+{
+    const struct store *store = apply->store;
+    const struct slice none = {0};
+    const uint32_t tasks = store->objects.kinds[OBJECT_TASK].n, members = store->objects.kinds[OBJECT_TASK_MEMBER].n;
+    char name[NAME_SIZE];
+    if (store_objects_count(store, OBJECT_TASK_CARRIED, join(member, none, name)) >= LIMIT_TASKS_CARRIED)
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%.*s is in %u tasks, those in their pause included, which is the limit; give each agent a "
+                          "name of its own, or set a shorter pause",
+                          SHOWN(member), LIMIT_TASKS_CARRIED);
+    const bool has_many =
+        store_objects_count(store, OBJECT_TASK_CARRIED, requested_name(task->requester, none, name)) >= LIMIT_TASKS_FEW;
+    /* The agents' places are reserved. */
+    if (!begins && members >= (has_many ? LIMIT_TASK_MEMBERS / 2 : LIMIT_TASK_MEMBERS - LIMIT_TASKS))
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "all tasks together have %u agents and helpers, and there is no room for another helper in "
+                          "those of %.*s; try again later",
+                          members, SHOWN(task->requester));
+    if (begins && (tasks >= (has_many ? LIMIT_TASKS / 2 : LIMIT_TASKS) || members + 2 > LIMIT_TASK_MEMBERS))
+        return lapse_fail(apply_error(apply), LAPSE_RESOURCE_EXHAUSTED,
+                          "%u tasks are kept, and there is no room for another one of %.*s; try again later", tasks,
+                          SHOWN(task->requester));
+    return lapse_ok();
+}
+
+void tasks_put_member(struct store *store, struct grant_id id, struct slice member, bool carries)
+{
+    char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
+    governance_touch(store,
+                     &(struct object){.kind = OBJECT_TASK_MEMBER, .name = join(id_text(id, text), member, name)});
+    governance_touch(store, &(struct object){.kind = OBJECT_TASK_CARRIED,
+                                             .name = join(member, id_text(id, text), name),
+                                             .value = slice_str(carries ? "" : ONLY_ASKED)});
+}
+
+void tasks_begin(struct apply *apply, const struct task *task)
+{
+    char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
+    put(apply->store, apply, STORE_EVENT_TASK_BEGAN, task);
+    tasks_put_member(apply->store, task->id, task->agent, slice_equal(task->agent, task->requester));
+    governance_touch(apply->store,
+                     &(struct object){.kind = OBJECT_TASK_CARRIED,
+                                      .name = requested_name(task->requester, id_text(task->id, text), name)});
+}
+
+/* --- refusals ----------------------------------------------------------------------------------------------------- */
+
+bool tasks_would_record(const struct task *task, const struct task_refusal *refusal)
+{
+    for (uint32_t i = 0; i < task->n_refusals && refusal->by.len == 0; i++)
+        if (slice_equal(task->refusals[i].resource, refusal->resource) &&
+            slice_equal(task->refusals[i].subject, refusal->subject))
+            return false;
+    return task->refused < LIMIT_TASK_REFUSALS_RECORDED;
+}
+
+/* A task that forgets a refused resource, or will record no more, can't tell what serves another purpose. */
+void tasks_record(struct apply *apply, struct task *task, const struct task_refusal *refusal)
+{
+    struct slice dropped = {0};
+    if (task->n_refusals == LIMIT_TASK_REFUSALS) {
+        dropped = task->refusals[0].resource;
+        memmove(task->refusals, task->refusals + 1, --task->n_refusals * sizeof task->refusals[0]);
+    }
+    task->refusals[task->n_refusals++] = *refusal;
+    bool forgets = dropped.len > 0;
+    for (uint32_t i = 0; i < task->n_refusals; i++)
+        forgets = forgets && !slice_equal(task->refusals[i].resource, dropped);
+    if (++task->refused == LIMIT_TASK_REFUSALS_RECORDED || forgets)
+        task->held_reason = slice_str("many requests were refused in its task");
+    put(apply->store, apply, STORE_EVENT_TASK_REFUSED, task);
+}
+
+void tasks_note_denial(struct apply *apply, uint32_t slot)
+{
+    const struct command *command = apply->command;
+    struct grant grant;
+    struct task task;
+    if (apply->store->task_grants.n == 0 || (command->type != COMMAND_DENY && command->type != COMMAND_REVOKE))
+        return;
+    slot_read(apply->store, slot, &grant);
+    const struct task_refusal refusal = {grant.subject, grant.resource, command->principal, task_text(command->text),
+                                         apply->now_ms, grant.id};
+    if (!tasks_find(apply->store, grant.task_id, &task) || task.state != TASK_ACTIVE)
+        return;
+    /* To be a helper is not enough: the agent could make one of whoever watches it. */
+    const bool is_own =
+        command->type == COMMAND_REVOKE &&
+        (slice_equal(command->principal, task.agent) || (slice_equal(command->principal, grant.requester) &&
+                                                         tasks_have_member(apply->store, task.id, command->principal)));
+    if (!is_own && tasks_would_record(&task, &refusal))
+        tasks_record(apply, &task, &refusal);
+}
+
+/* --- the end ------------------------------------------------------------------------------------------------------ */
+
+/* Tells the end of a task that has its last state, and revokes its grants if `revokes`. */
+static void end(struct apply *apply, struct task *task, bool revokes)
+{
+    task->ended_ms = min_i64(apply->now_ms, task->deadline_ms);
+    task->barrier_id = revokes ? apply->store->revision + 2 : 0;
+    put(apply->store, apply, STORE_EVENT_TASK_ENDED, task);
+    struct task ended;
+    if (revokes && tasks_find(apply->store, task->id, &ended))
+        bulk_revocations_begin(apply,
+                               &(struct bulk_revocation){.filter = {.task_id = ended.id, .resource = ended.scope},
+                                                         .by = ended.ended_by,
+                                                         .reason = ended.reason},
+                               false);
+}
+
+bool tasks_named(const struct apply *apply, struct task *task)
+{
+    const struct command *command = apply->command;
+    struct grant terms;
+    if (apply->store->objects.kinds[OBJECT_TASK].n == 0 ||
+        (command->type != COMMAND_REVOKE && command->type != COMMAND_COMPLETE))
+        return false;
+    uint32_t slot = slot_find(apply->store, command->grant);
+    if (slot == 0)
+        return tasks_find(apply->store, command->grant, task);
+    slot_read_shared(apply->store, slot, &terms);
+    return terms.task_root && tasks_find(apply->store, terms.task_id, task);
+}
+
+/* Its agent and its requester may; and who answers for it, or may revoke its root, may revoke it. */
+static lapse_result permit_end(struct apply *apply, const struct task *task, uint32_t root)
+{
+    const struct store *store = apply->store;
+    const struct command *command = apply->command;
+    if (accounts_same(store, task->agent, command->principal) ||
+        accounts_same(store, task->requester, command->principal) ||
+        (command->type == COMMAND_REVOKE && task->responsible.len > 0 &&
+         accounts_same(store, task->responsible, command->principal)))
+        return lapse_ok();
+    return transitions_permit(store, transitions_find((int)command->type, GRANT_ACTIVE), command, root,
+                              apply_error(apply));
+}
+
+lapse_result tasks_apply_end(struct apply *apply, struct task *task)
+{
+    const struct command *command = apply->command;
+    const uint32_t root = slot_find(apply->store, command->grant);
+    const enum task_state state = tasks_state_at(apply->store, task, apply->now_ms);
+    char id[GRANT_ID_TEXT_SIZE];
+    grant_id_format(task->id, id);
+    lapse_result result = permit_end(apply, task, root);
+    if (lapse_is_ok(result) && (task->ended_ms > 0 || state == TASK_EXPIRED))
+        result = lapse_fail(apply_error(apply), LAPSE_FAILED_PRECONDITION,
+                            "can't %s: task %s %s already; `lapse task show` says how it ended",
+                            command_name((int)command->type), id, state_names[state]);
+    if (!apply_acts(apply, result))
+        return result;
+    if (task->state == TASK_ACTIVE) {
+        task->state = command->type == COMMAND_COMPLETE && state == TASK_ACTIVE ? TASK_COMPLETED : TASK_REVOKED;
+        task->ended_by = command->principal;
+        task->reason = command->text;
+    }
+    if (task->state == TASK_COMPLETED && root != 0 && state_at(apply->store, root, apply->now_ms) == GRANT_ACTIVE)
+        transition_end(apply, root, transitions_find(COMMAND_COMPLETE, GRANT_ACTIVE), command->principal,
+                       command->text);
+    end(apply, task, true);
+    return lapse_ok();
+}
+
+static void stop(struct store *store, struct task *task, struct slice by, struct slice reason)
+{
+    if (task->state != TASK_ACTIVE || store->time_ms >= task->deadline_ms)
+        return;
+    task->state = TASK_REVOKED;
+    task->ended_by = by;
+    task->reason = reason;
+    tasks_update(store, task);
+}
+
+void tasks_grant_ended(struct apply *apply, uint32_t slot)
+{
+    struct store *store = apply->store;
+    struct grant terms;
+    struct task task;
+    struct slice by, reason;
+    if (store->task_grants.n == 0)
+        return;
+    slot_read_shared(store, slot, &terms);
+    if (grant_id_is_zero(terms.task_id))
+        return;
+    task_grants_remove(store, terms.task_id, slot);
+    if (!terms.task_root || store_record(store, slot)->state != GRANT_REVOKED ||
+        !tasks_find(store, terms.task_id, &task))
+        return;
+    pair_split(store_string(store, store_record(store, slot)->ending), &by, &reason);
+    stop(store, &task, by, reason);
+}
+
+void tasks_stop_all(struct apply *apply, struct slice by, struct slice reason)
+{
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = read_task(object);
+        stop(apply->store, &task, by, reason);
+    }
+}
+
+void tasks_stop_orphans(struct apply *apply, struct slice by, struct slice reason)
+{
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = read_task(object);
+        if (tasks_state_at(apply->store, &task, apply->now_ms) == TASK_REVOKED)
+            stop(apply->store, &task, by, reason);
+    }
+}
+
+bool tasks_have_responsible(const struct store *store, const struct person_names *person)
+{
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        const struct task task = read_task(object);
+        if (task.ended_ms == 0 && person_has_name(person, task.responsible))
+            return true;
+    }
+    return false;
+}
+
+static bool is_stopped(const struct task *task)
+{
+    return task->state != TASK_ACTIVE && task->ended_ms == 0;
+}
+
+/* Returns true if the grant is a task's root, and its revocation would stop the task. */
+static bool is_decided_root(const struct apply *apply, uint32_t slot)
+{
+    struct grant terms;
+    const enum grant_state state = own_state_at(apply->store, slot, apply->now_ms);
+    slot_read_shared(apply->store, slot, &terms);
+    return terms.task_root && (state == GRANT_APPROVED || state == GRANT_ACTIVE);
+}
+
+/* Returns true if the bulk revocation revokes one of the task's roots, directly or as a descendant. */
+static bool revokes_root(const struct apply *apply, const struct bulk_revocation_entry *entry, const struct task *task)
+{
+    const struct store *store = apply->store;
+    uint32_t slots[LIMIT_TASK_GRANTS], n = 1;
+    slots[0] = slot_find(store, task->id);
+    if (slots[0] == 0 || extension_next(store, slots[0]) != 0) /* an extension of a root is a root too */
+        n = task_grants_live(store, task->id, slots);
+    for (uint32_t i = 0; i < n; i++)
+        for (uint32_t slot = is_decided_root(apply, slots[i]) ? slots[i] : 0; slot != 0;
+             slot = parent_index_parent(store, slot))
+            if (bulk_revocation_takes(store, entry, slot))
+                return true;
+    return false;
+}
+
+/* If the revocation of the grant in `root` would stop a task, widens `*scope` to cover the task and `resource`. */
+static void cover_task(const struct apply *apply, uint32_t root, struct slice resource, struct slice *scope)
+{
+    struct grant terms;
+    struct task task;
+    if (!is_decided_root(apply, root))
+        return;
+    slot_read_shared(apply->store, root, &terms);
+    if (!tasks_find(apply->store, terms.task_id, &task) || task.ended_ms > 0 || apply->now_ms >= task.deadline_ms)
+        return;
+    if (!resource_covers(resource, task.scope))
+        *scope = slice_str("*");
+    else if (scope->len == 0)
+        *scope = resource;
+}
+
+static bool is_below(const struct store *store, uint32_t slot, uint32_t ancestor)
+{
+    while (slot != 0 && (slot = parent_index_parent(store, slot)) != ancestor)
+        ;
+    return slot != 0;
+}
+
+void tasks_widen_scope(const struct apply *apply, uint32_t slot, bool is_revoked, struct slice *scope)
+{
+    const struct store *store = apply->store;
+    const struct slice resource = store_string(store, store_record(store, slot)->resource);
+    if (store->task_grants.n == 0)
+        return;
+    if (is_revoked)
+        cover_task(apply, slot, resource, scope);
+    uint32_t below[LIMIT_CASCADE], n = parent_index_live_below(store, slot, below);
+    for (uint32_t i = 0; i < n; i++)
+        cover_task(apply, below[i], resource, scope);
+    /* The grant may have more descendants. A derived grant cannot be extended, so a derived root has its task's ID. */
+    const struct object *object;
+    for (uint32_t i = 0; n == LIMIT_CASCADE && (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        const uint32_t root = slot_find(store, read_task(object).id);
+        if (is_below(store, root, slot))
+            cover_task(apply, root, resource, scope);
+    }
+}
+
+static bool is_of_person(const struct task *task, const struct store_filter *filter, const struct person_names *person)
+{
+    return filter_has_only_person(filter) && (person_has_name(person, task->responsible) ||
+                                              (filter->person.len > 0 && (person_has_name(person, task->agent) ||
+                                                                          person_has_name(person, task->requester))));
+}
+
+struct stopped_tasks tasks_stop_covered(struct apply *apply, const struct bulk_revocation_entry *entry)
+{
+    struct store *store = apply->store;
+    struct bulk_revocation revocation;
+    bulk_revocation_show(store, entry, &revocation);
+    const struct store_filter *filter = &revocation.filter;
+    const struct person_names person =
+        accounts_names(store, filter->person.len > 0 ? filter->person : filter->responsible);
+    struct stopped_tasks stopped = {0};
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = read_task(object);
+        if (task.ended_ms > 0 || apply->now_ms >= task.deadline_ms ||
+            !(is_of_person(&task, filter, &person) || revokes_root(apply, entry, &task)))
+            continue;
+        stopped.n++;
+        stopped.grants += task_grants_live(store, task.id, NULL);
+        stopped.exceed_filter |= filter->resource.len > 0 && !resource_covers(filter->resource, task.scope);
+        stop(store, &task, revocation.by, revocation.reason);
+    }
+    return stopped;
+}
+
+bool tasks_end_stopped(struct apply *apply, uint32_t count)
+{
+    const uint32_t events_before = apply->outcome->n_events;
+    const uint64_t revision = apply->outcome->revision;
+    const struct object *object;
+    for (uint32_t i = 0; (object = object_at(&apply->store->objects, OBJECT_TASK, i)) != NULL; i++) {
+        struct task task = read_task(object);
+        if (!is_stopped(&task))
+            continue;
+        if (apply->outcome->n_events - events_before >= count)
+            return false;
+        end(apply, &task, true);
+        apply->outcome->revision = revision;
+    }
+    return true;
+}
+
+/* --- the modules -------------------------------------------------------------------------------------------------- */
+
+/* What has been decided ends by its own deadline, which is the task's at the latest. Open requests are withdrawn. */
+static void end_by_clock(struct apply *apply, struct task *task)
+{
+    struct store *store = apply->store;
+    uint32_t slots[LIMIT_TASK_GRANTS], n = task_grants_live(store, task->id, slots);
+    bool expires = task->state == TASK_ACTIVE;
+    if (expires)
+        task->state = TASK_EXPIRED;
+    /* A stopped task needs a revocation even without live grants, because a call can outlive the grant that allowed it. */
+    end(apply, task, !expires);
+    for (uint32_t i = 0; i < n && expires; i++)
+        if (state_at(store, slots[i], apply->now_ms) == GRANT_PENDING)
+            transition_end(apply, slots[i], transitions_find(TRANSITION_PARENT_ENDED, GRANT_PENDING), (struct slice){0},
+                           slice_str("its task has had its time"));
+}
+
+/* After the pause each step lets one member go; the last one forgets the task. */
+static void due(struct apply *apply, const struct object *object)
+{
+    struct store *store = apply->store;
+    struct task task = read_task(object);
+    struct slice member;
+    char name[NAME_SIZE];
+    if (task.ended_ms == 0) {
+        end_by_clock(apply, &task);
+    } else if (second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member)) {
+        object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED, join(member, object->name, name));
+        object_remove(&store->objects, &store->sum, OBJECT_TASK_MEMBER, join(object->name, member, name));
+    } else if (apply->now_ms < kept_until(&task)) {
+        governance_touch(store, &(struct object){OBJECT_TASK, object->name, object->value, kept_until(&task)});
+    } else if (exposure_index_pins(&store->exposures, task.id)) {
+        governance_touch(
+            store, &(struct object){OBJECT_TASK, object->name, object->value, apply->now_ms + LIMIT_PINNED_TASK_MS});
+    } else {
+        object_remove(&store->objects, &store->sum, OBJECT_TASK_CARRIED,
+                      requested_name(task.requester, object->name, name));
+        object_remove(&store->objects, &store->sum, OBJECT_TASK, object->name);
+    }
+}
+
+static bool is_principal(struct slice name)
+{
+    return lapse_is_ok(principal_validate(name, "name", NULL));
+}
+
+static const char *check_task(const struct store *store, const struct object *object)
+{
+    struct task task = {.state = 0};
+    struct slice member;
+    char text[GRANT_ID_TEXT_SIZE], name[NAME_SIZE];
+    if (!task_read(object->value, &task) || !slice_equal(object->name, id_text(task.id, text)) || task.state == 0 ||
+        !is_principal(task.agent) || !is_principal(task.requester) ||
+        (task.responsible.len > 0 && !is_principal(task.responsible)) ||
+        (task.ended_by.len > 0 && !is_principal(task.ended_by)) ||
+        !lapse_is_ok(text_validate(task.reason, LIMIT_REASON, "reason", NULL)) ||
+        !lapse_is_ok(resource_validate(task.scope, true, NULL)))
+        return "bad task";
+    const struct task_budget *budget = &task.budget;
+    bool good = budget->time_ms > 0 && budget->time_ms <= LIMIT_DURATION_MS_MAX && budget->uses <= LIMIT_USES_MAX &&
+                budget->pause_ms <= LIMIT_TASK_PAUSE_MS_MAX && task.uses <= budget->uses && task.began_ms > 0 &&
+                task.began_ms <= store->time_ms && task.deadline_ms > task.began_ms &&
+                (task.state != TASK_ACTIVE || task.ended_ms == 0) && task.refused <= LIMIT_TASK_REFUSALS_RECORDED &&
+                object_find(&store->objects, OBJECT_TASK_CARRIED, requested_name(task.requester, object->name, name));
+    bool is_due = object->due_ms == due_of(&task) || (task.ended_ms > 0 && object->due_ms >= kept_until(&task) &&
+                                                      !second_at(store, OBJECT_TASK_MEMBER, object->name, 0, &member));
+    return good && is_due ? NULL : "a task that can't be";
+}
+
+/* Each of a member's two names needs the other one, and the task. */
+static const char *check_member(const struct store *store, const struct object *object)
+{
+    const bool is_carried = object->kind == OBJECT_TASK_CARRIED;
+    char name[NAME_SIZE];
+    if (object->name.len < ID_LEN + 2 || object->name.len >= NAME_SIZE || object->due_ms != 0 ||
+        (object->value.len > 0 && !(is_carried && slice_equal(object->value, slice_str(ONLY_ASKED)))))
+        return "bad member of a task";
+    const size_t len = object->name.len - ID_LEN - 1;
+    const struct slice id = slice_of(object->name.data + (is_carried ? len + 1 : 0), ID_LEN),
+                       member = slice_of(object->name.data + (is_carried ? 0 : ID_LEN + 1), len);
+    const struct object *task = object_find(&store->objects, OBJECT_TASK, id);
+    bool good = task != NULL && object->name.data[is_carried ? len : ID_LEN] == ' ';
+    if (good && is_carried && member.data[0] == ' ')
+        good = slice_equal(object->name, requested_name(read_task(task).requester, id, name));
+    else if (good)
+        good = is_principal(member) &&
+               (is_carried ? object_find(&store->objects, OBJECT_TASK_MEMBER, join(id, member, name))
+                           : object_find(&store->objects, OBJECT_TASK_CARRIED, join(member, id, name))) != NULL;
+    return good ? NULL : "a member without its task";
+}
+
+const struct object_module task_module = {.check = check_task, .due = due};
+const struct object_module task_member_module = {.check = check_member};
