@@ -1,8 +1,8 @@
 /* --check-config, and what is checked before a running node takes a configuration over. */
 #include "node/certificates.h"
 #include "node/lapsed.h"
-#include "node/login_port/login_port.h"
-#include "node/scim_port/scim_port.h"
+#include "node/identity/login_port/login_port.h"
+#include "node/identity/scim_port/scim_port.h"
 #include "node/webhooks/hook_config.h"
 #include "raft/log/log.h"
 #include "raft/peers/peers.h"

@@ -58,7 +58,7 @@ struct config {
     char login_key[CONFIG_PATH_SIZE];
     char login_signer[CONFIG_PATH_SIZE];
     char login_signer_key[CONFIG_PATH_SIZE];
-    char login_issuers[CONFIG_PATH_SIZE];   /* file: node/login/oidc_config.h; may be empty */
+    char login_issuers[CONFIG_PATH_SIZE];   /* file: node/identity/login/oidc_config.h; may be empty */
     char login_endpoints[CONFIG_PATH_SIZE]; /* "host:port,..." of the nodes, as clients reach them */
     /* [scim] as in [login] */
     char scim_certificate[CONFIG_PATH_SIZE];

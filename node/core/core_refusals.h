@@ -4,7 +4,7 @@
 #ifndef LAPSE_NODE_CORE_CORE_REFUSALS_H
 #define LAPSE_NODE_CORE_CORE_REFUSALS_H
 
-#include "node/refusals/refusals.h"
+#include "node/core/refusals.h"
 #include "proto/grant/grant.h"
 
 struct core;

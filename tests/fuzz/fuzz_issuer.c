@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "node/login/token.h"
+#include "node/identity/login/token.h"
 #include "proto/api/claims.h"
 #include "proto/grant/grant.h"
 #include "proto/policy/identity_template.h"

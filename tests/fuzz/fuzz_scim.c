@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "node/scim/scim_message.h"
+#include "node/identity/scim/scim_message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

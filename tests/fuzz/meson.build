@@ -19,7 +19,7 @@ fuzz_targets = {
   'scim': [node_dep],
   'audit_frame': [node_dep],
   'json': [declare_dependency(dependencies: [node_dep, json_dep])],
-  'issuer': [declare_dependency(dependencies: [json_dep, cjose_dep]), files('../../node/login/token.c')],
+  'issuer': [declare_dependency(dependencies: [json_dep, cjose_dep]), files('../../node/identity/login/token.c')],
 }
 fuzz_slow = ['mcp', 'scim', 'snapshot', 'log', 'peer_frame', 'h2_server', 'h2_client'] # they build a store, a node or a connection
 fuzz_driver = get_option('fuzzer') ? [] : files('driver.c')

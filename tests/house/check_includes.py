@@ -82,9 +82,9 @@ def faults(plan):
                     yield f'{name} includes "{header}": {folder}/ may not include {target}/'
                 if kind == "<" and not any(is_below(folder, door) for door in plan.doors.get(header, [folder])):
                     yield f"{name} includes <{header}>: only {', '.join(plan.doors[header])} may"
-                if kind == "<" and any(header in never and is_below(folder, pure)
+                if kind == "<" and any(header in never and is_below(name, pure)
                                        for folders, never in plan.pure for pure in folders):
-                    yield f"{name} includes <{header}>: {folder}/ is pure"
+                    yield f"{name} includes <{header}>: the file must be free of I/O"
     for folder in sorted(set(plan.folders) - found - {"proto", "proto/lapse/v1"}):  # there C is generated
         yield f"{PLAN} names {folder}/, which has no C files"
     for folder, target in sorted(plan.exceptions - plan.used):

@@ -1,4 +1,4 @@
-/* node/login on a pipe, for test_issuers.py: oidc_probe [CONFIG]. A line in is a JSON list of questions, which are asked
+/* node/identity/login on a pipe, for test_issuers.py: oidc_probe [CONFIG]. A line in is a JSON list of questions, which are asked
  * at the same time; the answer's line has theirs, in the same order. A question
  * without a list is asked, and with the next line the node ends while it is under way. */
 #include <jansson.h>
@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "node/login/oidc.h"
+#include "node/identity/login/oidc.h"
 #include "node/shared/metrics.h"
 #include "proto/api/json.h"
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What a node asks an OpenID provider: people and workloads log in, and whatever the provider does, each question has an answer
-that says what becomes of a login. The provider is real HTTP; the node's part (node/login) stands alone, behind oidc-probe."""
+that says what becomes of a login. The provider is real HTTP; the node's part (node/identity/login) stands alone, behind oidc-probe."""
 
 import base64
 import contextlib

@@ -1,7 +1,7 @@
 /* Whose question a provider is asked next, and that no refresh token is lost on the way. */
 
-#include "node/login/limits.h"
-#include "node/login/oidc_line.h"
+#include "node/identity/login/limits.h"
+#include "node/identity/login/oidc_line.h"
 #include "tests/unit/unit.h"
 
 static struct oidc_line line;

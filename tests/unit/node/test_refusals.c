@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "node/limits.h"
-#include "node/refusals/refusals.h"
+#include "node/core/refusals.h"
 #include "tests/unit/unit.h"
 
 #define ROWS 64u

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "node/scim/scim_message.h"
+#include "node/identity/scim/scim_message.h"
 #include "tests/unit/unit.h"
 
 #define U7 "00000000000000000000000000000007"

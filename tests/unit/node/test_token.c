@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "node/login/token.h"
+#include "node/identity/login/token.h"
 #include "tests/unit/unit.h"
 
 #define NOW_S 1800000000

@@ -1,0 +1,21 @@
+/* Limits that only node/identity/login/ uses. docs/limits.md lists all limits. */
+#ifndef LAPSE_NODE_IDENTITY_LOGIN_LIMITS_H
+#define LAPSE_NODE_IDENTITY_LOGIN_LIMITS_H
+
+/* Maximum size of an OpenID provider's response, including headers. A hundred keys take 50 KiB. */
+#define LIMIT_OIDC_ANSWER (256u * 1024)
+/* Maximum size of an identity token. */
+#define LIMIT_IDENTITY_TOKEN (48u * 1024)
+/* Maximum number of logins, and separately of renewals, that wait for one provider. The provider could not serve more
+ * within their timeouts. */
+#define LIMIT_OIDC_QUEUE 512u
+/* Maximum number of remembered refresh tokens that their client may not have received: a few minutes' worth in a large
+ * company (8 MB). */
+#define LIMIT_OIDC_EXCHANGED 4096u
+/* Maximum number of concurrent requests to one provider. A provider that responds in 250 ms then handles 64 a
+ * second. */
+#define LIMIT_OIDC_THREADS 16u
+/* The part of LIMIT_OIDC_THREADS that is reserved for renewals. */
+#define LIMIT_OIDC_THREADS_KEPT 4u
+
+#endif

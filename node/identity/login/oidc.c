@@ -1,0 +1,245 @@
+#include "node/identity/login/oidc.h"
+
+#include <openssl/crypto.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/thread.h"
+#include "node/identity/login/limits.h"
+#include "node/identity/login/oidc_line.h"
+#include "node/identity/login/provider.h"
+
+struct clerk {
+    struct desk *desk;
+    pthread_t thread;
+    struct http_client client;
+};
+
+/* One provider's queue, and its threads: as many as there were questions at once. */
+struct desk {
+    char name[LIMIT_POLICY + 1]; /* the issuer's */
+    struct clerk clerks[LIMIT_OIDC_THREADS];
+    uint32_t n_clerks; /* these two under struct oidc's lock */
+    pthread_mutex_t lock;
+    pthread_cond_t wake;
+    struct oidc_line line;
+    bool stopping;
+    int64_t used_ms;
+    struct provider provider;
+};
+
+struct oidc {
+    const struct oidc_config *config;
+    const char *trust_domain;
+    pthread_mutex_t lock;
+    bool ending;
+    struct desk *desks[LIMIT_ISSUERS];
+};
+
+/* ---- Its threads */
+
+static struct oidc_ask *take(struct desk *desk)
+{
+    CHECK(pthread_mutex_lock(&desk->lock) == 0);
+    struct oidc_ask *ask;
+    while ((ask = oidc_line_take(&desk->line, clock_boot_ms())) == NULL && !desk->stopping)
+        CHECK(pthread_cond_wait(&desk->wake, &desk->lock) == 0);
+    CHECK(pthread_mutex_unlock(&desk->lock) == 0);
+    return ask;
+}
+
+static void *run(void *arg)
+{
+    struct clerk *clerk = arg;
+    struct desk *desk = clerk->desk;
+    struct oidc_ask *ask;
+    char name[sizeof "login-" + LIMIT_POLICY];
+    (void)snprintf(name, sizeof name, "login-%s", desk->name);
+    thread_set_name(name);
+    http_client_open(&clerk->client, desk->provider.options->ca_file, LIMIT_OIDC_ANSWER, true);
+    while ((ask = take(desk)) != NULL) {
+        if (ask->is_wanted == NULL || ask->is_wanted(ask)) {
+            provider_answer(&desk->provider, &clerk->client, ask);
+        } else {
+            ask->fault = OIDC_SILENT;
+            lapse_result result = lapse_fail(&ask->error, LAPSE_CANCELLED, "the client has gone");
+            (void)result;
+        }
+        /* The asker may free it from now on. */
+        issuer_free(ask->issuer);
+        ask->issuer = NULL;
+        CHECK(pthread_mutex_lock(&desk->lock) == 0);
+        oidc_line_done(&desk->line, ask, clock_boot_ms());
+        /* More than one may have waited for it. */
+        CHECK(pthread_cond_signal(&desk->wake) == 0 && pthread_mutex_unlock(&desk->lock) == 0);
+        mailbox_answer(ask->reply_to, &ask->mail);
+    }
+    http_client_close(&clerk->client);
+    return NULL;
+}
+
+/* ---- Desks */
+
+static void hire(const struct oidc *oidc, struct desk *desk)
+{
+    struct clerk *clerk = &desk->clerks[desk->n_clerks];
+    clerk->desk = desk;
+    if (oidc->ending)
+        http_client_break_off(&clerk->client);
+    if (thread_start(&clerk->thread, run, clerk) == 0)
+        desk->n_clerks++;
+    else /* the others do its work */
+        CHECK(desk->n_clerks > 0);
+}
+
+static struct desk *desk_open(const struct oidc *oidc, struct slice name)
+{
+    struct desk *desk = mem_calloc(1, sizeof *desk);
+    CHECK(slice_to_cstr(name, desk->name, sizeof desk->name));
+    oidc_line_init(&desk->line);
+    provider_init(&desk->provider, oidc_options_of(oidc->config, name), oidc->trust_domain);
+    CHECK(pthread_mutex_init(&desk->lock, NULL) == 0 && pthread_cond_init(&desk->wake, NULL) == 0);
+    hire(oidc, desk);
+    return desk;
+}
+
+/* Its threads end when all that wait have their answers. */
+static void desk_stop(struct desk *desk)
+{
+    CHECK(pthread_mutex_lock(&desk->lock) == 0);
+    desk->stopping = true;
+    CHECK(pthread_cond_broadcast(&desk->wake) == 0 && pthread_mutex_unlock(&desk->lock) == 0);
+}
+
+static void desk_free(struct desk *desk)
+{
+    for (uint32_t i = 0; i < desk->n_clerks; i++)
+        CHECK(pthread_join(desk->clerks[i].thread, NULL) == 0);
+    CHECK(pthread_mutex_destroy(&desk->lock) == 0 && pthread_cond_destroy(&desk->wake) == 0);
+    oidc_line_free(&desk->line);
+    provider_free(&desk->provider);
+    free(desk);
+}
+
+/* Of questions that have no answer. */
+static uint32_t count(struct desk *desk)
+{
+    CHECK(pthread_mutex_lock(&desk->lock) == 0);
+    uint32_t n = oidc_line_length(&desk->line);
+    CHECK(pthread_mutex_unlock(&desk->lock) == 0);
+    return n;
+}
+
+/* The issuer's desk; or a free place for one; or that of the issuer that nobody has asked for longest, which may have
+ * left the cluster long ago. NULL: all are at work. */
+static struct desk **place_of(struct oidc *oidc, struct slice name)
+{
+    struct desk **place = NULL;
+    for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
+        if (oidc->desks[i] != NULL && slice_equal(slice_str(oidc->desks[i]->name), name))
+            return &oidc->desks[i];
+    for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
+        if (oidc->desks[i] == NULL)
+            return &oidc->desks[i];
+        else if (count(oidc->desks[i]) == 0 && (place == NULL || oidc->desks[i]->used_ms < (*place)->used_ms))
+            place = &oidc->desks[i];
+    if (place != NULL) {
+        desk_stop(*place);
+        desk_free(*place);
+        *place = NULL;
+    }
+    return place;
+}
+
+static bool put(struct desk *desk, struct oidc_ask *ask)
+{
+    CHECK(pthread_mutex_lock(&desk->lock) == 0);
+    bool room = oidc_line_put(&desk->line, ask);
+    if (room)
+        CHECK(pthread_cond_signal(&desk->wake) == 0);
+    CHECK(pthread_mutex_unlock(&desk->lock) == 0);
+    return room;
+}
+
+/* ---- */
+
+struct oidc *oidc_new(const struct oidc_config *config, const char *trust_domain)
+{
+    struct oidc *oidc = mem_calloc(1, sizeof *oidc);
+    CHECK(curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK);
+    oidc->config = config;
+    oidc->trust_domain = trust_domain;
+    CHECK(pthread_mutex_init(&oidc->lock, NULL) == 0);
+    return oidc;
+}
+
+void oidc_break_off(struct oidc *oidc)
+{
+    if (oidc == NULL)
+        return;
+    CHECK(pthread_mutex_lock(&oidc->lock) == 0);
+    oidc->ending = true;
+    for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
+        if (oidc->desks[i] != NULL)
+            for (uint32_t k = 0; k < oidc->desks[i]->n_clerks; k++)
+                http_client_break_off(&oidc->desks[i]->clerks[k].client);
+    CHECK(pthread_mutex_unlock(&oidc->lock) == 0);
+}
+
+void oidc_free(struct oidc *oidc)
+{
+    if (oidc == NULL)
+        return;
+    oidc_break_off(oidc);
+    for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
+        if (oidc->desks[i] != NULL)
+            desk_stop(oidc->desks[i]);
+    for (uint32_t i = 0; i < LIMIT_ISSUERS; i++)
+        if (oidc->desks[i] != NULL)
+            desk_free(oidc->desks[i]);
+    CHECK(pthread_mutex_destroy(&oidc->lock) == 0);
+    free(oidc);
+}
+
+static struct issuer *copy_issuer(const struct issuer *issuer)
+{
+    struct issuer *copy = NULL;
+    struct buf bytes;
+    buf_init(&bytes, LIMIT_OBJECT_BYTES);
+    CHECK(lapse_is_ok(issuer_encode(issuer, &bytes)) && lapse_is_ok(issuer_decode(buf_slice(&bytes), &copy, NULL)));
+    buf_free(&bytes);
+    return copy;
+}
+
+bool oidc_ask(struct oidc *oidc, const struct issuer *issuer, struct oidc_ask *ask)
+{
+    ask->issuer = copy_issuer(issuer);
+    ask->asked_ms = clock_boot_ms();
+    CHECK(pthread_mutex_lock(&oidc->lock) == 0);
+    struct desk **place = place_of(oidc, issuer->name);
+    if (place != NULL && *place == NULL)
+        *place = desk_open(oidc, issuer->name);
+    if (place != NULL)
+        (*place)->used_ms = ask->asked_ms;
+    bool taken = place != NULL && put(*place, ask);
+    if (taken && (*place)->n_clerks < LIMIT_OIDC_THREADS && count(*place) > (*place)->n_clerks)
+        hire(oidc, *place);
+    CHECK(pthread_mutex_unlock(&oidc->lock) == 0);
+    if (!taken) {
+        issuer_free(ask->issuer);
+        ask->issuer = NULL;
+    }
+    return taken;
+}
+
+void oidc_ask_clear(struct oidc_ask *ask)
+{
+    if (ask->new_refresh_token.len > 0)
+        OPENSSL_cleanse((void *)ask->new_refresh_token.data, ask->new_refresh_token.len);
+    arena_free(&ask->arena);
+    ask->new_refresh_token = ask->authorization_endpoint = slice_of(NULL, 0);
+    ask->device = (struct oidc_device){.interval_ms = 0};
+}

@@ -1,0 +1,294 @@
+#include "node/identity/login/provider.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "node/identity/login/limits.h"
+
+/* What a provider publishes seldom changes. While it is silent, the cached data stays in use. */
+#define FRESH_MS (3600LL * 1000)
+/* Between two attempts because of tokens that no known key has signed. */
+#define KEYS_AGAIN_MS (10LL * 1000)
+
+static void lock(struct provider *provider)
+{
+    CHECK(pthread_mutex_lock(&provider->lock) == 0);
+}
+
+static void unlock(struct provider *provider)
+{
+    CHECK(pthread_mutex_unlock(&provider->lock) == 0);
+}
+
+/* Whether what was fetched is still about this provider: the issuer's document may have got another address. Locked. */
+static bool is_current(const struct turn *turn)
+{
+    return slice_equal(slice_str(turn->provider->url), turn->ask->issuer->url);
+}
+
+/* ---- Requests */
+
+static lapse_result silent(struct turn *turn, const char *why)
+{
+    return TURN_FAIL(turn, OIDC_SILENT, LAPSE_UNAVAILABLE,
+                     "issuer %.*s can't be asked from here: %s; try again, or tell an operator", ISSUER_NAME(turn),
+                     why);
+}
+
+lapse_result provider_fetch(struct turn *turn, const char *url, const struct buf *form, struct curl_slist *headers,
+                            json_t **json, long *status)
+{
+    int64_t left_ms = turn->deadline_ms - clock_boot_ms();
+    struct buf answer;
+    buf_init(&answer, LIMIT_OIDC_ANSWER);
+    struct http_request request = {.url = url, .headers = headers, .posts = form != NULL, .answer = &answer};
+    if (form != NULL)
+        request.body = buf_slice(form);
+    request.timeout_ms = left_ms > 0 ? (uint32_t)left_ms : 0;
+    CURLcode code = left_ms > 0 ? http_client_ask(turn->client, &request, status) : CURLE_OPERATION_TIMEDOUT;
+    lapse_result result = lapse_ok();
+    if (code == CURLE_OK)
+        *json = json_loadb((const char *)answer.data, answer.len, JSON_REJECT_DUPLICATES, NULL);
+    else if (code == CURLE_ABORTED_BY_CALLBACK)
+        result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_CANCELLED, "this node is ending; log in at another one");
+    else
+        result =
+            silent(turn, code == CURLE_WRITE_ERROR ? "its answer is too long" : http_client_fault(turn->client, code));
+    buf_wipe(&answer);
+    return result;
+}
+
+/* Something that anybody may read. */
+static lapse_result fetch_document(struct turn *turn, const char *url, json_t **json)
+{
+    long status = 0;
+    char why[64];
+    json_t *read = NULL;
+    lapse_result result = provider_fetch(turn, url, NULL, NULL, &read, &status);
+    if (lapse_is_ok(result) && (status != 200 || !json_is_object(read))) {
+        (void)snprintf(why, sizeof why, status == 200 ? "its answer is not JSON" : "it answered with HTTP %ld", status);
+        result = silent(turn, why);
+        json_decref(read);
+    } else if (lapse_is_ok(result)) {
+        *json = read;
+    }
+    return result;
+}
+
+/* ---- Metadata */
+
+/* https://openid.net/specs/openid-connect-discovery-1_0.html#ProviderConfig */
+static lapse_result fetch_metadata(struct turn *turn, json_t **metadata)
+{
+    static const char path[] = "/.well-known/openid-configuration";
+    char url[LIMIT_ISSUER_URL + sizeof path];
+    struct slice issuer = turn->ask->issuer->url;
+    size_t len = issuer.len - (issuer.data[issuer.len - 1] == '/');
+    (void)snprintf(url, sizeof url, "%.*s%s", (int)len, (const char *)issuer.data, path);
+    json_t *read = NULL;
+    lapse_result result = fetch_document(turn, url, &read);
+    if (!lapse_is_ok(result))
+        return result;
+    const char *name = json_string_value(json_object_get(read, "issuer"));
+    if (name != NULL && slice_equal(slice_str(name), issuer)) {
+        *metadata = read;
+        return result;
+    }
+    result = TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+                       "issuer %.*s calls itself %.128s there; an operator must give it that url", ISSUER_NAME(turn),
+                       name != NULL ? name : "nothing");
+    json_decref(read);
+    return result;
+}
+
+/* True: there is some, and nobody has to fetch it now. Whoever is the first to find it old does, and the others go on with it. */
+static bool take_metadata(struct turn *turn)
+{
+    struct provider *provider = turn->provider;
+    lock(provider);
+    bool fresh = provider->metadata != NULL && clock_boot_ms() - provider->metadata_ms < FRESH_MS;
+    provider->metadata_ms = fresh ? provider->metadata_ms : clock_boot_ms();
+    json_decref(turn->metadata);
+    turn->metadata = json_incref(provider->metadata);
+    unlock(provider);
+    return fresh;
+}
+
+lapse_result provider_know(struct turn *turn)
+{
+    struct provider *provider = turn->provider;
+    json_t *metadata = NULL;
+    if (turn->metadata != NULL || take_metadata(turn))
+        return lapse_ok();
+    lapse_result result = fetch_metadata(turn, &metadata);
+    if (!lapse_is_ok(result))
+        return turn->metadata != NULL ? lapse_ok() : result;
+    lock(provider);
+    json_decref(turn->metadata);
+    turn->metadata = metadata;
+    if (is_current(turn)) {
+        json_decref(provider->metadata);
+        provider->metadata = json_incref(metadata);
+        provider->metadata_ms = clock_boot_ms();
+    }
+    unlock(provider);
+    return result;
+}
+
+void provider_leave(struct turn *turn)
+{
+    lock(turn->provider);
+    json_decref(turn->metadata);
+    unlock(turn->provider);
+    turn->metadata = NULL;
+}
+
+/* A provider out there must not send us to this machine's own services. */
+static bool may_lead_to(struct slice issuer, struct slice url)
+{
+    struct slice https = slice_str("https://");
+    return issuer_url_is_safe(url) && (slice_starts_with(url, https) || !slice_starts_with(issuer, https));
+}
+
+const char *provider_endpoint(struct turn *turn, const char *member)
+{
+    const char *url = json_string_value(json_object_get(turn->metadata, member));
+    if (url != NULL && may_lead_to(turn->ask->issuer->url, slice_str(url)))
+        return url;
+    lapse_result result =
+        TURN_FAIL(turn, OIDC_SILENT, LAPSE_FAILED_PRECONDITION,
+                  "issuer %.*s has no %s, or not by https; it can't be used for this", ISSUER_NAME(turn), member);
+    (void)result;
+    return NULL;
+}
+
+/* ---- Keys */
+
+static lapse_result load_keys(struct turn *turn, json_t **set)
+{
+    const char *file = turn->provider->options->keys_file;
+    if (file[0] != '\0') {
+        *set = json_load_file(file, 0, NULL);
+        return *set != NULL ? lapse_ok() : silent(turn, "its keys-file can't be read, or is not JSON");
+    }
+    lapse_result result = provider_know(turn);
+    const char *url = lapse_is_ok(result) ? provider_endpoint(turn, "jwks_uri") : NULL;
+    return url != NULL ? fetch_document(turn, url, set) : lapse_failed(turn->ask->error.code);
+}
+
+/* True when there are others than before. */
+static bool renew_keys(struct turn *turn)
+{
+    struct provider *provider = turn->provider;
+    struct token_keys *keys = NULL;
+    struct lapse_error error;
+    json_t *set = NULL;
+    lock(provider);
+    provider->keys_ms = clock_boot_ms();
+    unlock(provider);
+    lapse_result result = load_keys(turn, &set);
+    if (lapse_is_ok(result)) {
+        result = token_keys_read(set, &keys, &error);
+        json_decref(set);
+        if (!lapse_is_ok(result))
+            result = silent(turn, error.message);
+    }
+    if (!lapse_is_ok(result))
+        return false;
+    lock(provider);
+    struct token_keys *old = is_current(turn) ? provider->keys : keys;
+    provider->keys = is_current(turn) ? keys : provider->keys;
+    unlock(provider);
+    token_keys_free(old);
+    return true;
+}
+
+/* Whether a token that no known key has signed is a reason to fetch the keys. A person's comes from the provider itself; a
+ * workload's may be made up, and then another one, and another one. */
+static bool may_ask_again(const struct turn *turn)
+{
+    lock(turn->provider);
+    int64_t asked_ms = turn->provider->keys_ms;
+    unlock(turn->provider);
+    return turn->ask->op != OIDC_TOKEN || clock_boot_ms() - asked_ms >= KEYS_AGAIN_MS;
+}
+
+bool provider_know_keys(struct turn *turn)
+{
+    struct provider *provider = turn->provider;
+    lock(provider);
+    bool any = provider->keys != NULL, fresh = any && clock_boot_ms() - provider->keys_ms < FRESH_MS;
+    unlock(provider);
+    return fresh || renew_keys(turn) || any;
+}
+
+static lapse_result verify(struct turn *turn, struct slice token, const struct token_terms *terms, json_t **claims,
+                           struct lapse_error *error)
+{
+    lock(turn->provider);
+    lapse_result result = token_verify(token, turn->provider->keys, terms, claims, error);
+    unlock(turn->provider);
+    return result;
+}
+
+lapse_result provider_verify(struct turn *turn, struct slice token, enum token_nonce nonce, json_t **claims)
+{
+    struct oidc_ask *ask = turn->ask;
+    struct lapse_error error;
+    struct token_terms terms = {.issuer = ask->issuer->url,
+                                .client_id = ask->issuer->client_id,
+                                .now_ms = ask->now_ms + clock_boot_ms() - ask->asked_ms,
+                                .person = issuer_names_people(ask->issuer),
+                                .nonce = nonce};
+    memcpy(terms.key, ask->key, sizeof terms.key);
+    if (!provider_know_keys(turn))
+        return lapse_failed(ask->error.code);
+    lapse_result result = verify(turn, token, &terms, claims, &error);
+    if (result.code == LAPSE_NOT_FOUND && may_ask_again(turn)) {
+        if (!renew_keys(turn))
+            return lapse_failed(ask->error.code);
+        result = verify(turn, token, &terms, claims, &error);
+    }
+    if (lapse_is_ok(result))
+        return result;
+    /* A renewed token comes from the issuer itself, a moment ago: no fault of its clock or of its keys is the person's. */
+    if (ask->op == OIDC_REFRESH && result.code != LAPSE_UNAUTHENTICATED)
+        return silent(turn, error.message);
+    return TURN_FAIL(turn, OIDC_BAD, LAPSE_UNAUTHENTICATED, "%s", error.message);
+}
+
+/* ---- */
+
+/* Locked. */
+static void forget(struct provider *provider)
+{
+    json_decref(provider->metadata);
+    token_keys_free(provider->keys);
+    provider->metadata = NULL;
+    provider->keys = NULL;
+    provider->metadata_ms = provider->keys_ms = 0;
+}
+
+void provider_init(struct provider *provider, const struct oidc_options *options, const char *trust_domain)
+{
+    *provider = (struct provider){.options = options, .trust_domain = trust_domain};
+    CHECK(pthread_mutex_init(&provider->lock, NULL) == 0);
+}
+
+void provider_enter(struct turn *turn)
+{
+    struct provider *provider = turn->provider;
+    lock(provider);
+    if (!is_current(turn)) {
+        forget(provider);
+        CHECK(slice_to_cstr(turn->ask->issuer->url, provider->url, sizeof provider->url));
+    }
+    unlock(provider);
+}
+
+void provider_free(struct provider *provider)
+{
+    forget(provider);
+    CHECK(pthread_mutex_destroy(&provider->lock) == 0);
+}

@@ -1,0 +1,369 @@
+#include "node/identity/login/token.h"
+
+#include <cjose/cjose.h>
+#include <openssl/ec.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/check.h"
+#include "base/limits.h"
+#include "node/identity/login/limits.h"
+
+#define REFUSE(error, ...) lapse_fail(error, LAPSE_UNAUTHENTICATED, __VA_ARGS__)
+#define RSA_BITS_MIN 2048u
+/* How far clocks of issuers and the cluster may be apart. */
+#define LEEWAY_S (TOKEN_LEEWAY_MS / 1000)
+
+/* ---- base64url, which libcjose 0.6.2 must not be given with a fault: it ends the process */
+
+static bool is_base64url(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.data[i];
+        bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+        if (!letter && !(c >= '0' && c <= '9') && c != '-' && c != '_')
+            return false;
+    }
+    return text.len % 4 != 1;
+}
+
+static int value_of(uint8_t letter)
+{
+    return letter == '-'   ? 62
+           : letter == '_' ? 63
+           : letter < 'A'  ? letter - '0' + 52
+           : letter < 'a'  ? letter - 'A'
+                           : letter - 'a' + 26;
+}
+
+/* The last letter has bits that mean nothing: they are zero, or one signature could be written in several ways. */
+static bool has_one_spelling(struct slice text)
+{
+    static const int spare[] = {0, 0, 0xf, 0x3};
+    return text.len % 4 == 0 || (value_of(text.data[text.len - 1]) & spare[text.len % 4]) == 0;
+}
+
+/* Three parts; that of the signature is empty where there is none. */
+static bool has_form(struct slice token)
+{
+    uint32_t parts = 1;
+    for (const uint8_t *dot; (dot = memchr(token.data, '.', token.len)) != NULL; parts++) {
+        size_t len = (size_t)(dot - token.data);
+        if (!is_base64url(slice_of(token.data, len)))
+            return false;
+        token = slice_of(dot + 1, token.len - len - 1);
+    }
+    return parts == 3 && is_base64url(token) && has_one_spelling(token);
+}
+
+static struct slice signature_of(struct slice token)
+{
+    const uint8_t *dot = memrchr(token.data, '.', token.len);
+    return slice_of(dot + 1, token.len - (size_t)(dot + 1 - token.data));
+}
+
+/* ---- Keys */
+
+struct token_key {
+    cjose_jwk_t *jwk;
+    char *algorithm; /* the only one that it is for; NULL: not said */
+};
+
+struct token_keys {
+    struct token_key *items;
+    size_t n;
+};
+
+static const struct {
+    const char *name;
+    cjose_jwk_kty_t type;
+    size_t bits_min, bits_max;
+} algorithms[] = {
+    {"RS256", CJOSE_JWK_KTY_RSA, RSA_BITS_MIN, SIZE_MAX},
+    {"PS256", CJOSE_JWK_KTY_RSA, RSA_BITS_MIN, SIZE_MAX},
+    {"ES256", CJOSE_JWK_KTY_EC, 256, 256},
+    {"ES384", CJOSE_JWK_KTY_EC, 384, 384},
+};
+
+/* Its place in the table, or -1. */
+static int algorithm_named(const char *name)
+{
+    for (size_t i = 0; name != NULL && i < ARRAY_LEN(algorithms); i++)
+        if (strcmp(name, algorithms[i].name) == 0)
+            return (int)i;
+    return -1;
+}
+
+static bool fits(const struct token_key *key, int algorithm)
+{
+    size_t bits = cjose_jwk_get_keysize(key->jwk, NULL);
+    return cjose_jwk_get_kty(key->jwk, NULL) == algorithms[algorithm].type && bits >= algorithms[algorithm].bits_min &&
+           bits <= algorithms[algorithm].bits_max &&
+           (key->algorithm == NULL || strcmp(key->algorithm, algorithms[algorithm].name) == 0);
+}
+
+static bool fits_any(const struct token_key *key)
+{
+    for (int i = 0; i < (int)ARRAY_LEN(algorithms); i++)
+        if (fits(key, i))
+            return true;
+    return false;
+}
+
+static void key_free(struct token_key *key)
+{
+    (void)cjose_jwk_release(key->jwk);
+    free(key->algorithm);
+}
+
+/* What is public in a key, for libcjose; NULL when its numbers are none. */
+static cjose_jwk_t *import_key(const json_t *value)
+{
+    static const char *const texts[] = {"kty", "kid", "crv"}, *const numbers[] = {"n", "e", "x", "y"};
+    json_t *public = json_object();
+    bool good = true;
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++)
+        if (json_is_string(json_object_get(value, texts[i])))
+            CHECK(json_object_set(public, texts[i], json_object_get(value, texts[i])) == 0);
+    for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
+        json_t *number = json_object_get(value, numbers[i]);
+        good = good && (number == NULL || (json_is_string(number) && json_string_length(number) > 0 &&
+                                           is_base64url(slice_str(json_string_value(number)))));
+        if (good && number != NULL)
+            CHECK(json_object_set(public, numbers[i], number) == 0);
+    }
+    cjose_jwk_t *key = good ? cjose_jwk_import_json(public, NULL) : NULL;
+    json_decref(public);
+    return key;
+}
+
+static void add_key(struct token_keys *keys, const json_t *value)
+{
+    const char *use = json_string_value(json_object_get(value, "use"));
+    const char *algorithm = json_string_value(json_object_get(value, "alg"));
+    struct token_key key = {.jwk = NULL};
+    if (use != NULL && strcmp(use, "sig") != 0)
+        return;
+    key.jwk = import_key(value);
+    if (key.jwk == NULL)
+        return;
+    key.algorithm = algorithm == NULL ? NULL : mem_strdup(algorithm);
+    if (fits_any(&key))
+        keys->items[keys->n++] = key;
+    else
+        key_free(&key);
+}
+
+lapse_result token_keys_read(const json_t *set, struct token_keys **keys, struct lapse_error *error)
+{
+    const json_t *list = json_object_get(set, "keys");
+    struct token_keys *read = mem_calloc(1, sizeof *read);
+    read->items = mem_calloc(json_array_size(list) + 1, sizeof read->items[0]);
+    for (size_t i = 0; i < json_array_size(list); i++)
+        add_key(read, json_array_get(list, i));
+    if (read->n == 0) {
+        token_keys_free(read);
+        return lapse_fail(error, LAPSE_INVALID_ARGUMENT,
+                          "not a set of keys (JWKS), or none in it is for RS256, PS256, ES256 or ES384");
+    }
+    *keys = read;
+    return lapse_ok();
+}
+
+void token_keys_free(struct token_keys *keys)
+{
+    if (keys == NULL)
+        return;
+    for (size_t i = 0; i < keys->n; i++)
+        key_free(&keys->items[i]);
+    free(keys->items);
+    free(keys);
+}
+
+/* ---- The signature */
+
+static bool has_id(const struct token_key *key, const char *id)
+{
+    const char *own = cjose_jwk_get_kid(key->jwk, NULL);
+    return id == NULL || (own != NULL && strcmp(own, id) == 0);
+}
+
+/* libcjose also takes an ECDSA signature whose numbers begin with zeros. */
+static bool has_length_of(struct slice signature, const struct token_key *key)
+{
+    size_t number = (cjose_jwk_get_keysize(key->jwk, NULL) + 7) / 8;
+    return signature.len * 3 / 4 == (cjose_jwk_get_kty(key->jwk, NULL) == CJOSE_JWK_KTY_EC ? 2 * number : number);
+}
+
+static bool is_signed(cjose_jws_t *jws, struct slice signature, const struct token_keys *keys, int algorithm)
+{
+    const char *id = cjose_header_get(cjose_jws_get_protected(jws), CJOSE_HDR_KID, NULL);
+    for (size_t i = 0; keys != NULL && i < keys->n; i++)
+        if (has_id(&keys->items[i], id) && fits(&keys->items[i], algorithm) &&
+            has_length_of(signature, &keys->items[i]) && cjose_jws_verify(jws, keys->items[i].jwk, NULL))
+            return true;
+    return false;
+}
+
+/* Of the header alone, before any key is tried. */
+static lapse_result check_header(const json_t *header, int *algorithm, struct lapse_error *error)
+{
+    const char *type = json_string_value(json_object_get(header, "typ"));
+    *algorithm = algorithm_named(json_string_value(json_object_get(header, "alg")));
+    if (*algorithm < 0)
+        return REFUSE(error,
+                      "the token is not signed with RS256, PS256, ES256 or ES384; let the issuer use one of them");
+    if (json_object_get(header, "crit") != NULL)
+        return REFUSE(error,
+                      "the token asks for an extension (crit) that Lapse doesn't know; let the issuer leave it out");
+    /* Access and logout tokens have the same issuer and keys. */
+    if (type != NULL && strcasecmp(type, "JWT") != 0)
+        return REFUSE(error, "the token is of type %.32s; show the identity token", type);
+    return lapse_ok();
+}
+
+/* libcjose refuses what it can't verify when it takes the token apart: so that whoever shows it learns why, its header is
+ * read before that. */
+static json_t *read_header(struct slice token)
+{
+    const uint8_t *dot = memchr(token.data, '.', token.len);
+    uint8_t *text = NULL;
+    size_t len = 0;
+    if (dot == NULL || !cjose_base64url_decode((const char *)token.data, (size_t)(dot - token.data), &text, &len, NULL))
+        return NULL;
+    json_t *header = json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL);
+    free(text);
+    return header;
+}
+
+static lapse_result verify_signature(struct slice token, const struct token_keys *keys, int algorithm, json_t **claims,
+                                     struct lapse_error *error)
+{
+    cjose_jws_t *jws = cjose_jws_import((const char *)token.data, token.len, NULL);
+    uint8_t *text = NULL;
+    size_t len = 0;
+    lapse_result result = lapse_ok();
+    if (jws == NULL)
+        result = REFUSE(error, "not a signed token (JWT): libcjose can't read it");
+    else if (!is_signed(jws, signature_of(token), keys, algorithm))
+        result =
+            lapse_fail(error, LAPSE_NOT_FOUND,
+                       "the token is not signed by a key of its issuer; get a new one, from the issuer of this name");
+    else if (!cjose_jws_get_plaintext(jws, &text, &len, NULL) ||
+             (*claims = json_loadb((const char *)text, len, JSON_REJECT_DUPLICATES, NULL)) == NULL)
+        result = REFUSE(error, "the token's claims are not a JSON object, or one is there twice");
+    if (jws != NULL)
+        cjose_jws_release(jws);
+    return result;
+}
+
+/* ---- What it says */
+
+static bool is_for(const json_t *audience, const char *client_id)
+{
+    if (json_is_string(audience))
+        return strcmp(json_string_value(audience), client_id) == 0;
+    for (size_t i = 0; i < json_array_size(audience); i++)
+        if (json_is_string(json_array_get(audience, i)) &&
+            strcmp(json_string_value(json_array_get(audience, i)), client_id) == 0)
+            return true;
+    return false;
+}
+
+static lapse_result check_parties(const json_t *claims, const struct token_terms *terms, struct lapse_error *error)
+{
+    const json_t *issuer = json_object_get(claims, "iss"), *audience = json_object_get(claims, "aud");
+    const json_t *party = json_object_get(claims, "azp");
+    char client_id[LIMIT_CLIENT_ID + 1];
+    if (!json_is_string(issuer) || !slice_equal(slice_str(json_string_value(issuer)), terms->issuer))
+        return REFUSE(error, "the token is not by %.*s (iss); log in with the issuer that made it",
+                      (int)terms->issuer.len, (const char *)terms->issuer.data);
+    if (!slice_to_cstr(terms->client_id, client_id, sizeof client_id) || !is_for(audience, client_id))
+        return REFUSE(error, "the token is for somebody else (aud); ask the issuer for one for %.*s",
+                      (int)terms->client_id.len, (const char *)terms->client_id.data);
+    if (terms->person && (party != NULL || json_array_size(audience) > 1) &&
+        (!json_is_string(party) || strcmp(json_string_value(party), client_id) != 0))
+        return REFUSE(error, "the token was made for another program (azp); log in with `lapse login`");
+    return lapse_ok();
+}
+
+/* A moment in seconds. False when it isn't one. */
+static bool read_time(const json_t *claims, const char *name, int64_t *time_s)
+{
+    const json_t *value = json_object_get(claims, name);
+    double number = json_number_value(value);
+    bool good = json_is_number(value) && number >= 0 && number <= LIMIT_TIME_MS_MAX / 1000;
+    *time_s = good ? (int64_t)number : 0;
+    return good;
+}
+
+static lapse_result check_times(const json_t *claims, int64_t now_ms, struct lapse_error *error)
+{
+    int64_t now_s = now_ms / 1000, until_s, made_s, from_s = 0;
+    if (!read_time(claims, "exp", &until_s) || !read_time(claims, "iat", &made_s) ||
+        (json_object_get(claims, "nbf") != NULL && !read_time(claims, "nbf", &from_s)))
+        return REFUSE(error, "the token doesn't say from when to when it is good (exp, iat, nbf); its issuer is not an "
+                             "OpenID provider");
+    if (now_s >= until_s + LEEWAY_S)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE, "the token has ended %lld s ago; get a new one, or log in again",
+                          (long long)(now_s - until_s));
+    from_s = from_s > made_s ? from_s : made_s;
+    if (from_s > now_s + LEEWAY_S)
+        return lapse_fail(error, LAPSE_OUT_OF_RANGE,
+                          "the token is good only in %lld s; the clock of the issuer or of this cluster is wrong",
+                          (long long)(from_s - now_s));
+    return lapse_ok();
+}
+
+static lapse_result check_nonce(const json_t *claims, const struct token_terms *terms, struct lapse_error *error)
+{
+    const json_t *nonce = json_object_get(claims, "nonce");
+    char *wanted = NULL;
+    size_t len = 0;
+    if (terms->nonce == NONCE_IGNORED || (nonce == NULL && terms->nonce == NONCE_IF_PRESENT))
+        return lapse_ok();
+    CHECK(cjose_base64url_encode(terms->key, sizeof terms->key, &wanted, &len, NULL));
+    bool same = json_is_string(nonce) && slice_equal(slice_str(json_string_value(nonce)), slice_of(wanted, len));
+    free(wanted);
+    return same ? lapse_ok()
+                : REFUSE(error, "the token was made for another key (nonce); log in again, from this machine");
+}
+
+lapse_result token_verify(struct slice token, const struct token_keys *keys, const struct token_terms *terms,
+                          json_t **claims, struct lapse_error *error)
+{
+    json_t *read = NULL, *header = NULL;
+    int algorithm = -1;
+    if (token.len == 0 || token.len > LIMIT_IDENTITY_TOKEN)
+        return REFUSE(error, "the token has %zu bytes; an identity token has from 1 to %u", token.len,
+                      LIMIT_IDENTITY_TOKEN);
+    if (!has_form(token))
+        return REFUSE(error, "not a signed token (JWT): three parts in canonical base64url, a dot between each");
+    header = read_header(token);
+    lapse_result result = json_is_object(header)
+                              ? check_header(header, &algorithm, error)
+                              : REFUSE(error, "not a signed token (JWT): its first part is not a JSON object");
+    json_decref(header);
+    if (lapse_is_ok(result))
+        result = verify_signature(token, keys, algorithm, &read, error);
+    if (lapse_is_ok(result))
+        result = check_parties(read, terms, error);
+    if (lapse_is_ok(result))
+        result = check_times(read, terms->now_ms, error);
+    if (lapse_is_ok(result))
+        result = check_nonce(read, terms, error);
+    if (lapse_is_ok(result))
+        *claims = read;
+    else
+        json_decref(read);
+    return result;
+}
+
+/* ---- Which token it is */
+
+void token_fingerprint(struct slice token, uint8_t hash[SHA256_BYTES])
+{
+    const struct slice signed_part = slice_of(token.data, token.len - signature_of(token).len - 1);
+    sha256_of(&signed_part, 1, hash);
+}

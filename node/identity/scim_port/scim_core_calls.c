@@ -1,0 +1,98 @@
+/* A request's questions to the core. Okta doesn't repeat a request that has failed, but waits a minute for its answer: so
+ * while there is no leader, the question is asked again here. */
+#include <errno.h>
+#include <semaphore.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/random.h"
+#include "node/identity/scim_port/scim_port_internal.h"
+
+#define CALL_MS 5000
+#define AGAIN_US (100 * 1000)
+
+struct question {
+    struct scim_visit *visit;
+    scim_look_cb look;
+    void *arg;
+    const struct command *command; /* NULL: it looks */
+    sem_t answered;
+};
+
+static void on_answered(struct core_call *call)
+{
+    CHECK(sem_post(&((struct question *)call->owner)->answered) == 0);
+}
+
+/* The port's copy of the tokens may be behind: the store decides. */
+static void look_as_sender(struct core_call *call, const struct store *store)
+{
+    const struct question *question = call->owner;
+    const struct object *object = store_object(store, OBJECT_SCIM_SENDER, slice_str(question->visit->sender));
+    struct scim_sender sender;
+    if (object != NULL && lapse_is_ok(scim_sender_decode(object->value, true, &sender, NULL)) &&
+        scim_sender_has_token(&sender, slice_of(question->visit->token, SHA256_BYTES), call->time_ms))
+        question->look(store, &sender, question->arg);
+    else
+        (void)lapse_fail(&call->error, LAPSE_UNAUTHENTICATED, "this token is no longer good");
+}
+
+/* Returns whether it is worth asking again. */
+static bool ask_once(struct question *question, struct lapse_error *error)
+{
+    struct scim_port *port = question->visit->port;
+    struct core_call *call = core_call_new(question->command == NULL ? CORE_LOOK : CORE_OWN_WRITE, "", CALL_MS);
+    call->owner = question;
+    call->answered = on_answered;
+    call->look = look_as_sender;
+    CHECK(question->command == NULL || lapse_is_ok(command_encode(question->command, &call->command)));
+    CHECK(pthread_mutex_lock(&port->lock) == 0);
+    bool closed = port->closed, taken = !closed && core_ask(port->core, call);
+    CHECK(pthread_mutex_unlock(&port->lock) == 0);
+    while (taken && sem_wait(&question->answered) != 0)
+        CHECK(errno == EINTR);
+    if (!taken)
+        (void)lapse_fail(&call->error, LAPSE_UNAVAILABLE, "this node has too much to do, or is stopping");
+    *error = call->error;
+    core_call_free(call);
+    return !closed &&
+           (error->code == LAPSE_UNAVAILABLE || error->code == LAPSE_UNKNOWN || error->code == LAPSE_DEADLINE_EXCEEDED);
+}
+
+static bool ask(struct question *question)
+{
+    static const struct {
+        enum lapse_code code;
+        unsigned status;
+        const char *type;
+    } refusals[] = {{LAPSE_INVALID_ARGUMENT, 400, "invalidValue"},
+                    {LAPSE_UNAUTHENTICATED, 401},
+                    {LAPSE_NOT_FOUND, 404},
+                    {LAPSE_ALREADY_EXISTS, 409, "uniqueness"},
+                    {LAPSE_ABORTED, SCIM_CHANGED_MEANWHILE},
+                    {LAPSE_RESOURCE_EXHAUSTED, 507}};
+    struct scim_visit *visit = question->visit;
+    struct lapse_error error;
+    CHECK(sem_init(&question->answered, 0, 0) == 0);
+    while (ask_once(question, &error) && clock_boot_ms() < visit->until_ms)
+        (void)usleep(AGAIN_US);
+    CHECK(sem_destroy(&question->answered) == 0);
+    for (size_t i = 0; i < ARRAY_LEN(refusals); i++)
+        if (error.code == refusals[i].code)
+            return scim_fail(&visit->error, refusals[i].status, refusals[i].type, "%s", error.message);
+    return error.code == LAPSE_OK || scim_fail(&visit->error, 503, NULL, "%s", error.message);
+}
+
+bool scim_look(struct scim_visit *visit, scim_look_cb look, void *arg)
+{
+    return ask(&(struct question){.visit = visit, .look = look, .arg = arg});
+}
+
+/* With a request key, so that it takes effect once however often it is sent. */
+bool scim_commit(struct scim_visit *visit, const struct command *command)
+{
+    struct command once = *command;
+    random_bytes(once.key.bytes, sizeof once.key.bytes);
+    return ask(&(struct question){.visit = visit, .command = &once});
+}

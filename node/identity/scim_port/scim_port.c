@@ -1,0 +1,427 @@
+#include "node/limits.h"
+#include "node/identity/scim_port/scim_port_internal.h"
+
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "net/listen.h"
+#include "node/identity/login_port/login_files.h"
+#include "node/shared/metrics.h"
+
+/* For so long a request waits for a leader: less than the minute that Okta waits for its answer. */
+#define PATIENCE_MS 20000
+#define CREDENTIALS_MAX 512
+
+/* --- who sends ---------------------------------------------------------------------------------------------------- */
+
+/* On the core loop. */
+static void copy_senders(void *arg, const struct store *store)
+{
+    struct scim_port *port = arg;
+    CHECK(pthread_mutex_lock(&port->lock) == 0);
+    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++) {
+        const struct object *object = store_object_at(store, OBJECT_SCIM_SENDER, i);
+        buf_clear(&port->senders[i]);
+        CHECK(object == NULL || lapse_is_ok(buf_append(&port->senders[i], object->value.data, object->value.len)));
+    }
+    CHECK(pthread_mutex_unlock(&port->lock) == 0);
+}
+
+/* The token of "Bearer TOKEN", or the password of "Basic BASE64" (RFC 7617), which is then in `room`. Empty: neither. */
+static struct slice token_of(const char *header, uint8_t room[CREDENTIALS_MAX + 1])
+{
+    const char *blank = header == NULL || strlen(header) > CREDENTIALS_MAX ? NULL : strchr(header, ' ');
+    if (blank == NULL)
+        return (struct slice){0};
+    const struct slice credentials = slice_str(blank + strspn(blank, " "));
+    if (strncasecmp(header, "Bearer ", 7) == 0)
+        return credentials;
+    int len = strncasecmp(header, "Basic ", 6) == 0 ? EVP_DecodeBlock(room, credentials.data, (int)credentials.len) : 0;
+    room[len > 0 ? len : 0] = '\0';
+    const char *colon = strchr((const char *)room, ':');
+    return slice_str(colon == NULL ? NULL : colon + 1);
+}
+
+/* Hashes are compared, so the time that it takes tells nothing about a token. */
+static bool authenticate(struct scim_visit *visit)
+{
+    struct scim_port *port = visit->port;
+    struct scim_sender sender;
+    uint8_t room[CREDENTIALS_MAX + 1];
+    const struct slice token = token_of(http1_header(visit->connection, MHD_HTTP_HEADER_AUTHORIZATION), room);
+    sha256_of(&token, 1, visit->token);
+    explicit_bzero(room, sizeof room);
+    CHECK(pthread_mutex_lock(&port->lock) == 0);
+    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS && token.len > 0; i++)
+        if (port->senders[i].len > 0 &&
+            lapse_is_ok(scim_sender_decode(buf_slice(&port->senders[i]), true, &sender, NULL)) &&
+            scim_sender_has_token(&sender, slice_of(visit->token, SHA256_BYTES), core_time_ms(port->core)))
+            CHECK(slice_to_cstr(sender.name, visit->sender, sizeof visit->sender));
+    CHECK(pthread_mutex_unlock(&port->lock) == 0);
+    if (visit->sender[0] != '\0')
+        return true;
+    metric_add(METRIC_SCIM_STRANGERS, 1);
+    /* A node that has just started, or is cut off, may not know a good token yet. After a 401 Entra pauses for hours. */
+    if (metric_get(METRIC_READY) == 0)
+        return scim_fail(&visit->error, 503, NULL, "this node is not ready: ask again, or ask another one");
+    return scim_fail(&visit->error, 401, NULL, "send a good token: an operator draws one with `lapse scim add`");
+}
+
+/* --- the headers -------------------------------------------------------------------------------------------------- */
+
+static bool is_about_resources(const struct scim_visit *visit)
+{
+    return strcmp(visit->endpoint, scim_type_name(visit->type)) == 0;
+}
+
+/* "/scim/v2/ENDPOINT" or "/scim/v2/ENDPOINT/ID". Providers add it to an address that may end with a slash. */
+static bool route(struct scim_visit *visit, const char *path)
+{
+    bool is_ours = strncmp(path, SCIM_ROOT "/", strlen(SCIM_ROOT "/")) == 0;
+    path += is_ours ? strlen(SCIM_ROOT) + strspn(path + strlen(SCIM_ROOT), "/") : 0;
+    size_t len = strcspn(path, "/");
+    if (!is_ours || !slice_to_cstr(slice_of(path, len), visit->endpoint, sizeof visit->endpoint))
+        return scim_fail(&visit->error, 404, NULL,
+                         "this is a Lapse cluster's SCIM port: its paths begin with " SCIM_ROOT);
+    visit->id = path[len] == '/' && path[len + 1] != '\0' ? path + len + 1 : NULL;
+    visit->type = strcmp(visit->endpoint, "Groups") == 0 ? SCIM_GROUPS : SCIM_USERS;
+    if (strcmp(visit->endpoint, "Bulk") == 0 || strcmp(visit->endpoint, "Me") == 0 ||
+        strcmp(visit->id != NULL ? visit->id : visit->endpoint, ".search") == 0)
+        return scim_fail(&visit->error, 501, NULL, "this is not supported: see ServiceProviderConfig");
+    const char *method = visit->method;
+    bool changes = visit->id == NULL
+                       ? strcmp(method, "POST") == 0
+                       : strcmp(method, "PUT") == 0 || strcmp(method, "PATCH") == 0 || strcmp(method, "DELETE") == 0;
+    return strcmp(method, "GET") == 0 || (changes && is_about_resources(visit)) ||
+           scim_fail(&visit->error, 405, NULL, "%.20s is not for this path", method);
+}
+
+/* Takes one of its token's places, and room for its body. A thief's requests may outlast the rotation that shuts them out. */
+static bool admit(struct scim_visit *visit)
+{
+    struct scim_port *port = visit->port;
+    const char *length = http1_header(visit->connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    /* A user may have written a lot about themselves. Who doesn't say how much gets the usual room. */
+    size_t most = visit->type == SCIM_GROUPS || length != NULL ? LIMIT_SCIM_GROUP_BODY : LIMIT_SCIM_USER_BODY;
+    uint64_t announced = length != NULL                            ? strtoull(length, NULL, 10)
+                         : http1_announces_body(visit->connection) ? most
+                                                                   : 0;
+    if (announced > most)
+        return scim_fail(&visit->error, 413, NULL, "a body here has at most %zu bytes", most);
+    size_t n = 0, bytes = visit->body_max = (size_t)announced;
+    const struct scim_visit *other;
+    LIST_FOREACH (other, &port->visits, entry) {
+        bool is_own = memcmp(other->token, visit->token, sizeof visit->token) == 0;
+        n += is_own;
+        bytes += is_own ? other->body_max : 0;
+    }
+    /* Small bodies have no share in the room: however many groups are sent, a user can be disabled. */
+    if (n >= LIMIT_SCIM_REQUESTS || (announced > LIMIT_SCIM_USER_BODY && bytes > LIMIT_SCIM_BODIES) ||
+        !visitors_work(&port->https.http.visitors, http1_visitor(visit->connection)))
+        return scim_fail(&visit->error, 429, NULL, "this sender has too many requests here at once: send it again");
+    return true;
+}
+
+static const char *argument(const struct scim_visit *visit, const char *name)
+{
+    const char *value = MHD_lookup_connection_value(visit->connection, MHD_GET_ARGUMENT_KIND, name);
+    return value != NULL && *value != '\0' ? value : NULL;
+}
+
+static void read_address(struct scim_visit *visit)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]";
+    const char *host = http1_header(visit->connection, MHD_HTTP_HEADER_HOST);
+    bool is_host = host != NULL && host[0] != '\0' && host[strspn(host, plain)] == '\0' && strlen(host) < 270;
+    (void)snprintf(visit->base, sizeof visit->base, "%s%s" SCIM_ROOT, is_host ? "https://" : "", is_host ? host : "");
+    visit->filter = argument(visit, "filter");
+    visit->start_index = argument(visit, "startIndex");
+    visit->count = argument(visit, "count");
+    visit->attributes = argument(visit, "attributes");
+    visit->excluded = argument(visit, "excludedAttributes");
+    visit->external_id = argument(visit, "externalId");
+}
+
+/* --- the answer --------------------------------------------------------------------------------------------------- */
+
+/* Takes `json` over; NULL: the visit's error is the answer. */
+static void set_answer(struct scim_visit *visit, json_t *json)
+{
+    if (json == NULL) {
+        json = scim_error_json(&visit->error);
+        visit->status = visit->error.status;
+        visit->link[0] = visit->location[0] = '\0';
+    }
+    visit->text = json_is_null(json) ? NULL : json_dumps(json, JSON_COMPACT);
+    json_decref(json);
+}
+
+static enum MHD_Result answer(struct scim_visit *visit)
+{
+    bool is_passing = visit->status == 429 || visit->status == 503;
+    const char *const headers[][2] = {
+        {visit->location[0] != '\0' ? MHD_HTTP_HEADER_LOCATION : NULL, visit->location},
+        {visit->link[0] != '\0' ? MHD_HTTP_HEADER_LINK : NULL, visit->link},
+        {is_passing ? MHD_HTTP_HEADER_RETRY_AFTER : NULL, "1"},
+        {visit->status == 401 ? MHD_HTTP_HEADER_WWW_AUTHENTICATE : NULL,
+         "Bearer realm=\"lapse\", Basic realm=\"lapse\""},
+        {visit->status == 405 ? MHD_HTTP_HEADER_ALLOW : NULL, !is_about_resources(visit) ? "GET"
+                                                              : visit->id == NULL        ? "GET, POST"
+                                                                                         : "GET, PUT, PATCH, DELETE"},
+    };
+    /* A change that a sender wanted and didn't get may be a leaver who still gets in. A 409 is how senders search. */
+    if (visit->sender[0] != '\0' && visit->status >= 400 && visit->status != 409 && strcmp(visit->method, "GET") != 0) {
+        metric_add(METRIC_SCIM_FAILED, 1);
+        log_warn("a SCIM sender's change has failed", LOG_STR("sender", visit->sender),
+                 LOG_U64("status", visit->status), LOG_STR("error", visit->error.detail));
+    }
+    enum MHD_Result done = http1_answer(visit->connection, visit->status, "application/scim+json", headers,
+                                        ARRAY_LEN(headers), slice_str(visit->text));
+    free(visit->text);
+    visit->text = NULL;
+    return done;
+}
+
+static enum MHD_Result refuse(struct scim_visit *visit)
+{
+    set_answer(visit, NULL);
+    return answer(visit);
+}
+
+/* --- a request ---------------------------------------------------------------------------------------------------- */
+
+static json_t *serve(struct scim_visit *visit)
+{
+    if (strcmp(visit->method, "GET") != 0)
+        return scim_write(visit);
+    if (is_about_resources(visit))
+        return visit->id != NULL ? scim_get(visit, slice_str(visit->id)) : scim_list(visit);
+    if (strcmp(visit->endpoint, "Receipts") == 0 && visit->id == NULL)
+        return scim_receipts(visit);
+    json_t *json = scim_describe(visit->base, visit->endpoint, visit->id);
+    if (json == NULL)
+        scim_fail(&visit->error, 404, NULL, "there is no such thing here: see ResourceTypes");
+    return json;
+}
+
+static void *run(void *arg)
+{
+    struct scim_visit *visit = arg;
+    struct scim_port *port = visit->port;
+    thread_set_name("scim request");
+    visit->status = 200;
+    visit->until_ms = clock_boot_ms() + PATIENCE_MS;
+    set_answer(visit, serve(visit));
+    if (visit->members > SCIM_MANY_MEMBERS)
+        CHECK(pthread_mutex_unlock(&port->large) == 0);
+    MHD_resume_connection(visit->connection); /* the visit is the HTTPS thread's again */
+    CHECK(pthread_mutex_lock(&port->lock) == 0);
+    if (--port->threads == 0)
+        CHECK(pthread_cond_signal(&port->idle) == 0);
+    CHECK(pthread_mutex_unlock(&port->lock) == 0);
+    return NULL;
+}
+
+static enum MHD_Result begin(struct scim_visit *visit)
+{
+    struct scim_port *port = visit->port;
+    pthread_t thread;
+    visit->begun = true;
+    if (visit->oversize) {
+        scim_fail(&visit->error, 413, NULL, "a body here has at most %zu bytes", visit->body_max);
+        return refuse(visit);
+    }
+    CHECK(pthread_mutex_lock(&port->lock) == 0);
+    bool is_open = !port->closed, runs = false;
+    if (is_open) {
+        MHD_suspend_connection(
+            visit->connection); /* first: the answer may be there before the thread's start returns */
+        runs = thread_start(&thread, run, visit) == 0;
+        port->threads += runs;
+    }
+    CHECK(pthread_mutex_unlock(&port->lock) == 0);
+    if (runs) {
+        CHECK(pthread_detach(thread) == 0);
+        return MHD_YES;
+    }
+    if (is_open)
+        MHD_resume_connection(visit->connection);
+    scim_fail(&visit->error, 503, NULL, "this node has too much to do, or is stopping: ask another one");
+    return refuse(visit);
+}
+
+/* An answer from here ends the connection, and its body is not read. */
+static enum MHD_Result enter(struct scim_port *port, struct MHD_Connection *connection, const char *path,
+                             const char *method, void **state)
+{
+    struct scim_visit first = {.port = port, .connection = connection, .method = method};
+    if (!authenticate(&first))
+        return refuse(&first);
+    metric_add(METRIC_SCIM_REQUESTS, 1);
+    if (!route(&first, path) || !admit(&first))
+        return refuse(&first);
+    struct scim_visit *visit = memcpy(mem_alloc(sizeof first), &first, sizeof first);
+    read_address(visit);
+    buf_init(&visit->body, visit->body_max);
+    LIST_INSERT_HEAD(&port->visits, visit, entry);
+    *state = visit;
+    return MHD_YES;
+}
+
+/* Called when the headers are there, for each part of the body, when the request is whole, and after its thread. */
+static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
+                                  const char *version, const char *upload, size_t *upload_size, void **state)
+{
+    struct scim_visit *visit = *state;
+    (void)version;
+    if (visit == NULL)
+        return enter(arg, connection, url, method, state);
+    if (*upload_size == 0)
+        return visit->begun ? answer(visit) : begin(visit);
+    visit->oversize = visit->oversize || !lapse_is_ok(buf_append(&visit->body, upload, *upload_size));
+    *upload_size = 0;
+    return MHD_YES;
+}
+
+static void on_completed(void *arg, struct MHD_Connection *connection, void **state,
+                         enum MHD_RequestTerminationCode why)
+{
+    struct scim_port *port = arg;
+    struct scim_visit *visit = *state;
+    (void)why;
+    if (visit == NULL)
+        return;
+    visitors_heard(&port->https.http.visitors, http1_visitor(connection));
+    LIST_REMOVE(visit, entry);
+    buf_wipe(&visit->body);
+    free(visit->text);
+    free(visit);
+    *state = NULL;
+}
+
+/* --- the server --------------------------------------------------------------------------------------------------- */
+
+static struct tls_files files_of(const struct config *config)
+{
+    const struct tls_files login = login_files_shown(config);
+    return (struct tls_files){.certificate =
+                                  config->scim_certificate[0] != '\0' ? config->scim_certificate : login.certificate,
+                              .key = config->scim_key[0] != '\0' ? config->scim_key : login.key};
+}
+
+lapse_result scim_port_check(const struct config *config, struct lapse_error *error)
+{
+    const struct tls_files files = files_of(config);
+    struct https_certificate certificate;
+    lapse_result result = https_certificate_read(&files, &certificate, error);
+    https_certificate_free(&certificate);
+    return result;
+}
+
+static lapse_result renew_certificate(struct scim_port *port, struct lapse_error *error)
+{
+    const struct tls_files files = files_of(port->config);
+    struct https_certificate certificate;
+    lapse_result result = https_certificate_read(&files, &certificate, error);
+    if (lapse_is_ok(result)) {
+        core_set_scim_certificate(port->core, certificate.validity);
+        https_show(&port->https, &certificate);
+    }
+    https_certificate_free(&certificate);
+    return result;
+}
+
+static bool read_anew(void *arg, bool again)
+{
+    struct lapse_error error;
+    bool usable = lapse_is_ok(renew_certificate(arg, &error));
+    if (usable)
+        log_info("the SCIM port's certificate reloaded");
+    else if (!again)
+        log_error("the SCIM port's certificate not reloaded; the old one stays in use, and the files are tried again",
+                  LOG_STR("error", error.message));
+    return usable;
+}
+
+void scim_port_reload(struct scim_port *port)
+{
+    if (port == NULL)
+        return;
+    const struct tls_files files = files_of(port->config);
+    tls_watch_set_files(&port->watch, &files);
+    (void)read_anew(port, false);
+}
+
+lapse_result scim_port_start(uv_loop_t *loop, const struct config *config, struct core *core, struct scim_port **out,
+                             struct lapse_error *error)
+{
+    struct scim_port *port = mem_calloc(1, sizeof *port);
+    const struct tls_files files = files_of(config);
+    /* A network gets half of the places for work at most, and all senders may be in one. */
+    const struct http1_options options = {.thread = "scim",
+                                          .on_request = on_request,
+                                          .on_completed = on_completed,
+                                          .arg = port,
+                                          .connections = LIMIT_SCIM_CONNECTIONS,
+                                          .working = 2 * LIMIT_SCIM_SENDERS * LIMIT_SCIM_REQUESTS,
+                                          .idle_s = LIMIT_HTTP_TIMEOUT_S,
+                                          .connection_bytes = LIMIT_HTTP_CONNECTION_BYTES};
+    int fd = -1;
+    port->config = config;
+    port->core = core;
+    CHECK(pthread_mutex_init(&port->lock, NULL) == 0 && pthread_cond_init(&port->idle, NULL) == 0);
+    CHECK(pthread_mutex_init(&port->large, NULL) == 0);
+    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++)
+        buf_init(&port->senders[i], LIMIT_OBJECT_BYTES);
+    https_init(&port->https);
+    core_on_senders(core, copy_senders, port);
+    tls_watch_start(&port->watch, loop, &files, read_anew, port);
+    lapse_result result = renew_certificate(port, error);
+    if (lapse_is_ok(result))
+        result = listen_open_host("listen.scim", config->scim.host, config->scim.port, &fd, error);
+    if (!lapse_is_ok(result))
+        return result; /* as in node_start: the process ends */
+    port->number = listen_port(fd);
+    result = https_start(&port->https, fd, &options, error);
+    if (lapse_is_ok(result))
+        *out = port;
+    return result;
+}
+
+uint16_t scim_port_number(const struct scim_port *port)
+{
+    return port->number;
+}
+
+void scim_port_close(struct scim_port *port)
+{
+    if (port == NULL)
+        return;
+    CHECK(pthread_mutex_lock(&port->lock) == 0);
+    port->closed = true;
+    CHECK(pthread_mutex_unlock(&port->lock) == 0);
+    tls_watch_stop(&port->watch);
+    core_on_senders(port->core, NULL, NULL);
+}
+
+void scim_port_free(struct scim_port *port)
+{
+    if (port == NULL)
+        return;
+    CHECK(pthread_mutex_lock(&port->lock) == 0);
+    while (port->threads > 0)
+        CHECK(pthread_cond_wait(&port->idle, &port->lock) == 0);
+    CHECK(pthread_mutex_unlock(&port->lock) == 0);
+    https_stop(&port->https);
+    for (uint32_t i = 0; i < LIMIT_SCIM_SENDERS; i++)
+        buf_free(&port->senders[i]);
+    CHECK(pthread_cond_destroy(&port->idle) == 0 && pthread_mutex_destroy(&port->lock) == 0);
+    CHECK(pthread_mutex_destroy(&port->large) == 0);
+    free(port);
+}

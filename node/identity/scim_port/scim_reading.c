@@ -1,0 +1,337 @@
+/* GET. The core loop only copies bytes, a page at a time; they are parsed and compared on the request's thread. */
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/check.h"
+#include "base/minmax.h"
+#include "base/wire.h"
+#include "node/limits.h"
+#include "node/identity/scim_port/scim_port_internal.h"
+#include "proto/model.h"
+
+/* What one look at the store copies. */
+#define RESOURCES_PER_LOOK 256u
+#define MEMBERS_PER_LOOK 8192u
+#define RECEIPTS_SHOWN 1000u
+
+/* --- out of the store --------------------------------------------------------------------------------------------- */
+
+/* The objects of a kind whose names begin with `start`, from one look to the next. */
+struct walk {
+    enum object_kind kind;
+    enum scim_type type;
+    struct slice start;
+    size_t skip;  /* so many of the first ones are passed over */
+    uint32_t max; /* of one look */
+    char last[SCIM_NAME_SIZE];
+    size_t last_len; /* 0: none has been taken yet */
+    uint32_t total;
+    bool more;
+    struct buf *out; /* members: their ids. Resources, also those that keys lead to: each as field 1 */
+};
+
+static void walk_on(const struct store *store, const struct scim_sender *sender, void *arg)
+{
+    struct walk *walk = arg;
+    struct wire_writer writer = wire_writer(walk->out);
+    const struct slice last = slice_of(walk->last, walk->last_len);
+    const struct object *object;
+    char room[SCIM_NAME_SIZE];
+    if (walk->start.data[walk->start.len - 1] == ' ')
+        walk->total = store_objects_count(store, walk->kind, walk->start);
+    uint32_t i = last.len == 0
+                     ? store_object_from(store, walk->kind, walk->start) +
+                           (uint32_t)(walk->skip < walk->total ? walk->skip : walk->total)
+                     : store_object_from(store, walk->kind, last) + (store_object(store, walk->kind, last) != NULL);
+    for (uint32_t n = 0;; n++, i++) {
+        object = store_object_at(store, walk->kind, i);
+        walk->more = object != NULL && slice_starts_with(object->name, walk->start);
+        if (!walk->more || n == walk->max)
+            return;
+        CHECK(slice_to_cstr(object->name, walk->last, sizeof walk->last));
+        walk->last_len = object->name.len;
+        const struct scim_place place = {sender->name, walk->type, scim_id_of(object->name)};
+        if (walk->kind == OBJECT_SCIM_KEY)
+            object = store_object(store, OBJECT_SCIM_RESOURCE, scim_resource_name(&place, room));
+        if (walk->kind == OBJECT_SCIM_MEMBER)
+            CHECK(lapse_is_ok(buf_append(walk->out, place.id.data, place.id.len)));
+        else if (object != NULL)
+            wire_put_bytes(&writer, 1, object->value);
+    }
+}
+
+static bool take_resource(struct slice *list, struct scim_resource *resource)
+{
+    struct wire_field field;
+    *resource = (struct scim_resource){0};
+    return wire_take(list, &field) && scim_resource_read(field.bytes, resource);
+}
+
+bool scim_fetch(struct scim_visit *visit, struct slice id, struct buf *bytes, struct scim_resource *resource)
+{
+    char room[SCIM_NAME_SIZE];
+    struct walk walk = {OBJECT_SCIM_RESOURCE, visit->type, .max = 1, .out = bytes};
+    buf_init(bytes, LIMIT_OBJECT_BYTES);
+    if (scim_id_is_valid(id)) {
+        walk.start = scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type, id}, room);
+        if (!scim_look(visit, walk_on, &walk))
+            return false;
+    }
+    return take_resource(&(struct slice){bytes->data, bytes->len}, resource) ||
+           scim_fail(&visit->error, 404, NULL, "there is no such %s", visit->type == SCIM_USERS ? "user" : "group");
+}
+
+bool scim_fetch_members(struct scim_visit *visit, struct slice group, struct buf *ids)
+{
+    char room[SCIM_NAME_SIZE];
+    struct walk walk = {OBJECT_SCIM_MEMBER, .max = MEMBERS_PER_LOOK, .more = true, .out = ids,
+                        .start = scim_member_name(slice_str(visit->sender), group, (struct slice){0}, room)};
+    while (walk.more)
+        if (!scim_look(visit, walk_on, &walk))
+            return false;
+    return true;
+}
+
+/* --- as JSON ------------------------------------------------------------------------------------------------------ */
+
+static json_t *time_json(int64_t time_ms)
+{
+    char text[32];
+    struct tm utc;
+    const time_t seconds = (time_t)(time_ms / 1000);
+    return json_stringn(text, strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &utc)));
+}
+
+/* Whether a list of attributes, with commas between, has this one; with `or_part` one of its parts will do. */
+static bool names(const struct scim_visit *visit, const char *list, const char *attribute, bool or_part)
+{
+    char *copy = mem_strdup(list), *rest = copy, *name;
+    bool found = false;
+    while (!found && (name = strsep(&rest, ",")) != NULL) {
+        struct scim_error ignored;
+        struct scim_path path = {0};
+        found = scim_path_parse(visit->type, name, &path, &ignored) && path.attribute != NULL &&
+                strcmp(path.attribute->name, attribute) == 0 && (or_part || path.part == NULL);
+        scim_filter_free(path.filter);
+    }
+    free(copy);
+    return found;
+}
+
+/* RFC 7644, 3.9, by whole attributes. */
+static bool is_wanted(const struct scim_visit *visit, const char *attribute)
+{
+    if (strcmp(attribute, "id") == 0)
+        return true;
+    if (visit->attributes != NULL)
+        return names(visit, visit->attributes, attribute, true);
+    return visit->excluded == NULL || !names(visit, visit->excluded, attribute, false);
+}
+
+/* Without members. */
+static json_t *resource_json(const struct scim_visit *visit, const struct scim_resource *resource)
+{
+    const struct slice id = scim_id_of(resource->name);
+    struct scim_draft draft;
+    scim_draft_init(&draft, visit->type, resource);
+    json_t *json = json_pack(
+        "{s:[s], s:s%, s:{s:s, s:o, s:o, s:o}}", "schemas", scim_schema_urn(visit->type), "id", id.data, id.len, "meta",
+        "resourceType", visit->type == SCIM_USERS ? "User" : "Group", "created", time_json(resource->created_ms),
+        "lastModified", time_json(resource->modified_ms), "location",
+        json_sprintf("%s/%s/%.*s", visit->base, scim_type_name(visit->type), (int)id.len, (const char *)id.data));
+    json_object_update_missing(json, draft.attributes);
+    scim_draft_free(&draft);
+    return json;
+}
+
+static bool add_members(struct scim_visit *visit, json_t *group)
+{
+    struct buf ids;
+    if (visit->type != SCIM_GROUPS || json_object_get(group, "members") != NULL)
+        return true;
+    json_t *members = json_array();
+    buf_init(&ids, SIZE_MAX);
+    bool good = scim_fetch_members(visit, slice_str(json_string_value(json_object_get(group, "id"))), &ids);
+    bool had_few = visit->members <= SCIM_MANY_MEMBERS;
+    visit->members += ids.len / SCIM_ID_LEN;
+    if (had_few && visit->members > SCIM_MANY_MEMBERS)
+        CHECK(pthread_mutex_lock(&visit->port->large) == 0);
+    for (size_t at = 0; good && at < ids.len; at += SCIM_ID_LEN)
+        json_array_append_new(members, json_pack("{s:s%}", "value", ids.data + at, (size_t)SCIM_ID_LEN));
+    json_object_set_new(group, "members", members);
+    buf_free(&ids);
+    return good;
+}
+
+/* Gives a resource the attributes that the request asks for, and no others. */
+static bool project(struct scim_visit *visit, json_t *json)
+{
+    for (const struct scim_attribute *attribute = scim_attributes(visit->type); attribute->name != NULL; attribute++)
+        if (!is_wanted(visit, attribute->name))
+            json_object_del(json, attribute->name);
+    return !is_wanted(visit, "members") || add_members(visit, json);
+}
+
+json_t *scim_get(struct scim_visit *visit, struct slice id)
+{
+    struct scim_resource resource;
+    struct buf bytes;
+    json_t *json = scim_fetch(visit, id, &bytes, &resource) ? resource_json(visit, &resource) : NULL;
+    buf_free(&bytes);
+    if (json == NULL || project(visit, json))
+        return json;
+    json_decref(json);
+    return NULL;
+}
+
+/* --- lists -------------------------------------------------------------------------------------------------------- */
+
+struct listing {
+    struct scim_filter *filter; /* NULL: all */
+    size_t first, count;        /* from 0 on */
+    size_t matches;
+    json_t *resources;
+};
+
+/* Out of its range it counts as the nearest number that is within (RFC 7644, 3.4.2.4). */
+static bool parse_number(struct scim_visit *visit, const char *text, int64_t least, int64_t most, size_t *number)
+{
+    char *end = NULL;
+    if (text != NULL)
+        *number = (size_t)min_i64(max_i64(strtoll(text, &end, 10), least), most);
+    return text == NULL || (end != text && *end == '\0') ||
+           scim_fail(&visit->error, 400, "invalidValue", "startIndex and count must be whole numbers");
+}
+
+/* Where a filter asks for one id, name or externalId, only what has it is looked at. */
+static void narrow(const struct scim_visit *visit, const struct scim_filter *filter, struct walk *walk,
+                   char room[SCIM_NAME_SIZE])
+{
+    struct scim_place place = {slice_str(visit->sender), visit->type};
+    const struct slice id = slice_str(scim_filter_requires(filter, "id"));
+    const struct slice name = slice_str(scim_filter_requires(filter, scim_name_attribute(visit->type)));
+    const struct slice key = name.len > 0 ? name : slice_str(scim_filter_requires(filter, "externalId"));
+    if (scim_id_is_valid(id)) {
+        place.id = id;
+        walk->start = scim_resource_name(&place, room);
+    } else if (key.len > 0 && key.len <= LIMIT_SCIM_NAME) {
+        walk->kind = OBJECT_SCIM_KEY;
+        walk->start = scim_key_name(&place, name.len > 0 ? SCIM_BY_NAME : SCIM_BY_EXTERNAL_ID, key, room);
+    }
+}
+
+static bool consider(struct scim_visit *visit, struct listing *listing, const struct scim_resource *resource)
+{
+    const struct scim_filter *filter = listing->filter;
+    json_t *json = resource_json(visit, resource);
+    bool good = filter == NULL || !scim_filter_mentions(filter, "members") || add_members(visit, json);
+    if (good && (filter == NULL || scim_filter_matches(filter, json)) && listing->matches++ >= listing->first &&
+        json_array_size(listing->resources) < listing->count) {
+        good = project(visit, json);
+        json_array_append(listing->resources, json);
+    }
+    json_decref(json);
+    return good;
+}
+
+json_t *scim_list(struct scim_visit *visit)
+{
+    struct listing listing = {.count = LIMIT_SCIM_PAGE};
+    struct scim_resource resource;
+    struct buf page;
+    char room[SCIM_NAME_SIZE];
+    size_t start_index = 1;
+    if (!parse_number(visit, visit->start_index, 1, INT32_MAX, &start_index) ||
+        !parse_number(visit, visit->count, 0, LIMIT_SCIM_PAGE, &listing.count) ||
+        (visit->filter != NULL && !(listing.filter = scim_filter_parse(visit->type, visit->filter, &visit->error))))
+        return NULL;
+    struct walk walk = {OBJECT_SCIM_RESOURCE, visit->type,
+                        scim_resource_name(&(struct scim_place){slice_str(visit->sender), visit->type}, room),
+                        .max = RESOURCES_PER_LOOK, .out = &page};
+    listing.first = start_index - 1;
+    if (listing.filter != NULL) {
+        narrow(visit, listing.filter, &walk, room);
+    } else { /* one look is the page */
+        walk.skip = listing.matches = listing.first;
+        walk.max = (uint32_t)listing.count;
+    }
+    listing.resources = json_array();
+    buf_init(&page, SIZE_MAX);
+    bool good;
+    do {
+        buf_clear(&page);
+        good = scim_look(visit, walk_on, &walk);
+        for (struct slice rest = buf_slice(&page); good && take_resource(&rest, &resource);)
+            good = consider(visit, &listing, &resource);
+    } while (good && walk.more && listing.filter != NULL);
+    json_t *list =
+        scim_list_json(listing.resources, listing.filter != NULL ? listing.matches : walk.total, start_index);
+    buf_free(&page);
+    scim_filter_free(listing.filter);
+    if (good)
+        return list;
+    json_decref(list);
+    return NULL;
+}
+
+/* --- receipts ----------------------------------------------------------------------------------------------------- */
+
+struct receipts {
+    struct slice id;
+    json_t *json; /* NULL: this sender hasn't disabled that account */
+};
+
+static void add_receipt(void *arg, const struct receipt *receipt, struct slice point)
+{
+    static const char *const levels[] = {
+        [RECEIPT_ENFORCED] = "ENFORCED", [RECEIPT_FAILED] = "FAILED",     [RECEIPT_LAPSED] = "LAPSED",
+        [RECEIPT_LEFT] = "LEFT",         [RECEIPT_RECEIVED] = "RECEIVED", [RECEIPT_WAITING] = "WAITING"};
+    if (json_array_size(arg) < RECEIPTS_SHOWN)
+        json_array_append_new(arg, json_pack("{s:s%, s:s, s:o, s:b}", "point", point.data, point.len, "level",
+                                             levels[receipt->level], "time", time_json(receipt->time_ms), "notEnded",
+                                             receipt->not_ended));
+}
+
+static const char *access_by(const struct barrier *barrier)
+{
+    return barrier->untracked                      ? "unknown"
+           : barrier->outcome == OUTCOME_PENDING   ? "pending"
+           : barrier->outcome == OUTCOME_FAILED    ? "failed"
+           : barrier->outcome == OUTCOME_NOT_ENDED ? "not ended"
+           : barrier->lapsed > 0                   ? "lease expired"
+                                                   : "ended";
+}
+
+static void look_at_receipts(const struct store *store, const struct scim_sender *sender, void *arg)
+{
+    static const char *const states[] = {"", "held", "last operator", "disabled", "retired", "returning"};
+    struct receipts *receipts = arg;
+    char name[ACCOUNT_NAME_SIZE];
+    const struct object *object = store_object(store, OBJECT_LEAVER, account_name(sender->issuer, receipts->id, name));
+    struct leaver leaver = {0};
+    struct barrier barrier = {0};
+    if (object == NULL || !leaver_read(object->value, &leaver) || !slice_equal(leaver.sender, sender->name))
+        return;
+    json_t *list = json_array();
+    bool is_kept = leaver.barrier != 0 && store_barrier_get(store, leaver.barrier, &barrier) &&
+                   store_barrier_receipts(store, leaver.barrier, add_receipt, list);
+    const char *access = leaver.state < LEAVER_DISABLED ? "goes on"
+                         : leaver.person.len == 0       ? "no account"
+                         : leaver.ending                ? "pending"
+                         : is_kept                      ? access_by(&barrier)
+                                                        : "unknown";
+    receipts->json = json_pack("{s:s%, s:s, s:o, s:s, s:I, s:I, s:i, s:o}", "externalId", leaver.id.data, leaver.id.len,
+                               "state", states[leaver.state], "since", time_json(leaver.since_ms), "access", access,
+                               "barrier", (json_int_t)leaver.barrier, "grants", (json_int_t)barrier.grants, "points",
+                               (int)barrier.points, "receipts", list);
+}
+
+json_t *scim_receipts(struct scim_visit *visit)
+{
+    struct receipts receipts = {slice_str(visit->external_id)};
+    if (receipts.id.len == 0 || receipts.id.len > LIMIT_PRINCIPAL)
+        scim_fail(&visit->error, 400, "invalidValue", "say whose: Receipts?externalId=ID");
+    else if (scim_look(visit, look_at_receipts, &receipts) && receipts.json == NULL)
+        scim_fail(&visit->error, 404, NULL, "this sender has not disabled an account with this externalId");
+    return receipts.json;
+}

@@ -1,0 +1,210 @@
+/* POST, PUT, PATCH and DELETE.
+ *
+ *   read the resource --> the request changes a draft --> members leave --> the resource is put --> members join
+ *
+ * Nothing is committed before the whole request is understood. Then a user takes one command, and a group one for each
+ * LIMIT_SCIM_MEMBERS_PER_COMMAND members. What takes access away comes first. If the cluster fails in between, the answer
+ * is 503, and sending the request again completes it. The exception: a request that disables a user does so, whatever
+ * else is wrong with it. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/random.h"
+#include "node/limits.h"
+#include "node/identity/scim_port/scim_port_internal.h"
+#include "proto/model.h"
+
+/* How often a request begins again because another one has changed its resource. Each time one of them gets through. */
+#define ATTEMPTS (2 * LIMIT_SCIM_REQUESTS)
+
+static bool is(const struct scim_visit *visit, const char *method)
+{
+    return strcmp(visit->method, method) == 0;
+}
+
+/* --- members ------------------------------------------------------------------------------------------------------ */
+
+static int compare_ids(const void *a, const void *b)
+{
+    return memcmp(a, b, SCIM_ID_LEN);
+}
+
+/* `changes[0]` gets those who leave, `changes[1]` those who join. Who is named as leaving does so also if the sender has
+ * never said that they joined: the issuer may have. */
+static bool plan_members(struct scim_visit *visit, const struct scim_draft *draft, struct slice group,
+                         struct buf changes[2])
+{
+    struct buf now;
+    const char *id;
+    json_t *stays;
+    buf_init(&now, SIZE_MAX);
+    bool good = !draft->replaces_members || scim_fetch_members(visit, group, &now);
+    for (size_t at = 0; good && at < now.len; at += SCIM_ID_LEN)
+        if (json_object_getn(draft->members, (const char *)now.data + at, SCIM_ID_LEN) == NULL)
+            CHECK(lapse_is_ok(buf_append(&changes[0], now.data + at, SCIM_ID_LEN)));
+    json_object_foreach (draft->members, id, stays) {
+        if (!json_is_true(stays) || now.len == 0 ||
+            bsearch(id, now.data, now.len / SCIM_ID_LEN, SCIM_ID_LEN, compare_ids) == NULL)
+            CHECK(lapse_is_ok(buf_append(&changes[json_is_true(stays)], id, SCIM_ID_LEN)));
+    }
+    buf_free(&now);
+    return good;
+}
+
+static bool commit_members(struct scim_visit *visit, struct slice group, const struct buf *ids, bool join)
+{
+    const size_t most = LIMIT_SCIM_MEMBERS_PER_COMMAND * SCIM_ID_LEN;
+    for (size_t at = 0; at < ids->len; at += most) {
+        const struct slice some = slice_of(ids->data + at, ids->len - at < most ? ids->len - at : most);
+        if (!scim_commit(visit,
+                         &(struct command){.type = COMMAND_SCIM_MEMBERS, .name = group, .value = some, .count = join}))
+            return false;
+    }
+    return true;
+}
+
+/* --- one attempt -------------------------------------------------------------------------------------------------- */
+
+/* Where the sender finds out whether this account's access has ended (RFC 8288). */
+static void link_receipts(struct scim_visit *visit, struct slice external_id)
+{
+    if (external_id.len == 0)
+        return;
+    char *at = visit->link + sprintf(visit->link, "<%s/Receipts?externalId=", visit->base);
+    for (size_t i = 0; i < external_id.len; i++) {
+        uint8_t c = external_id.data[i];
+        bool is_plain = (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '-';
+        at += is_plain ? sprintf(at, "%c", c) : sprintf(at, "%%%02X", c);
+    }
+    strcpy(at, ">; rel=\"monitor\"");
+}
+
+/* The command that puts the draft, in `value`; empty if nothing changes, as when authentik sends everything each hour. */
+static bool plan_put(struct scim_visit *visit, const struct scim_draft *draft, const struct scim_resource *was,
+                     struct buf *value)
+{
+    struct scim_resource now = {.name = was->name}, checked;
+    struct wire_writer writer = wire_writer(value);
+    struct lapse_error error;
+    char room[LIMIT_SCIM_ATTRIBUTES];
+    scim_draft_resource(draft, &now, room);
+    scim_resource_write(&writer, &now);
+    if (!lapse_is_ok(scim_resource_decode(buf_slice(value), false, &checked, &error)))
+        return scim_fail(&visit->error, 400, "invalidValue", "%s", error.message);
+    if (now.inactive)
+        link_receipts(visit, now.external_id);
+    if (slice_equal(now.called, was->called) && slice_equal(now.external_id, was->external_id) &&
+        now.inactive == was->inactive && slice_equal(now.attributes, was->attributes))
+        buf_clear(value);
+    return true;
+}
+
+static bool commit_put(struct scim_visit *visit, const struct buf *value, const struct scim_resource *was)
+{
+    const struct command put = {.type = COMMAND_SCIM_PUT, .value = buf_slice(value), .revision = was->revision};
+    return value->len == 0 || scim_commit(visit, &put);
+}
+
+/* Of a request that was refused, only `active` and a good externalId count. People may choose a userName that is taken or
+ * malformed, and some providers send it with each change. */
+static bool only_disable(struct scim_visit *visit, const struct scim_draft *refused, const struct scim_resource *was,
+                         struct buf *value)
+{
+    const struct slice id = slice_str(json_string_value(json_object_get(refused->attributes, "externalId")));
+    struct scim_resource now = *was;
+    struct scim_draft draft;
+    now.inactive = true;
+    if (id.len > 0 && id.len <= LIMIT_PRINCIPAL && slice_is_text(id, false))
+        now.external_id = id;
+    scim_draft_init(&draft, SCIM_USERS, &now);
+    buf_clear(value);
+    bool good = plan_put(visit, &draft, was, value) && commit_put(visit, value, was);
+    scim_draft_free(&draft);
+    return good;
+}
+
+/* `was` has only a name if it is new. Members leave under the name that the group had. */
+static bool change(struct scim_visit *visit, const json_t *body, const struct scim_resource *was)
+{
+    struct scim_draft draft;
+    struct buf value, members[2];
+    bool deletes = is(visit, "DELETE");
+    buf_init(&value, SIZE_MAX);
+    buf_init(&members[0], SIZE_MAX);
+    buf_init(&members[1], SIZE_MAX);
+    scim_draft_init(&draft, visit->type, was->revision == 0 ? NULL : was);
+    draft.replaces_members = deletes && visit->type == SCIM_GROUPS;
+    bool good = deletes || ((is(visit, "PATCH") ? scim_draft_patch : scim_draft_replace)(&draft, body, &visit->error) &&
+                            plan_put(visit, &draft, was, &value));
+    good = good && plan_members(visit, &draft, scim_id_of(was->name), members) &&
+           (was->revision == 0 || commit_members(visit, was->name, &members[0], false));
+    good = good && (deletes ? scim_commit(visit, &(struct command){.type = COMMAND_SCIM_DELETE, .name = was->name})
+                            : commit_put(visit, &value, was));
+    if (!good && draft.disables && was->revision != 0 && (visit->error.status == 400 || visit->error.status == 409))
+        good = only_disable(visit, &draft, was, &value);
+    good = good && commit_members(visit, was->name, &members[1], true);
+    if (deletes && visit->type == SCIM_USERS)
+        link_receipts(visit, was->external_id);
+    scim_draft_free(&draft);
+    buf_free(&members[1]);
+    buf_free(&members[0]);
+    buf_free(&value);
+    return good;
+}
+
+/* --- the methods -------------------------------------------------------------------------------------------------- */
+
+static void look_at_nothing(const struct store *store, const struct scim_sender *sender, void *arg)
+{
+    (void)store, (void)sender, (void)arg;
+}
+
+static json_t *create(struct scim_visit *visit, const json_t *body)
+{
+    uint8_t drawn[SCIM_ID_LEN / 2];
+    char id[SCIM_ID_LEN + 1], room[SCIM_NAME_SIZE];
+    random_bytes(drawn, sizeof drawn);
+    slice_to_hex(slice_of(drawn, sizeof drawn), id);
+    const struct scim_place place = {slice_str(visit->sender), visit->type, slice_str(id)};
+    /* The look checks the token. */
+    if (!scim_look(visit, look_at_nothing, NULL) ||
+        !change(visit, body, &(struct scim_resource){.name = scim_resource_name(&place, room)}))
+        return NULL;
+    visit->status = 201;
+    (void)snprintf(visit->location, sizeof visit->location, "%s/%s/%s", visit->base, scim_type_name(visit->type), id);
+    return scim_get(visit, place.id);
+}
+
+static json_t *update(struct scim_visit *visit, const json_t *body)
+{
+    bool good = false;
+    for (uint32_t attempt = 0; !good; attempt++) {
+        struct scim_resource was;
+        struct buf bytes;
+        good = scim_fetch(visit, slice_str(visit->id), &bytes, &was) && change(visit, body, &was);
+        buf_free(&bytes);
+        if (!good && visit->error.status != SCIM_CHANGED_MEANWHILE)
+            return NULL;
+        if (!good && attempt == ATTEMPTS) {
+            visit->error.status = 503;
+            return NULL;
+        }
+    }
+    /* Nobody wants all members back for each one that changes. */
+    if (!is(visit, "DELETE") && !(is(visit, "PATCH") && visit->type == SCIM_GROUPS && visit->attributes == NULL))
+        return scim_get(visit, slice_str(visit->id));
+    visit->status = 204;
+    return json_null();
+}
+
+json_t *scim_write(struct scim_visit *visit)
+{
+    json_t *body = is(visit, "DELETE") ? NULL : scim_body_parse(visit->body.data, visit->body.len, &visit->error);
+    json_t *answer = NULL;
+    buf_wipe(&visit->body); /* Okta sends a password */
+    if (body != NULL || is(visit, "DELETE"))
+        answer = is(visit, "POST") ? create(visit, body) : update(visit, body);
+    json_decref(body);
+    return answer;
+}
