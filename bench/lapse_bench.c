@@ -13,7 +13,7 @@
 #include "base/limits.h"
 #include "bench/lapse/points_host.h"
 #include "bench/scenarios/scenario.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 #define EXIT_USAGE 64
 #define NODE_FLAGS_MAX 16

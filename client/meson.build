@@ -1,11 +1,13 @@
 # liblapse (shared and static), its header, its pkg-config file, and the `lapse` command.
-client_deps = [proto_dep, urcu_dep, threads_dep]
-
-# How the messages of the API lie in the public structs: client/lib/codec.h.
-schema_tables = custom_target('schema tables',
-  input: ['../proto/client_tables.py', descriptor_set, 'lib/schema.ini'],
-  output: ['schema_tables.c', 'schema_tables.h'],
-  command: [python, '@INPUT@', '@OUTPUT@'])
+# The structs, enums and calls of the API, generated from its schema. Only lapse_types.h is installed.
+client_rpc = custom_target('client rpc',
+  input: ['../proto/client_tables.py', described_set, 'lib/schema.ini'],
+  output: ['lapse_types.h', 'rpc.h', 'rpc.c'],
+  command: [python, '@INPUT@', '@OUTPUT@'],
+  install: true, install_dir: [get_option('includedir') / 'lapse', false, false])
+# lapse.h includes "lapse_types.h" without a directory. The path is relative to the build directory.
+client_deps = [proto_dep, urcu_dep, threads_dep,
+  declare_dependency(sources: [client_rpc[0], client_rpc[1]], compile_args: '-iquoteclient')]
 
 # The room's own library: what the command, the benchmark and the tests link with.
 client_lib = static_library('lapse-client',
@@ -17,11 +19,11 @@ client_lib = static_library('lapse-client',
   'lib/guard/guard_history.c', 'lib/guard/guard_locks.c', 'lib/guard/guard_reaper.c', 'lib/guard/guard_refusals.c', 'lib/guard/guard_reports.c', 'lib/guard/guard_send.c',
   'lib/guard/guard_batches.c', 'lib/guard/guard_session_groups.c', 'lib/guard/guard_tally.c', 'lib/guard/guard_sessions.c',
   'lib/guard/guard_state.c', 'lib/guard/guard_stream.c', 'lib/guard/guard_uses.c'),
-  schema_tables,
+  client_rpc[2],
   c_args: ['-DLAPSE_VERSION="@0@"'.format(meson.project_version())],
   implicit_include_directories: false, # <link.h> is libc's
   dependencies: client_deps)
-client_dep = declare_dependency(link_with: client_lib, sources: schema_tables[1], dependencies: client_deps)
+client_dep = declare_dependency(link_with: client_lib, dependencies: client_deps)
 
 # What is installed. The shared one exports lapse.map's names only; the static one carries the rooms below.
 client_map = meson.current_source_dir() / 'lib/lapse.map'
@@ -34,8 +36,7 @@ liblapse = shared_library('lapse', soversion: '4', version: meson.project_versio
   install: true)
 static_library('lapse', link_whole: [client_lib, base_lib, net_lib, model_lib, proto_lib], install: true)
 # They name one another without a folder, so that both <lapse.h> (pkg-config) and <lapse/lapse.h> find them.
-install_headers('lib/include/lapse.h', 'lib/include/lapse_audit.h', 'lib/include/lapse_governance.h', 'lib/include/lapse_guard.h', 'lib/include/lapse_login.h',
-  'lib/include/lapse_types.h', subdir: 'lapse')
+install_headers('lib/include/lapse.h', 'lib/include/lapse_guard.h', subdir: 'lapse')
 install_headers('../base/result.h', subdir: 'lapse/base')
 import('pkgconfig').generate(
   name: 'lapse', filebase: 'lapse', version: meson.project_version(),
@@ -57,7 +58,7 @@ postgres_dep = declare_dependency(link_with: postgres_lib, dependencies: base_de
 
 # The agent, a subcommand, without the guard that it asks: its tests bring one of their own.
 agent_deps = [text_dep, proto_dep, authzen_dep, http1_dep, jansson_dep, seccomp_dep, notify_dep, threads_dep]
-agent_lib = static_library('lapse-agent', schema_tables[1],
+agent_lib = static_library('lapse-agent',
   files('enforce/agent/agent.c'),
   files('enforce/agent/config/callers.c', 'enforce/agent/config/config.c'),
   files(

@@ -17,7 +17,7 @@
 
 #include "bench/harness/grpc_link.h"
 #include "bench/harness/system.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 extern const struct system_kind kind_lapse;
 

@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "bench/lapse/cluster_internal.h"
-#include "client/lib/include/lapse_governance.h"
+#include "client/rpc.h"
 
 #define POLL_US 10000
 #define CALL_MS 2000

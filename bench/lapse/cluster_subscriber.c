@@ -17,13 +17,13 @@ struct system_subscriber {
     atomic_uint node; /* 0 while it is not connected. */
 };
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
     struct system_subscriber *subscriber = arg;
     uint32_t item;
     (void)epoch;
     if (event->type == LAPSE_EVENT_REVOKED &&
-        cluster_ticket_parse(subscriber->cluster, slice_str(event->grant.ticket), &item))
+        cluster_ticket_parse(subscriber->cluster, slice_str(event->grant->ticket), &item))
         subscriber->gone(subscriber->arg, item);
 }
 

@@ -11,7 +11,7 @@
 #include "bench/harness/progress.h"
 #include "bench/lapse/cluster_internal.h"
 #include "bench/report/report.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 /* How many connections shake hands at a time, and how long such a batch may take. */
 #define BATCH 256u

@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/wire.h"
 #include "bench/lapse/cluster_internal.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 #include "net/grpc/limits.h"
 
 #define ITEM_MS (24LL * 3600 * 1000)

@@ -12,7 +12,7 @@
 #include "base/limits.h"
 #include "base/replace_file.h"
 #include "bench/lapse/cluster.h"
-#include "client/lib/include/lapse_governance.h"
+#include "client/rpc.h"
 #include "net/pki/pki.h"
 #include "net/tls/pem_file.h"
 #include "net/tls/tls.h"

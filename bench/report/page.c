@@ -10,8 +10,8 @@
 #include "bench/report/page_plot.h"
 #include "bench/report/report_internal.h"
 #include "bench/report/stages.h"
-#include "client/lib/include/lapse.h"
 #include "client/audit/reports/html_page.h"
+#include "client/rpc.h"
 
 #define TEXT_SIZE 1024
 #define NUMBER_SIZE 32

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "bench/report/report_internal.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 static json_t *text_or_null(const char *text)
 {

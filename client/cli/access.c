@@ -291,7 +291,7 @@ static lapse_result request(struct access *access, struct lapse_error *error)
 
 /* ---- The watch only wakes: what has happened is asked for. */
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
     (void)arg, (void)epoch, (void)event;
     keeper_wake();

@@ -10,8 +10,7 @@
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/cli/lists.h"
-#include "client/lib/include/lapse_governance.h"
-#include "client/lib/include/lapse_login.h"
+#include "client/rpc.h"
 #include "proto/grant/lock.h"
 
 #define HOUR_MS (3600LL * 1000)

@@ -5,9 +5,9 @@
 #include "base/check.h"
 #include "base/sha256.h"
 #include "client/cli/lists.h"
-#include "client/lib/schema.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/audit/records/record_source.h"
+#include "client/lib/api.h"
 #include "proto/model.h"
 
 /* Beside its items a set has its reason and source, and each policy has the source once more. */

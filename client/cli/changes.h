@@ -5,8 +5,8 @@
 #define LAPSE_CLIENT_CLI_CHANGES_H
 
 #include "client/cli/cli.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/cli/policy/folder.h"
+#include "client/rpc.h"
 
 #define CHANGES_ID_SIZE 17
 

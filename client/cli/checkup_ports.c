@@ -12,9 +12,9 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/cli/checkup.h"
-#include "client/lib/include/lapse_login.h"
 #include "client/cli/login/login_call.h"
 #include "client/cli/policy/yaml_tree.h"
+#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 #include "net/http_client.h"
 

@@ -13,7 +13,7 @@
 
 #include "base/limits.h"
 #include "client/cli/profile.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 #define CLI_CACHE_PATH_SIZE 1024
 

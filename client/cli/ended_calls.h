@@ -3,7 +3,7 @@
 #define LAPSE_CLIENT_CLI_ENDED_CALLS_H
 
 #include "client/cli/cli.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 /* GRANT-ID or REVISION, as `lapse barrier` takes them. Borrows `text`. */
 struct lapse_get_barrier_args cli_barrier_named(const char *text);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
-#include "client/lib/include/lapse_login.h"
+#include "client/rpc.h"
 
 /* Longer than a node waits for a provider by default. */
 #define TRY_MS 12000

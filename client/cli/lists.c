@@ -6,8 +6,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "client/cli/nobody.h"
-#include "client/lib/include/lapse_governance.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 /* Defines a list: liblapse's call with `void *` for the types of its arguments and pages. */
 #define LIST(items, function, type, id, id_type)                                                                       \

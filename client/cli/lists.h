@@ -8,7 +8,7 @@
 #define LAPSE_CLIENT_CLI_LISTS_H
 
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_login.h"
+#include "client/rpc.h"
 
 struct cli_list {
     lapse_result (*call)(struct lapse_client *client, const void *args, uint32_t timeout_ms, void *page,

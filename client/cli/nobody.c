@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/suggest.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_governance.h"
+#include "client/rpc.h"
 #include "proto/policy/login.h"
 
 /* ---- Names of objects */

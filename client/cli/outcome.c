@@ -12,6 +12,7 @@
 #include "client/cli/flags.h"
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/exposure_trail.h"
+#include "client/lib/api.h"
 
 #define POLL_INTERVAL_MS 50
 /* Time for a restarted enforcement point to scan for the work of its predecessor. */

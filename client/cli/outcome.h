@@ -9,7 +9,7 @@
 #define LAPSE_CLIENT_CLI_OUTCOME_H
 
 #include "client/cli/cli.h"
-#include "client/lib/include/lapse_governance.h"
+#include "client/rpc.h"
 
 struct outcome {
     struct cli *cli;

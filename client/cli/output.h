@@ -6,9 +6,9 @@
 #include <stdio.h>
 
 #include "client/cli/cli.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/lib/text/message_json.h"
 #include "client/lib/text/output_table.h"
+#include "client/rpc.h"
 
 /* Prints one line, and takes over `json`. Doesn't flush. */
 void output_json_line(FILE *out, json_t *json);

@@ -5,9 +5,7 @@
 
 #include "base/check.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_audit.h"
-#include "client/lib/include/lapse_governance.h"
-#include "client/lib/schema.h"
+#include "client/lib/api.h"
 #include "proto/grant/principal.h"
 #include "proto/policy/names.h"
 

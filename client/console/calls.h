@@ -4,7 +4,7 @@
 #define LAPSE_CLIENT_CONSOLE_CALLS_H
 
 #include "client/console/exchange.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 struct calls;
 

@@ -12,7 +12,7 @@
 #ifndef LAPSE_CLIENT_CONSOLE_CONSOLE_H
 #define LAPSE_CLIENT_CONSOLE_CONSOLE_H
 
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 enum console_kind {
     CONSOLE_CERTIFICATE, /* the owner renews the certificate */

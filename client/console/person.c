@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/console/calls.h"
+#include "client/lib/api.h"
 #include "client/lib/client.h"
 #include "net/tls/certificate.h"
 #include "net/tls/pem_file.h"

@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/console/person.h"
-#include "client/lib/schema.h"
+#include "client/lib/api.h"
 
 struct watch {
     TAILQ_ENTRY(watch) entry;
@@ -59,8 +59,9 @@ static void tell_created(struct watch *watch, struct feed_place place, int64_t t
         place.revision);
 }
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *summary)
 {
+    const struct lapse_event *event = watch_event_details(summary);
     add(arg, &(struct watch_message){.epoch = epoch, .has_event = true, .event = *event}, event->revision);
 }
 

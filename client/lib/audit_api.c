@@ -1,61 +1,17 @@
-/* lapse_audit.h's calls: typed faces of the one core (call.c).
+/* The streaming calls of the audit log (api.h).
  *
  * A stream that breaks is begun anew by the core, from its first record: what the application has seen already is
  * passed over here, by revision, so that it sees each record once. */
 #include "base/check.h"
-#include "client/lib/schema.h"
+#include "client/lib/api.h"
 #include "client/lib/call.h"
 
 #define AUDIT "/lapse.v1.Audit/"
 
-static const struct call_method query_method = {AUDIT "Query", &schema_audit_query_args, &schema_audit_page,
-                                                CALL_NO_REQUEST_ID, true};
-static const struct call_method head_method = {AUDIT "Head", &schema_audit_head_args, &schema_audit_head,
-                                               CALL_NO_REQUEST_ID};
 static const struct call_method tail_method = {AUDIT "Tail", &schema_audit_tail_args, &schema_audit_tail_message,
                                                CALL_NO_REQUEST_ID, true};
 static const struct call_method evidence_method = {AUDIT "Evidence", &schema_evidence_args, &schema_audit_tail_message,
                                                    CALL_NO_REQUEST_ID, true};
-
-lapse_result lapse_audit_query(struct lapse_client *client, const struct lapse_audit_query_args *args,
-                               uint32_t timeout_ms, struct lapse_audit_page *result, struct lapse_error *error)
-{
-    return call_blocking(client, &query_method, args, timeout_ms, result, error);
-}
-
-static void query_deliver(void (*callback)(void), void *arg, const void *result, const struct lapse_error *error)
-{
-    ((lapse_audit_query_cb)callback)(arg, result, error);
-}
-
-lapse_result lapse_audit_query_async(struct lapse_client *client, const struct lapse_audit_query_args *args,
-                                     uint32_t timeout_ms, lapse_audit_query_cb callback, void *arg,
-                                     struct lapse_call **call, struct lapse_error *error)
-{
-    struct call_callback typed = {query_deliver, (void (*)(void))callback, arg, NULL, NULL};
-    return call_start(client, &query_method, args, timeout_ms, typed, call, error);
-}
-
-lapse_result lapse_audit_head(struct lapse_client *client, const struct lapse_audit_head_args *args,
-                              uint32_t timeout_ms, struct lapse_audit_head *result, struct lapse_error *error)
-{
-    return call_blocking(client, &head_method, args, timeout_ms, result, error);
-}
-
-static void head_deliver(void (*callback)(void), void *arg, const void *result, const struct lapse_error *error)
-{
-    ((lapse_audit_head_cb)callback)(arg, result, error);
-}
-
-lapse_result lapse_audit_head_async(struct lapse_client *client, const struct lapse_audit_head_args *args,
-                                    uint32_t timeout_ms, lapse_audit_head_cb callback, void *arg,
-                                    struct lapse_call **call, struct lapse_error *error)
-{
-    struct call_callback typed = {head_deliver, (void (*)(void))callback, arg, NULL, NULL};
-    return call_start(client, &head_method, args, timeout_ms, typed, call, error);
-}
-
-/* ---- Streams */
 
 struct reading {
     const struct lapse_audit_callbacks *callbacks;
@@ -98,18 +54,4 @@ lapse_result lapse_audit_evidence(struct lapse_client *client, const struct laps
                                   struct lapse_error *error)
 {
     return stream(client, &evidence_method, args, timeout_ms, callbacks, arg, error);
-}
-
-/* ---- Results */
-
-void lapse_audit_page_free(struct lapse_audit_page *page)
-{
-    if (page != NULL)
-        codec_release(&schema_audit_page, page);
-}
-
-void lapse_audit_head_free(struct lapse_audit_head *head)
-{
-    if (head != NULL)
-        codec_release(&schema_audit_head, head);
 }

@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "client/lib/api.h"
 #include "net/grpc/grpc_trace.h"
 
 #define TIMEOUT_DEFAULT_MS 10000

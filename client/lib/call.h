@@ -1,5 +1,4 @@
-/* The one core under every call of lapse.h: what differs between them is a line in a table and a typed wrapper (api.c).
- */
+/* The implementation that all calls share. Each call adds a `struct call_method` and a typed wrapper (schema.ini). */
 #ifndef LAPSE_CLIENT_LIB_CALL_H
 #define LAPSE_CLIENT_LIB_CALL_H
 
@@ -31,7 +30,7 @@ struct call_callback {
     void (*each)(void);
 };
 
-/* `args` may be NULL: all defaults. Errors as lapse.h says of asynchronous calls. */
+/* `args` may be NULL: all defaults. api.h lists the errors of asynchronous calls. */
 lapse_result call_start(struct lapse_client *client, const struct call_method *method, const void *args,
                         uint32_t timeout_ms, struct call_callback callback, struct lapse_call **call,
                         struct lapse_error *error) LAPSE_MUST_USE;

@@ -14,9 +14,9 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#include "client/lib/include/lapse.h"
 #include "client/lib/client_thread.h"
 #include "client/lib/link.h"
+#include "client/rpc.h"
 
 /* Work for the client's thread, embedded in what it is about. `queued` keeps one task from being posted twice at once.
  */

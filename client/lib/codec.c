@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "base/wire.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 static const char empty_string[] = "";
 

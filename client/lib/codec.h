@@ -1,9 +1,7 @@
-/* From public structs to protobuf's bytes and back, by tables.
+/* Table-driven conversion between the client's structs and protobuf.
  *
- * Each message of lapse.v1 that the client speaks has one table of its fields: number, name, kind, and where it lies in
- * the struct of lapse.h. From that one table come the encoder, the decoder, the deep copy and the release of what a
- * result owns. The tables are generated from the .proto files (proto/client_tables.py): a new field needs its member in
- * the public struct and nothing else; client/lib/schema.ini has the exceptions.
+ * Each message of lapse.v1 has a table with the number, kind and offset of each field. The encoder, the decoder, the deep
+ * copy and the destructor all use that table. proto/client_tables.py generates the structs and the tables.
  *
  * Why not nanopb's structs, as in the nodes: those have fixed bounds, so an older client could not read what a newer
  * cluster admits, and every message would be copied once more, field by field. */

@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/minmax.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 #include "net/resolver.h"
 #include "proto/api/metadata.h"
 

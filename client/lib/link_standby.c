@@ -17,7 +17,7 @@
 #include "base/clock.h"
 #include "base/minmax.h"
 #include "client/lib/codec.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 #define STANDBY_PATH "/lapse.v1.Cluster/Standby"
 /* A handshake or a call is slow after this fraction of the connect timeout (50 ms by default) plus SLOW_ROUND_TRIPS. */

@@ -16,7 +16,7 @@
 
 #include "base/check.h"
 #include "client/lib/codec.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 #define HEADER "lapse-membership 1"
 _Static_assert(MEMBERSHIP_ENDPOINT_SIZE == 264 && MEMBERSHIP_CLUSTER_SIZE == 128, "parse_line has these widths");

@@ -23,8 +23,8 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "client/lib/api.h"
 #include "client/lib/client.h"
-#include "client/lib/schema.h"
 
 #define PROGRESS_DEFAULT_MS 5000
 #define PROGRESS_MIN_MS 100
@@ -133,6 +133,29 @@ static void begin_snapshot(struct lapse_watch *watch, const char *reason)
         watch->callbacks.on_resync(watch->arg, reason);
 }
 
+struct delivered_event {
+    struct lapse_watch_event summary;
+    const struct lapse_event *details;
+};
+
+const struct lapse_event *watch_event_details(const struct lapse_watch_event *summary)
+{
+    return ((const struct delivered_event *)summary)->details;
+}
+
+static void deliver_event(struct lapse_watch *watch, uint64_t epoch, const struct lapse_event *event)
+{
+    const struct delivered_event delivered = {.summary = {.revision = event->revision,
+                                                          .time_ms = event->time_ms,
+                                                          .type = event->type,
+                                                          .actor = event->actor,
+                                                          .grant = *event->grant.id != '\0' ? &event->grant : NULL,
+                                                          .lock = *event->lock.name != '\0' ? &event->lock : NULL},
+                                              .details = event};
+    if (watch->callbacks.on_event != NULL)
+        watch->callbacks.on_event(watch->arg, epoch, &delivered.summary);
+}
+
 static void take_event(struct lapse_watch *watch, const struct watch_message *message)
 {
     uint64_t revision = message->event.revision;
@@ -145,8 +168,7 @@ static void take_event(struct lapse_watch *watch, const struct watch_message *me
         if (revision <= watch->options.revision)
             return; /* a node that lags behind the one before: seen there */
         move_to(watch, message->epoch, revision);
-        if (watch->callbacks.on_event != NULL)
-            watch->callbacks.on_event(watch->arg, message->epoch, &message->event);
+        deliver_event(watch, message->epoch, &message->event);
     }
 }
 

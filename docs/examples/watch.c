@@ -17,13 +17,17 @@ struct watching {
     int code;
 };
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
     struct watching *w = arg;
     if (w->left == 0)
         return;
-    printf("%" PRIu64 "/%" PRIu64 " %s %s %s\n", epoch, event->revision, lapse_event_type_name(event->type),
-           event->grant.id, *event->lock.name != '\0' ? event->lock.name : event->grant.resource);
+    printf("%" PRIu64 "/%" PRIu64 " %s", epoch, event->revision, lapse_event_type_name(event->type));
+    if (event->grant != NULL)
+        printf(" %s %s", event->grant->id, event->grant->resource);
+    if (event->lock != NULL)
+        printf(" %s", event->lock->name);
+    putchar('\n');
     fflush(stdout);
     if (--w->left == 0)
         sem_post(&w->done);

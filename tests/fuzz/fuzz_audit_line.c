@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "client/audit/auditor/audit_verify.h"
+#include "client/lib/api.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -46,7 +47,12 @@ static void check_round_trip(const struct audit_line *line)
 static void check_verifier(const uint8_t *data, size_t size, const struct audit_line *line)
 {
     static const uint8_t zeros[LAPSE_AUDIT_HASH_BYTES];
-    struct audit_header header = {"test", line->record.epoch, 1, 1, {(uint8_t *)zeros, sizeof zeros}, 0, AUDIT_FORMAT};
+    struct audit_header header = {.format = AUDIT_FORMAT,
+                                  .cluster = "test",
+                                  .epoch = line->record.epoch,
+                                  .from_revision = 1,
+                                  .to_revision = 1,
+                                  .previous = {(uint8_t *)zeros, sizeof zeros}};
     struct lapse_error error = {.message = ""};
     struct audit_keys *keys = audit_keys_new();
     struct audit_verify *verify = audit_verify_new(keys, NULL, NULL);

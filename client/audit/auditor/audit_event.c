@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "client/lib/api.h"
 #include "proto/api/json.h"
 #include "proto/api/schema_index.h"
 

@@ -6,7 +6,7 @@
 #include <jansson.h>
 
 #include "base/bytes.h"
-#include "client/lib/include/lapse_audit.h"
+#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
 /* Returns a new object. `*newer` (may be NULL): the event has unknown fields, which are left out, or unknown names,

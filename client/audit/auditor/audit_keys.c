@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/limits.h"
 #include "client/audit/auditor/audit_file.h"
+#include "client/lib/api.h"
 
 struct key {
     uint64_t node_id;

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "client/lib/include/lapse_audit.h"
+#include "client/rpc.h"
 
 /* Whether an event (lapse.v1.Event) matches the filter, without its times. */
 bool audit_match(const struct lapse_audit_filter *filter, const json_t *event);

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "client/lib/include/lapse_audit.h"
+#include "client/rpc.h"
 
 #define AUDIT_OCSF_VERSION "1.5.0"
 

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "client/lib/include/lapse_audit.h"
+#include "client/rpc.h"
 
 struct audit_statements;
 

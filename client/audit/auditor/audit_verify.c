@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "base/wire.h"
 #include "client/audit/auditor/audit_event.h"
+#include "client/lib/api.h"
 #include "client/limits.h"
 #include "client/lib/text/audit_record.h"
 #include "proto/grant/chain.h"

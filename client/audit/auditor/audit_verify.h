@@ -18,6 +18,7 @@
 #define LAPSE_CLIENT_AUDIT_AUDITOR_AUDIT_VERIFY_H
 
 #include "client/audit/auditor/audit_keys.h"
+#include "client/lib/api.h"
 
 struct audit_verify;
 

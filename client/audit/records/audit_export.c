@@ -9,6 +9,7 @@
 #include "client/audit/auditor/audit_ocsf.h"
 #include "client/limits.h"
 #include "client/audit/records/record_source.h"
+#include "client/lib/api.h"
 #include "client/lib/text/audit_line.h"
 #include "client/lib/text/audit_record.h"
 

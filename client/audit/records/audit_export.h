@@ -3,7 +3,7 @@
 #define LAPSE_CLIENT_AUDIT_RECORDS_AUDIT_EXPORT_H
 
 #include "base/bytes.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 struct audit_export {
     struct lapse_client *client;

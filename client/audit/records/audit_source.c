@@ -4,6 +4,7 @@
 
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/records/record_source.h"
+#include "client/lib/api.h"
 
 /* ---- From the cluster */
 
@@ -50,8 +51,13 @@ static lapse_result begin_live(const struct audit_source *source, struct audit_v
         if (lapse_is_ok(result))
             result = record_source_previous(source->client, source->timeout_ms, *from, previous, error);
     }
-    struct audit_header header = {
-        newest->cluster, newest->epoch, *from, newest->revision, {previous, sizeof previous}, 0, AUDIT_FORMAT};
+    struct audit_header header = {.cluster = newest->cluster,
+                                  .epoch = newest->epoch,
+                                  .from_revision = *from,
+                                  .to_revision = newest->revision,
+                                  .previous = {previous, sizeof previous},
+                                  .exported_ms = 0,
+                                  .format = AUDIT_FORMAT};
     return lapse_is_ok(result) ? audit_verify_begin(verify, &header, error) : result;
 }
 

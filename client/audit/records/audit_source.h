@@ -4,7 +4,7 @@
 #define LAPSE_CLIENT_AUDIT_RECORDS_AUDIT_SOURCE_H
 
 #include "client/audit/auditor/audit_archive.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 struct audit_source {
     char **files; /* archives and exports, the oldest first */

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/auditor/audit_match.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 /* The ACTIVATED of a grant that may be active when the period begins. */
 struct held {

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "client/audit/auditor/audit_event.h"
+#include "client/lib/api.h"
 
 /* Records for one call, so that little is repeated after a change of node: sent ones, and scanned ones. */
 #define SENT 10000u

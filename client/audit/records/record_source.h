@@ -3,8 +3,8 @@
 #ifndef LAPSE_CLIENT_AUDIT_RECORDS_RECORD_SOURCE_H
 #define LAPSE_CLIENT_AUDIT_RECORDS_RECORD_SOURCE_H
 
-#include "client/lib/include/lapse.h"
 #include "client/audit/reports/record_range.h"
+#include "client/lib/api.h"
 
 struct record_source {
     struct lapse_audit_head newest;

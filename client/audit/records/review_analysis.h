@@ -2,7 +2,7 @@
 #ifndef LAPSE_CLIENT_AUDIT_RECORDS_REVIEW_ANALYSIS_H
 #define LAPSE_CLIENT_AUDIT_RECORDS_REVIEW_ANALYSIS_H
 
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 /* A grant that was active for a while. */
 struct review_span {

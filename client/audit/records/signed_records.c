@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/records/record_source.h"
+#include "client/lib/api.h"
 
 struct reading {
     const struct lapse_signed_head *newest;

@@ -2,8 +2,8 @@
 
 #include "base/check.h"
 #include "base/limits.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/audit/records/record_source.h"
+#include "client/lib/api.h"
 
 static const struct lapse_audit_callbacks callbacks = {unused_add_record, NULL};
 

@@ -5,8 +5,8 @@
 #ifndef LAPSE_CLIENT_AUDIT_RECORDS_USE_SOURCE_H
 #define LAPSE_CLIENT_AUDIT_RECORDS_USE_SOURCE_H
 
-#include "client/lib/include/lapse.h"
 #include "client/audit/reports/unused.h"
+#include "client/rpc.h"
 
 /* The first step: the points that are registered, and the feature level. */
 lapse_result use_source_points(struct lapse_client *client, uint32_t timeout_ms, struct use_gaps *gaps,

@@ -12,8 +12,8 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "client/lib/include/lapse_audit.h"
 #include "client/audit/reports/unused.h"
+#include "client/rpc.h"
 
 struct evidence;
 

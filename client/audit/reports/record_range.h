@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "client/lib/include/lapse_audit.h"
+#include "client/rpc.h"
 
 struct record_range {
     const char *cluster, *proof; /* as text: the cluster, and how the records were verified */

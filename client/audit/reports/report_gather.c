@@ -8,11 +8,11 @@
 #include "base/wire.h"
 #include "client/audit/auditor/audit_match.h"
 #include "client/audit/auditor/audit_event.h"
-#include "client/lib/schema.h"
 #include "client/limits.h"
 #include "client/audit/reports/exposure_trail.h"
 #include "client/audit/reports/report_internal.h"
 #include "client/audit/reports/session_end.h"
+#include "client/rpc.h"
 #include "proto/grant/grant.h"
 #include "proto/model.h"
 

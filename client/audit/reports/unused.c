@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/minmax.h"
 #include "client/audit/auditor/audit_event.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 #include "proto/policy/eligibility.h"
 #include "proto/policy/power.h"
 

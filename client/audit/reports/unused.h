@@ -16,8 +16,8 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "client/lib/include/lapse_audit.h"
 #include "client/audit/reports/use_gaps.h"
+#include "client/rpc.h"
 
 struct unused;
 

@@ -7,7 +7,7 @@
 #ifndef LAPSE_CLIENT_AUDIT_REPORTS_USE_GAPS_H
 #define LAPSE_CLIENT_AUDIT_REPORTS_USE_GAPS_H
 
-#include "client/lib/include/lapse_types.h"
+#include "client/rpc.h"
 
 struct use_gaps;
 

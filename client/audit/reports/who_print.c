@@ -6,11 +6,11 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "client/audit/auditor/audit_event.h"
-#include "client/lib/include/lapse.h"
 #include "client/audit/reports/html_page.h"
 #include "client/audit/reports/use_sum.h"
 #include "client/audit/reports/who.h"
 #include "client/lib/text/output_table.h"
+#include "client/rpc.h"
 
 /* Prints a name and its text, escaped; nothing for an empty text. */
 typedef void (*fact_cb)(FILE *out, const char *name, const char *text);

@@ -9,9 +9,8 @@
 #include "client/cli/lists.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_login.h"
-#include "client/lib/schema.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 
 #define ACCOUNT_SIZE (LIMIT_OBJECT_NAME + 1)
 

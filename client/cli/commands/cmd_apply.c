@@ -17,10 +17,10 @@
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
 #include "client/cli/policies.h"
-#include "client/lib/schema.h"
 #include "client/limits.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/audit/records/record_source.h"
+#include "client/lib/api.h"
 #include "proto/policy/power.h"
 
 /* A list is written to several files of so many entries and bytes, so that each can be read again. */

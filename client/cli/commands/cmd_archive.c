@@ -23,6 +23,7 @@
 #include "client/cli/command.h"
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
+#include "client/lib/api.h"
 
 /* Each file has the records of one segment of the nodes, so that they can delete it. */
 _Static_assert(LIMIT_AUDIT_SEGMENT == 65536, "the default of --records, below");

@@ -17,6 +17,7 @@
 #include "client/audit/records/record_search.h"
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/exposure_trail.h"
+#include "client/lib/api.h"
 
 /* ---- Records on the terminal */
 

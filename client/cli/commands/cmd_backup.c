@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "client/cli/command.h"
 #include "client/cli/output.h"
+#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
 /* Names of backups in a directory, by their time. */

@@ -5,9 +5,8 @@
 
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
-#include "client/lib/include/lapse_governance.h"
-#include "client/lib/schema.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 
 static void add_row(struct output_table *table, const void *item, int64_t now_ms)
 {

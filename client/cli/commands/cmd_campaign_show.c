@@ -6,9 +6,9 @@
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/audit/records/use_source.h"
 #include "client/audit/reports/html_page.h"
+#include "client/rpc.h"
 
 #define ITEMS "Eligibility that ends unless it is certified"
 #define ROLES "Standing roles that it waits for: `lapse cluster roles list --standing`."

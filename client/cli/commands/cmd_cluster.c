@@ -12,10 +12,10 @@
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/lib/call.h"
 #include "client/lib/membership.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 #include "proto/policy/login.h"
 
 /* The id for `lapsed join`: the cluster's name and, after a restore, its epoch. */

@@ -6,8 +6,8 @@
 #include "client/cli/command.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 #include "proto/policy/power.h"
 
 /* ---- changes */

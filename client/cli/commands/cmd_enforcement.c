@@ -11,6 +11,7 @@
 #include "client/cli/nobody.h"
 #include "client/cli/lists.h"
 #include "client/cli/outcome.h"
+#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
 /* ---- barriers and receipts */

@@ -13,6 +13,7 @@
 #include "client/audit/records/signed_records.h"
 #include "client/audit/records/use_source.h"
 #include "client/audit/reports/audit_evidence.h"
+#include "client/lib/api.h"
 
 /* Reads all records since the grant's first one when there are at most CHAIN_MIN, plus CHAIN_PER_RECORD for each record
  * about the grant: that is faster than to have a node sign each of these. */

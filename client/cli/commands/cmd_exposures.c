@@ -8,7 +8,7 @@
 #include "client/cli/command.h"
 #include "client/cli/exposures.h"
 #include "client/cli/nobody.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 /* Returns an exit code, and has printed the error. */
 static int parse_selector(const struct cli *cli, struct lapse_exposure_selector *selector)

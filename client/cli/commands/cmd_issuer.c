@@ -9,10 +9,9 @@
 #include "client/cli/command.h"
 #include "client/cli/issuers.h"
 #include "client/cli/lists.h"
-#include "client/lib/include/lapse_login.h"
-#include "client/lib/schema.h"
 #include "client/cli/policy/issuer_yaml.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 #include "proto/api/claims.h"
 
 /* ---- apply */

@@ -8,9 +8,8 @@
 #include "client/cli/nobody.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_governance.h"
-#include "client/lib/schema.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 #include "proto/grant/lock.h"
 
 static int cmd_lock(struct cli *cli)

@@ -10,9 +10,8 @@
 #include "client/cli/nobody.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_login.h"
-#include "client/lib/schema.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 
 /* ---- logout */
 

@@ -16,8 +16,7 @@
 #include "client/cli/nobody.h"
 #include "client/cli/outcome.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_governance.h"
-#include "client/lib/schema.h"
+#include "client/lib/api.h"
 #include "proto/grant/lock.h"
 
 struct evidence {
@@ -61,8 +60,9 @@ static bool belongs(const struct evidence *evidence, const struct lapse_event *e
     return ended && strcmp(event->grant.ended_by, evidence->by) == 0;
 }
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *summary)
 {
+    const struct lapse_event *event = watch_event_details(summary);
     struct evidence *evidence = arg;
     if (is_done(evidence) || !belongs(evidence, event))
         return;

@@ -1,7 +1,6 @@
 /* lapse policy: apply, list, show, remove, example. See cmd_policy_check.c for test and diff. */
 #include "base/duration.h"
 #include "client/cli/command.h"
-#include "client/lib/include/lapse_governance.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,6 +13,7 @@
 #include "client/cli/policy_example.h"
 #include "client/cli/policy/policy_diff.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 
 /* The longest policy as a file. */
 #define FILE_MAX (256u * 1024)

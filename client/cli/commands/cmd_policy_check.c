@@ -1,6 +1,5 @@
 /* lapse policy test (offline: expected decisions) and lapse policy diff (what a change would do). */
 #include "client/cli/command.h"
-#include "client/lib/include/lapse_governance.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -11,6 +10,7 @@
 #include "client/cli/policy/policy_diff.h"
 #include "client/cli/policy/policy_test.h"
 #include "client/audit/records/record_source.h"
+#include "client/rpc.h"
 
 #define DIFF_MAX (512u * 1024)
 

@@ -11,6 +11,7 @@
 #include "client/cli/flags.h"
 #include "client/cli/nobody.h"
 #include "client/cli/output.h"
+#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 #include "proto/grant/reasons.h"
 

@@ -19,6 +19,7 @@
 #include "client/audit/records/record_source.h"
 #include "client/audit/records/use_source.h"
 #include "client/audit/reports/report_gather.h"
+#include "client/lib/api.h"
 
 struct reporting {
     struct cli *cli;

@@ -12,8 +12,7 @@
 #include "client/audit/records/record_source.h"
 #include "client/audit/records/review_analysis.h"
 #include "client/audit/records/use_source.h"
-#include "client/lib/include/lapse_audit.h"
-#include "client/lib/include/lapse_governance.h"
+#include "client/rpc.h"
 
 #define ID_SIZE 27
 

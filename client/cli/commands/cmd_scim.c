@@ -93,7 +93,7 @@ static int cmd_scim_list(struct cli *cli)
 
 static const char *state_of(const struct lapse_leaver *leaver)
 {
-    static const char *const states[] = {[LAPSE_LEAVER_STATE_UNSPECIFIED] = "",
+    static const char *const states[] = {[0] = "",
                                          [LAPSE_LEAVER_HELD] = "HELD: still gets in",
                                          [LAPSE_LEAVER_LAST_OPERATOR] = "LAST OPERATOR: still gets in",
                                          [LAPSE_LEAVER_DISABLED] = "disabled",

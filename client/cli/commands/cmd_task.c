@@ -4,8 +4,8 @@
 #include "base/duration.h"
 #include "client/cli/command.h"
 #include "client/cli/lists.h"
-#include "client/lib/schema.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 #include "proto/grant/grant.h"
 
 static const char *state_of(const struct lapse_task *task)

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "client/cli/output.h"
+#include "client/lib/api.h"
 
 static int print(struct cli *cli, const struct lapse_mutation *done, const char *token)
 {

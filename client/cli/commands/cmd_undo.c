@@ -9,8 +9,8 @@
 #include "client/cli/output.h"
 #include "client/cli/flags.h"
 #include "client/audit/records/record_source.h"
-#include "client/lib/schema.h"
 #include "client/audit/reports/undo.h"
+#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
 /* Makes the names canonical, as in records. */

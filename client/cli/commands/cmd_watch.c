@@ -13,6 +13,7 @@
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
 #include "client/audit/reports/exposure_trail.h"
+#include "client/lib/api.h"
 #include "client/lib/text/value.h"
 
 #define WAKE SIGUSR1
@@ -180,8 +181,9 @@ void output_event(FILE *out, const struct lapse_event *event)
     fflush(out);
 }
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *summary)
 {
+    const struct lapse_event *event = watch_event_details(summary);
     struct watching *w = arg;
     if (is_done(w))
         return;

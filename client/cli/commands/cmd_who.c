@@ -16,6 +16,7 @@
 #include "client/cli/flags.h"
 #include "client/audit/records/record_source.h"
 #include "client/audit/reports/who.h"
+#include "client/lib/api.h"
 #include "proto/grant/grant.h"
 
 /* A node scans as many records in the time in which it finds one grant's. */

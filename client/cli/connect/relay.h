@@ -8,7 +8,7 @@
 #ifndef LAPSE_CLIENT_CLI_CONNECT_RELAY_H
 #define LAPSE_CLIENT_CLI_CONNECT_RELAY_H
 
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 #include "net/tls/tls.h"
 
 struct relay_options {

@@ -9,9 +9,9 @@
 #include "client/cli/command.h"
 #include "client/cli/executable.h"
 #include "client/cli/output.h"
-#include "client/lib/include/lapse_login.h"
 #include "client/cli/login/login.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 
 #define CALL_TIMEOUT_MS 10000u
 /* Time to log in, in the browser. */

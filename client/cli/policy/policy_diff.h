@@ -2,8 +2,8 @@
 #ifndef LAPSE_CLIENT_CLI_POLICY_POLICY_DIFF_H
 #define LAPSE_CLIENT_CLI_POLICY_POLICY_DIFF_H
 
-#include "client/lib/include/lapse.h"
 #include "client/cli/policy/policy_yaml.h"
+#include "client/rpc.h"
 
 /* Whether two policies are equal, without their source and the members that the store adds (version, applied by,
  * ...). */

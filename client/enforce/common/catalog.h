@@ -10,8 +10,8 @@
 
 #include <stdatomic.h>
 
-#include "client/lib/include/lapse.h"
 #include "client/enforce/common/databases.h"
+#include "client/rpc.h"
 
 /* A catalog that is being put together; it borrows all texts, and must not be copied. */
 struct point_catalog {

@@ -13,10 +13,10 @@
 #include "base/replace_file.h"
 #include "base/thread.h"
 #include "client/lib/codec.h"
-#include "client/lib/schema.h"
 #include "client/enforce/common/own_directory.h"
 #include "client/lib/text/audit_line.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 #include "proto/preview.h"
 
 #define PATH_SIZE 640

@@ -6,10 +6,10 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/enforce/mcp/advisory.h"
 #include "client/enforce/mcp/limits.h"
 #include "client/enforce/mcp/lines.h"
+#include "client/lib/api.h"
 #include "net/peer_user.h"
 
 struct stdio_front {

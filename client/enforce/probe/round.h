@@ -9,8 +9,8 @@
 #ifndef LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 #define LAPSE_CLIENT_ENFORCE_PROBE_ROUND_H
 
-#include "client/lib/include/lapse.h"
 #include "client/enforce/probe/door.h"
+#include "client/rpc.h"
 
 enum round_end { ROUND_REVOCATION, ROUND_DEADLINE };
 

@@ -28,7 +28,7 @@
 #include "client/lib/guard/guard_tally.h"
 #include "client/lib/include/lapse_guard.h"
 #include "client/lib/client.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 #include "proto/grant/principal.h"
 
 /* The cluster's own domains, by which names are read (proto/grant/principal.h). */

@@ -10,7 +10,7 @@
 #include <xxhash.h>
 
 #include "base/check.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 
 /* ---- What is known */
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "client/lib/api.h"
 #include "client/limits.h"
 #include "client/lib/text/message_json.h"
 #include "proto/api/json.h"

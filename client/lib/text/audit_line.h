@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 #define AUDIT_FORMAT 1
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "client/lib/schema.h"
 #include "client/limits.h"
+#include "client/rpc.h"
 #include "proto/api/json.h"
 #include "proto/api/json_text.h"
 

@@ -6,7 +6,7 @@
 #define LAPSE_CLIENT_LIB_TEXT_AUDIT_RECORD_H
 
 #include "base/bytes.h"
-#include "client/lib/include/lapse_audit.h"
+#include "client/rpc.h"
 
 /* Appends the line without its end. INVALID_ARGUMENT: the event's bytes are invalid; RESOURCE_EXHAUSTED: the buffer is
  * full. Then `out` has a fragment: drop it. */

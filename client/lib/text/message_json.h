@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 
 /* Returns a new object, without unset members. */
 json_t *message_json(const struct codec_message *message, const void *object);

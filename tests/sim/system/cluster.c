@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/random.h"
+#include "client/lib/api.h"
 #include "node/config/bootstrap.h"
 #include "node/core/core_internal.h"
 #include "node/lapsed.h"

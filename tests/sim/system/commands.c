@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "base/wire.h"
+#include "client/lib/api.h"
 #include "proto/model.h"
 #include "proto/policy/login.h"
 #include "proto/policy/scim.h"

@@ -6,9 +6,8 @@
 #include <stdlib.h>
 
 #include "client/lib/guard/guard_internal.h"
-#include "client/lib/include/lapse_audit.h"
 #include "client/lib/codec.h"
-#include "client/lib/schema.h"
+#include "client/rpc.h"
 #include "tests/sim/system/cluster.h"
 #include "tests/sim/system/faults.h"
 #include "tests/sim/system/history.h"

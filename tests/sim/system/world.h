@@ -14,9 +14,8 @@
 #define LAPSE_TESTS_SIM_SYSTEM_WORLD_H
 
 #include "base/check.h"
-#include "client/lib/include/lapse_governance.h"
 #include "client/lib/include/lapse_guard.h"
-#include "client/lib/include/lapse_login.h"
+#include "client/rpc.h"
 #include "proto/grant/grant.h"
 #include "tests/sim/system/features.h"
 #include "tests/sim/system/runtime/network.h"

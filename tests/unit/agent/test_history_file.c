@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/wire.h"
-#include "client/lib/schema.h"
 #include "client/enforce/common/history_file.h"
+#include "client/rpc.h"
 #include "tests/unit/unit.h"
 
 static char directory[64], path[128];

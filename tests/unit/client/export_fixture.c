@@ -147,8 +147,13 @@ struct fixture_lines fixture_export(struct export_fixture *fixture, struct fixtu
 {
     static const struct chain_head zero;
     const struct chain_head *previous = from == 1 ? &zero : &fixture->records[from - 2].hash;
-    struct audit_header header = {"test",          7,           from, to, {previous->hash, sizeof previous->hash},
-                                  fixture->now_ms, AUDIT_FORMAT};
+    struct audit_header header = {.format = AUDIT_FORMAT,
+                                  .cluster = "test",
+                                  .epoch = 7,
+                                  .from_revision = from,
+                                  .to_revision = to,
+                                  .previous = {previous->hash, sizeof previous->hash},
+                                  .exported_ms = fixture->now_ms};
     struct audit_trailer trailer = {to + 1 - from, 1};
     struct fixture_lines lines = {NULL, 0};
     line_add(&lines, audit_header_line(&header));

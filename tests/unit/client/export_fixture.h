@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "client/audit/auditor/audit_keys.h"
+#include "client/lib/api.h"
 #include "client/lib/text/audit_line.h"
 #include "tests/unit/store/store_fixture.h"
 

@@ -8,8 +8,8 @@
 #include "client/cli/cli.h"
 #include "client/cli/flags.h"
 #include "client/cli/output.h"
-#include "client/lib/schema.h"
 #include "client/lib/text/value.h"
+#include "client/rpc.h"
 #include "proto/grant/terms.h"
 #include "tests/unit/unit.h"
 

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "client/lib/api.h"
 #include "client/lib/call.h"
 #include "client/lib/client.h"
-#include "client/lib/schema.h"
 #include "proto/api/codec.h"
 #include "proto/api/convert.h"
 #include "tests/unit/client/fake_node.h"

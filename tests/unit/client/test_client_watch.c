@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 #include "tests/unit/client/fake_node.h"
 #include "tests/unit/net/tls_fixture.h"
 #include "tests/unit/unit.h"
@@ -21,13 +21,13 @@ struct seen {
     char failure[400]; /* the last status's message */
 };
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
     struct seen *seen = arg;
     pthread_mutex_lock(&seen->lock);
     expect_eq(epoch, seen->epoch);
     expect_gt(event->revision, seen->revision);
-    expect_eq(event->grant.revision, event->revision);
+    expect_eq(event->grant->revision, event->revision);
     seen->revision = event->revision;
     seen->revisions[seen->n_events++ % SEEN_MAX] = event->revision;
     pthread_mutex_unlock(&seen->lock);

@@ -3,6 +3,7 @@
 
 #include "client/audit/auditor/audit_event.h"
 #include "client/audit/reports/audit_evidence.h"
+#include "client/lib/api.h"
 #include "tests/unit/client/told_grant.h"
 #include "tests/unit/unit.h"
 

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "client/lib/guard/guard_cache.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 #include "tests/unit/unit.h"
 
 #define MODEL 400

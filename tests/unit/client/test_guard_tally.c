@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "client/lib/guard/guard_tally.h"
 #include "client/lib/guard/limits.h"
-#include "client/lib/include/lapse.h"
+#include "client/rpc.h"
 #include "proto/grant/use_ledger.h"
 #include "proto/model.h"
 #include "tests/unit/unit.h"

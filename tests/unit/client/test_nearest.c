@@ -4,6 +4,7 @@
 #include <poll.h>
 
 #include "base/clock.h"
+#include "client/lib/api.h"
 #include "net/round_trip.h"
 #include "tests/unit/client/fake_node.h"
 #include "tests/unit/client/guard_fixture.h"
@@ -256,7 +257,7 @@ Test(nearest, an_unreachable_advertised_address_does_not_delay_the_retry_at_a_lo
     expect_retries(&site, 1, &hole);
 }
 
-static void on_event(void *arg, uint64_t epoch, const struct lapse_event *event)
+static void on_event(void *arg, uint64_t epoch, const struct lapse_watch_event *event)
 {
     _Atomic uint64_t *revision = arg;
     (void)epoch;

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "client/audit/records/record_source.h"
 #include "client/audit/records/signed_records.h"
+#include "client/lib/api.h"
 #include "tests/unit/client/export_fixture.h"
 #include "tests/unit/unit.h"
 

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/lib/include/lapse.h"
 #include "client/enforce/common/point.h"
+#include "client/rpc.h"
 
 #define ASK_MS 2000
 #define PAGE 1000

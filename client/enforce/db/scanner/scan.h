@@ -4,8 +4,8 @@
 
 #include <jansson.h>
 
-#include "client/lib/include/lapse_governance.h"
 #include "client/enforce/db/scanner/scanner.h"
+#include "client/rpc.h"
 
 struct scan {
     const struct standing_target *target;
